@@ -90,6 +90,9 @@ class RefName {
   std::string text_;
 };
 
+// False for HEAD and branches, which Git and the store let point only to commits.
+inline bool MayPointToTag(absl::string_view name) { return name != kHeadText && name.substr(0, 11) != "refs/heads/"; }
+
 }  // namespace repotxn::refs
 
 #endif  // REPOTXN_REFS_REF_NAME_H_

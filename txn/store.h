@@ -40,6 +40,7 @@
 #include "storage/random.h"
 #include "storage/wait_limit.h"
 #include "txn/adoption.h"
+#include "txn/bucket_options.h"
 #include "txn/consumers.h"
 #include "txn/housekeeping_status.h"
 #include "txn/inventory.h"
@@ -59,6 +60,7 @@ namespace repotxn::txn {
 
 class Activity;
 class Backups;
+class BucketCache;
 class Expunger;
 class Imports;
 class RefHistory;
@@ -153,6 +155,8 @@ struct StoreOptions {
   bool keep_inventories = true;
   // Period in which the background looks whether a repository lacks its inventory; zero: only EstablishInventories() does.
   absl::Duration inventory_interval = absl::Seconds(5);
+  // Packs in object storage, with this disk as their cache. Needs inventories.
+  BucketCacheOptions bucket{};
 };
 
 // What makes a store one of several replicas (services/replica.h). All must outlive it and its handles.
@@ -312,8 +316,11 @@ class Store {
   // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
   // held and the store is open.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
-  // The same for one repository and its pools. kNotFound when absent.
+  // The same for one repository and its pools. kNotFound when absent. Unlike KeepFiles() and the pins below, this call and
+  // ReadSnapshot() download evicted packs and keep them from eviction (txn/bucket_cache.h).
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
+  // The same by id, also for a repository that is deleted. For one that does not exist it keeps nothing.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesById(const RepositoryId& id);
   // As ReadSnapshot() and KeepFilesOf(), but they keep the objects and not the files: a pack that was only merged may go. On a
   // busy repository that is thousands of packs a minute. Use them between requests, and add KeepFilesOf() while Git reads.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path);
@@ -411,6 +418,7 @@ class Store {
   // Parts of the store with headers of their own. Never null; they live as long as the store.
   Activity* activity();       // txn/activity.h
   Backups* backups();         // txn/backup.h
+  BucketCache* cache();       // txn/bucket_cache.h
   Expunger* expunger();       // services/expunge.h
   Imports* imports();         // txn/import.h
   RefHistory* ref_history();  // txn/ref_history.h

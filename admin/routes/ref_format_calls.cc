@@ -65,7 +65,7 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
   if (!objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git, "").ok()) return;
   // Unlike Store::Materialize(), this neither waits for other repositories nor reports their
   // faults.
-  const absl::Status converted = matched.store.ReadSnapshot(path).status();
+  const absl::Status converted = matched.store.PinSnapshot(path).status();
   if (converted.ok() || absl::IsNotFound(converted)) return;
   reply.body["warning"] = storage::CleanLine(
       absl::StrCat("the change is committed, but its directory is not ready for Git yet: ",

@@ -7,6 +7,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "daemon/routes/git_stream.h"
+#include "services/bucket_cache.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -91,7 +92,8 @@ void GitRoutes::Push(const txn::RepositoryPath& path, absl::string_view actor,
 
 void GitRoutes::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure,
                             int64_t bytes) {
-  if (failure.ok() || cluster_ == nullptr) return;
+  // Another owner would have the same bucket.
+  if (failure.ok() || cluster_ == nullptr || txn::IsEvicted(failure)) return;
   // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which
   // it is.
   if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) ||

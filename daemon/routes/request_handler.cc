@@ -205,7 +205,7 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
     // A response in the spool has copies of objects, even if another node made it. An expunge must
     // see it as a reader.
     const auto path = txn::RepositoryPath::Parse(RepositoryPathOf(route));
-    if (path.ok()) out.KeepUntilSent(store_->KeepFilesOf(*path).value_or(nullptr));
+    if (path.ok()) out.KeepUntilSent(store_->PinObjectsOf(*path).value_or(nullptr));
   }
   if (const absl::Status read = Read(route, request, body, out, dispatch); !read.ok()) {
     route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);

@@ -8,9 +8,11 @@
 #include "absl/time/clock.h"
 #include "objects/git_child.h"
 #include "protocol/fetch/fetch_policy.h"
+#include "protocol/fetch/gated_fetch.h"
 #include "protocol/fetch/ls_refs_request.h"
 #include "protocol/wire/pkt_batch.h"
 #include "protocol/wire/ref_completer.h"
+#include "services/bucket_cache.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
@@ -64,11 +66,12 @@ class RefsAnswer {
       : request_(std::move(request)), list_(std::move(list)) {}
 
   absl::Status Complete(txn::Transaction& txn, const RepositoryId& id,
-                        const objects::ParsedConfig& config, const FetchPolicy& policy) {
+                        const objects::ParsedConfig& config, const FetchPolicy& policy,
+                        bool may_be_evicted) {
     if (request_.peel && !list_.IsPackedPeelingKnown()) return LeftToGit();
     hidden_ = policy.hidden();
     request_.unborn = request_.unborn && request_.symrefs && AllowsUnbornHead(config);
-    RefCompleter completer(txn, id, request_.peel);
+    RefCompleter completer(txn, id, request_.peel, may_be_evicted);
     for (RefList::Override& ref : list_.overrides()) {
       if (!IsHidden(ref.name)) REPOTXN_RETURN_IF_ERROR(completer.Complete(&ref));
     }
@@ -148,7 +151,7 @@ absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& requ
   const std::string key =
       (is_v2 ? "2 " : "0 ") + CapabilityCache::KeyOf(reading.format, reading.config);
   if (std::optional<std::string> known = capabilities_.Find(key)) return *std::move(known);
-  REPOTXN_ASSIGN_OR_RETURN(const auto snapshot, store_->ReadSnapshot(request.path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto snapshot, store_->PinSnapshot(request.path));
   // Proves that the directory has the settings that the transaction has read.
   REPOTXN_RETURN_IF_ERROR(reading.txn->Extend());
   objects::GitCommand git;
@@ -230,7 +233,10 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   std::optional<RefsAnswer> answer;
   if (listing) {
     answer.emplace(*std::move(listing), std::move(selection->refs));
-    if (!answer->Complete(txn, reading->id, reading->config, reading->policy).ok())
+    if (!answer
+             ->Complete(txn, reading->id, reading->config, reading->policy,
+                        store_->cache()->is_in_use())
+             .ok())
       return std::nullopt;
   }
   reading->txn.reset();
@@ -240,6 +246,8 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   } else if (answer) {
     result.status = answer->SendLsRefs(/*is_stateless=*/session == nullptr, out);
   } else {
+    if (store_->cache()->is_in_use() && !store_->cache()->IsCached(request.path).value_or(true))
+      reading->capabilities = WithSidebandAll(reading->capabilities);
     if (session == nullptr) out.SetResponseLength(reading->capabilities.size());
     result.status = out.Write(reading->capabilities);
   }

@@ -13,6 +13,8 @@
 #include "absl/strings/str_split.h"
 #include "objects/git_child.h"
 #include "protocol/fetch/fetch_relay.h"
+#include "protocol/fetch/gated_fetch.h"
+#include "protocol/wire/pack_wait.h"
 #include "protocol/wire/pkt_line.h"
 #include "protocol/wire/pkt_reader.h"
 #include "protocol/wire/served_format.h"
@@ -183,9 +185,15 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
     return snapshot.ok() ? config.status() : snapshot.status();
   }
   REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config, request.settings));
-  REPOTXN_ASSIGN_OR_RETURN(auto files, store_->KeepFilesOf(request.path));
-  const auto both = std::make_shared<std::pair<decltype(files), PinnedSnapshots::Snapshot>>(std::move(files), *snapshot);
-  return Source{id.ToHex(), {both, snapshot->get()}, *snapshot, policy};
+  return Source{id.ToHex(), *snapshot, policy};
+}
+
+absl::StatusOr<PinnedSnapshots::Snapshot> UploadPack::WithPacks(const Source& source) {
+  // By id, because a session outlasts a move or the deletion of its repository.
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromHex(source.pin_key));
+  REPOTXN_ASSIGN_OR_RETURN(auto files, store_->KeepFilesById(id));
+  const auto both = std::make_shared<std::pair<decltype(files), PinnedSnapshots::Snapshot>>(std::move(files), source.pin);
+  return PinnedSnapshots::Snapshot(both, source.pin.get());
 }
 
 std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
@@ -259,19 +267,25 @@ std::optional<absl::Status> UploadPack::TakeShortcut(const Request& request,
 }
 
 UploadPack::ChildRun UploadPack::RunCommand(const Request& request, const Source& source,
-                                            const std::string& command, Stream& out) {
+                                            std::string& command, Stream& stream) {
+  GatedFetch out(stream);
+  const absl::Status opened = out.Open(*store_, request, &command);
+  const auto snapshot = opened.ok() ? WithPacks(source) : opened;
+  if (!snapshot.ok()) return {ChildEnd::kFailed, snapshot.status()};
   FetchShortcut shortcut = shortcuts_.Find(request, command, &source.version);
   if (const auto sent = TakeShortcut(request, command, &shortcut, /*is_stateless=*/false, out)) {
     return {ChildEnd::kAnswered, *sent};
   }
   const std::string* const input = command.empty() ? nullptr : &command;
-  const auto output = shortcuts_.Share(request, shortcut, *source.snapshot,
-                                       ChildOutput(request, source.snapshot, source.policy, input));
+  const auto output = shortcuts_.Share(request, shortcut, **snapshot, ChildOutput(request, *snapshot, source.policy, input));
   return Relay(request, *output, input, "", /*holds_refusal=*/false, out);
 }
 
 absl::Status UploadPack::Negotiate(const Request& request, const Source& source, Stream& stream) {
-  const auto child = StartChild(*source.snapshot, source.policy, FetchStep::kSession,
+  const auto packs = AwaitPacks(*store_, request, nullptr, /*is_quiet=*/true);
+  const auto snapshot = packs.ok() ? WithPacks(source) : packs.status();
+  if (!snapshot.ok()) return SendError(snapshot.status(), stream);
+  const auto child = StartChild(**snapshot, source.policy, FetchStep::kSession,
                                 request.version, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
   FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
@@ -289,7 +303,7 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
   PktReader reader(&stream);
   RequestMemory::Share memory(&requests_, request.deadline);
   absl::StatusOr<std::string> command = std::string();
-  const RefAdvertiser::Session session{source.pin_key, source.snapshot->lsn()};
+  const RefAdvertiser::Session session{source.pin_key, source.pin->lsn()};
   do {
     const std::optional<Result> listed = advertiser_.Answer(
         request, command->empty() ? std::nullopt : std::optional<absl::string_view>(*command),
@@ -314,7 +328,7 @@ Result UploadPack::Serve(const Request& request, Stream& stream) {
   source->version = std::move(version);
   return {.status = request.version == Version::kV2 ? ServeCommands(request, *source, stream)
                                                     : Negotiate(request, *source, stream),
-          .snapshot_lsn = source->snapshot->lsn()};
+          .snapshot_lsn = source->pin->lsn()};
 }
 
 Result UploadPack::Advertise(const Request& request, Stream& stream) {
@@ -326,23 +340,28 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
   if (request.version != Version::kV2) {
     // Version 2 shows only capabilities here.
     Pin(source->pin_key, source->pin);
-    const RefAdvertiser::Session pinned{source->pin_key, source->snapshot->lsn()};
+    const RefAdvertiser::Session pinned{source->pin_key, source->pin->lsn()};
     if (auto result = advertiser_.Answer(request, std::nullopt, &pinned, stream)) return *result;
     AppendPkt("# service=git-upload-pack\n", &prefix);
     AppendFlush(&prefix);
   }
-  const auto output = ChildOutput(request, source->snapshot, source->policy, nullptr);
+  // The capabilities of version 2 need no object.
+  const auto snapshot = request.version == Version::kV2 ? source->pin : WithPacks(*source);
+  if (!snapshot.ok()) return {snapshot.status()};
+  const auto output = ChildOutput(request, *snapshot, source->policy, nullptr);
   const ChildRun run = Relay(request, *output, nullptr, prefix, /*holds_refusal=*/false, stream);
-  return {.status = run.status, .snapshot_lsn = source->snapshot->lsn()};
+  return {.status = run.status, .snapshot_lsn = source->pin->lsn()};
 }
 
-Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
+Result UploadPack::ServeStateless(const Request& request, Stream& client) {
+  GatedFetch stream(client);
   RequestMemory::Share memory(&requests_, request.deadline);
-  const absl::StatusOr<std::string> input = ReadAll(stream, memory);
+  absl::StatusOr<std::string> input = ReadAll(stream, memory);
   if (!input.ok()) return {input.status()};
   if (auto result = advertiser_.Answer(request, *input, nullptr, stream)) return *result;
   // What a listing showed must stay to the end of the transfer, which may outlast the pin.
   const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles(request.path.text());
+  if (absl::Status opened = stream.Open(*store_, request, &*input); !opened.ok()) return {opened};
   FetchShortcut shortcut = shortcuts_.Find(request, *input, /*session_version=*/nullptr);
   if (const auto sent = TakeShortcut(request, *input, &shortcut, /*is_stateless=*/true, stream)) {
     return {.status = *sent, .snapshot_lsn = shortcut.lsn};
@@ -363,10 +382,12 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   // it was one in what the client was shown.
   // Held to the end in any case: a transfer may take longer than a pin, and what it sends must not go meanwhile.
   const std::vector<PinnedSnapshots::Snapshot> shown = pins_.Of(source->pin_key);
-  std::vector<PinnedSnapshots::Snapshot> places = {source->snapshot};
+  const auto snapshot = WithPacks(*source);
+  if (!snapshot.ok()) return {snapshot.status()};
+  std::vector<PinnedSnapshots::Snapshot> places = {*snapshot};
   if (!is_v2) {
     for (const PinnedSnapshots::Snapshot& pinned : shown) {
-      if (pinned != source->snapshot) places.push_back(pinned);
+      if (pinned != source->pin) places.push_back(pinned);
     }
   }
   storage::Clock* const clock = storage::Clock::System();

@@ -78,14 +78,15 @@ class UploadPack {
   struct Source {
     // Key of the repository's pins: its id, so that a new repository of the same path has none.
     std::string pin_key;
-    PinnedSnapshots::Snapshot snapshot;
-    // The same directory, without the hold on packs that are merged later.
+    // Keeps the objects, but neither packs that are merged later nor evicted ones.
     PinnedSnapshots::Snapshot pin;
     FetchPolicy policy;
     // In a stateful session, the version of the repository before the snapshot was taken.
     std::string version = {};
   };
   absl::StatusOr<Source> OpenSource(const Request& request);
+  // The directory of `source` with its packs on the disk, for Git to read.
+  absl::StatusOr<PinnedSnapshots::Snapshot> WithPacks(const Source& source);
   // The output of upload-pack in `snapshot`. Without a `command` it is the advertisement.
   std::unique_ptr<FetchOutput> ChildOutput(const Request& request,
                                            PinnedSnapshots::Snapshot snapshot,
@@ -99,8 +100,7 @@ class UploadPack {
   std::optional<absl::Status> TakeShortcut(const Request& request, const std::string& command,
                                            FetchShortcut* shortcut, bool is_stateless, Stream& out);
   // One command of a stateful session; an empty one asks for the capabilities.
-  ChildRun RunCommand(const Request& request, const Source& source, const std::string& command,
-                      Stream& out);
+  ChildRun RunCommand(const Request& request, const Source& source, std::string& command, Stream& stream);
   // A stateful session of version 0 or 1, and of version 2.
   absl::Status Negotiate(const Request& request, const Source& source, Stream& stream);
   absl::Status ServeCommands(const Request& request, const Source& source, Stream& stream);

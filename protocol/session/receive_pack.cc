@@ -12,6 +12,7 @@
 #include "protocol/push/pack_reader.h"
 #include "protocol/push/push_judge.h"
 #include "protocol/session/push_session.h"
+#include "protocol/wire/pack_wait.h"
 #include "protocol/wire/pkt_batch.h"
 #include "protocol/wire/ref_completer.h"
 #include "protocol/wire/served_format.h"
@@ -100,6 +101,13 @@ absl::Status ReadRequest(Stream& stream, bool may_be_empty, PushRequestParser* p
   return absl::OkStatus();
 }
 
+// Deletions usually need no object, and so work during an outage of the bucket.
+absl::StatusOr<std::shared_ptr<const void>> AwaitPacksOfPush(txn::Store& store, const Request& request, const PushRequest& push,
+                                                             Stream& stream) {
+  if (!push.has_pack()) return nullptr;
+  return AwaitPacks(store, request, push.capabilities.side_band_64k ? &stream : nullptr, push.capabilities.quiet);
+}
+
 // The pack: what was read with the commands, then the rest of the stream.
 txn::ByteSource PackSource(std::string prefix, Stream& stream) {
   return [prefix = std::move(prefix), &stream,
@@ -161,6 +169,8 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
                       parser.request());
   result.status = session.Prepare();
   if (!result.status.ok()) return result;
+  const auto packs = AwaitPacksOfPush(*store_, request, parser.request(), stream);
+  if (!packs.ok()) return {packs.status()};
 
   stream.BeginResponse();
   BandWriter bands(stream, parser.request().capabilities, session.keep_alive_interval());
@@ -192,6 +202,8 @@ Result ReceivePack::Serve(const Request& request, Stream& stream) {
                        /*is_stateless=*/false, shown->repository},
                       push);
   result.status = session.Prepare();
+  const auto packs = result.status.ok() ? AwaitPacksOfPush(*store_, request, push, stream) : nullptr;
+  result.status.Update(packs.status());
   if (!result.status.ok()) session.RefuseAll(result.status);
 
   PackReader pack(PackSource(parser.TakePackPrefix(), stream), push.capabilities.object_format,

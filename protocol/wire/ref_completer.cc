@@ -8,6 +8,8 @@ namespace repotxn::protocol {
 absl::Status RefCompleter::Complete(refs::RefList::Override* ref) {
   if (ref->value.is_symbolic()) REPOTXN_RETURN_IF_ERROR(Follow(ref));
   if (!peel_ || !ref->value.is_object() || !ref->value.peeled().empty()) return absl::OkStatus();
+  if (trusts_branches_ && !refs::MayPointToTag(ref->target.empty() ? ref->name : ref->target))
+    return absl::OkStatus();
   const ObjectId oid = ref->value.oid();
   const auto [known, is_new] = peeled_.try_emplace(oid);
   if (is_new) {

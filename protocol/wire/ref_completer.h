@@ -13,9 +13,10 @@ namespace repotxn::protocol {
 
 class RefCompleter {
  public:
-  // `txn` must outlive it.
-  RefCompleter(txn::Transaction& txn, const RepositoryId& id, bool peel)
-      : txn_(txn), id_(id), peel_(peel) {}
+  // `txn` must outlive it. With `trusts_branches` it reads no object for HEAD or a branch.
+  RefCompleter(txn::Transaction& txn, const RepositoryId& id, bool peel,
+               bool trusts_branches = false)
+      : txn_(txn), id_(id), peel_(peel), trusts_branches_(trusts_branches) {}
 
   // A dangling symbolic ref becomes absent and has a target. If its chain is circular or too long
   // for Git, it has none. Returns the errors of reading refs and objects.
@@ -27,6 +28,7 @@ class RefCompleter {
   txn::Transaction& txn_;
   const RepositoryId id_;
   const bool peel_;
+  const bool trusts_branches_;
   absl::flat_hash_map<ObjectId, ObjectId> peeled_;
 };
 

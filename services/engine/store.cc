@@ -21,10 +21,22 @@ namespace {
 
 constexpr int kHousekeepingConcurrencyMax = 64;
 
+absl::Status CheckBucketOptions(const StoreOptions& options) {
+  const BucketCacheOptions& bucket = options.bucket;
+  if (bucket.cache_bytes < 0 || bucket.slow_waiters_max < 1 ||
+      std::min({bucket.settle_time, bucket.grace, bucket.interval}) < absl::ZeroDuration()) {
+    return absl::InvalidArgumentError("a bucket option is out of range: see BucketCacheOptions for the valid values");
+  }
+  if (bucket.url.empty() && bucket.bucket == nullptr) return absl::OkStatus();
+  if (!options.keep_inventories) return absl::InvalidArgumentError("a bucket needs inventories, which are turned off");
+  return bucket.bucket != nullptr ? absl::OkStatus() : storage::OpenBucket(bucket.url, {.endpoint = bucket.endpoint}).status();
+}
+
 absl::Status CheckOptions(const StoreOptions& options) {
   if (options.segment_bytes < 64 << 10 || options.segment_bytes > 1 << 30) {
     return absl::InvalidArgumentError("segment_bytes is out of range: expected 64 KiB to 1 GiB");
   }
+  REPOTXN_RETURN_IF_ERROR(CheckBucketOptions(options));
   if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
       options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
       options.commits_in_flight_max >= static_cast<int>(Publisher::kInFlightMax) ||
@@ -151,6 +163,12 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const Reposit
   return KeepingStore(impl_, std::move(hold));
 }
 
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesById(const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->HoldFilesOf(id, ScopedSnapshot(impl_->state().registry()).lsn(), Held::kFiles));
+  return KeepingStore(impl_, std::move(hold));
+}
+
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
   REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, Held::kObjects));
@@ -174,6 +192,8 @@ wal::Lsn Store::committed_lsn() const { return impl_->state().committed_lsn(); }
 StoreMetrics Store::Metrics() const { return impl_->Metrics(); }
 absl::StatusOr<wal::Lsn> Store::ReadBarrier() { return impl_->pipeline().PassReadBarrier(); }
 Expunger* Store::expunger() { return &impl_->expunger(); }
+BucketCache* Store::cache() { return &impl_->cache(); }
+
 Backups* Store::backups() { return &impl_->backups(); }
 absl::Status Store::CheckNotOutsideCluster() const { return impl_->role().CheckNotOutsideCluster(); }
 StoreId Store::incarnation() const { return impl_->root().incarnation(); }
@@ -219,6 +239,11 @@ absl::Status Store::EstablishInventories() {
 
 absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& id, Accepted what) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  PackHold packs;
+  if (PackGate* const gate = impl_->state().gate(); gate != nullptr && what == Accepted::kEverything) {
+    REPOTXN_RETURN_IF_ERROR(gate->CheckCopies(id, PackGate::Check::kAccept, nullptr).status());
+    REPOTXN_ASSIGN_OR_RETURN(packs, gate->Hold({id}, {PackUse::kUpkeep}));
+  }
   std::set<RepositoryId> doubted;
   const auto doubt = [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(doubted, impl_->DoubtObjects(id));

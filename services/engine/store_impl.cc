@@ -96,7 +96,10 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
                                             });
   history_ = std::make_unique<HistoryTable>(&root_, state_->metadata());
   ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get());
-  state_->set_entry_observer(std::bind_front(&HistoryTable::Record, history_.get()));
+  state_->set_entry_observer([this](const EntryEffects& effects, wal::Lsn lsn) {
+    history_->Record(effects, lsn);
+    if (state_->gate() != nullptr) cache_->NoteEntry(effects, lsn);
+  });
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.
   // A quarter of the largest inline manifest is left for the operations.
@@ -229,6 +232,11 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
 void Store::Impl::Start(const Replication* replication) {
   root_.space()->Update();
   root_.MarkOpen();
+  cache_ = std::make_unique<cache::CacheService>(
+      &root_, state_.get(), applier_->materializer(), pipeline_.get(), checkpointer_.get(),
+      &maintenance_->ref_packer, replica_.get(),
+      replication != nullptr ? replication->link : nullptr);
+  cache_->StartIfInUse();
   backups_->Start();
   if (const absl::Status removed = RemoveCopyHolds(feed_->table()); !removed.ok()) {
     storage::LogWarning(
@@ -279,6 +287,7 @@ void Store::Impl::Start(const Replication* replication) {
                           .checkpointer = checkpointer_.get(),
                           .housekeeper = &maintenance_->housekeeper,
                           .backups = backups_.get(),
+                          .cache = cache_.get(),
                           .replica = replica_.get(),
                           .shared = shared_.get(),
                           .link = replication != nullptr ? replication->link : nullptr});
@@ -316,6 +325,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   root_.leftovers()->RemoveSome(*root_.file_system());
   maintenance_->limiter.RunRound();
   activity_->RunRound();
+  cache_->StartIfInUse();
   note(&failure, outcomes_->empty_commits()->Flush(*state_->metadata(), kEmptyCommitsBufferedMax,
                                                    root_.clock()->Now()));
   note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));
@@ -354,8 +364,24 @@ absl::Status Store::Impl::Readiness() {
   return background_.failure();
 }
 
+absl::StatusOr<PackHold> Store::Impl::HoldPacksOf(const RepositoryPath& path, Held held) {
+  if (held == Held::kObjects || state_->gate() == nullptr) return nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, state_->IdOf(path));
+  return state_->HoldPacks({id}, {});
+}
+
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::HoldFilesOf(const RepositoryId& id,
+                                                                         wal::Lsn at, Held held) {
+  REPOTXN_ASSIGN_OR_RETURN(auto files, state_->HoldFilesOf(id, at, held));
+  if (held == Held::kObjects || state_->gate() == nullptr) return files;
+  REPOTXN_ASSIGN_OR_RETURN(PackHold packs, state_->HoldPacks({id}, {}));
+  return std::shared_ptr<const wal::Lsn>(files.get(), [files, packs](const wal::Lsn*) {});
+}
+
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
     const RepositoryPath& path, Held held) {
+  // A download takes long, so it comes before the snapshot.
+  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
@@ -371,8 +397,7 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   REPOTXN_RETURN_IF_ERROR(snapshot.status());
   // The refs of an older directory are still current, so the current packs have their objects.
   REPOTXN_ASSIGN_OR_RETURN(
-      auto files,
-      state_->HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn()), held));
+      auto files, HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn()), held));
   const auto both = std::make_shared<
       std::pair<std::shared_ptr<const wal::Lsn>, std::shared_ptr<const SnapshotDirectory>>>(
       std::move(files), *std::move(snapshot));
@@ -381,10 +406,11 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(const RepositoryPath& path,
                                                                          Held held) {
+  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
-  return state_->HoldFilesOf(*row->repository, newest.lsn(), held);
+  return HoldFilesOf(*row->repository, newest.lsn(), held);
 }
 
 absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const RepositoryId& id) {
@@ -470,6 +496,8 @@ absl::Status Store::Impl::CheckSameProcess() const {
 }
 
 absl::Status Store::Impl::Close() {
+  // All others may be waiting for the bucket.
+  if (cache_ != nullptr) cache_->Stop();
   // The scrubber may be waiting for a task that it has asked for.
   if (maintenance_ != nullptr) maintenance_->housekeeper.Stop();
   if (expunger_ != nullptr) expunger_->Stop();

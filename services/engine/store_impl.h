@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_service.h"
+#include "services/cache/cache_service.h"
 #include "services/engine/activity_monitor.h"
 #include "services/engine/background_worker.h"
 #include "services/expunge/expunge_service.h"
@@ -82,6 +83,9 @@ class Store::Impl {
   std::shared_ptr<const wal::Lsn> KeepFiles();
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path,
                                                               Held held);
+  // CommittedState::HoldFilesOf(), which for files also keeps them from eviction.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
+                                                              Held held);
   StoreMetrics Metrics();
   absl::Status Close();
   // kFailedPrecondition in a process that was forked from the one that opened the store.
@@ -101,6 +105,7 @@ class Store::Impl {
   BackupService& backups() { return *backups_; }
   Maintenance& maintenance() { return *maintenance_; }
   ScrubWorker& scrub() { return *scrub_; }
+  cache::CacheService& cache() { return *cache_; }
   ExpungeService& expunger() { return *expunger_; }
   // These three are null on a single node.
   Replica* replica() { return replica_.get(); }
@@ -120,6 +125,9 @@ class Store::Impl {
   void Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogTail& tail,
                 wal::Positions positions, std::set<RepositoryId> set_aside);
   absl::Status OpenReplica(const Replication& replication);
+  // Passes the gate, unless only the objects are to be kept.
+  absl::StatusOr<PackHold> HoldPacksOf(const RepositoryPath& path, Held held);
+
   // Starts the threads.
   void Start(const Replication* replication);
   // Stops all work and takes a checkpoint. Returns the position for CLEAN.
@@ -159,6 +167,7 @@ class Store::Impl {
   std::unique_ptr<ConsumerClaims> claims_;
   std::unique_ptr<BacklogSource> backlog_;
   std::unique_ptr<LogHolder> log_holder_;
+  std::unique_ptr<cache::CacheService> cache_;
   std::unique_ptr<ScrubWorker> scrub_;
   std::unique_ptr<ExpungeService> expunger_;
 };

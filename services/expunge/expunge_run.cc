@@ -161,6 +161,7 @@ class ExpungeRun {
       REPOTXN_RETURN_IF_ERROR(AskAll(Step::kLook));
       if (answers_.size() == nodes_.size() || !patience.PauseForNextRound()) break;
     }
+    REPOTXN_RETURN_IF_ERROR(SearchBucket(/*deletes=*/false));
     report_.is_gone = holders_.empty() && survey_.holders.empty() && survey_.targets.empty();
     std::erase_if(holders_, [this](const ExpungeHolder& holder) {
       return (holder.kind == Kind::kLog && !survey_.targets.empty()) || IsAboutTarget(holder);
@@ -189,6 +190,7 @@ class ExpungeRun {
     do {
       storage::ReportProgress(options_.progress, {"deleting old packs and log files"});
       REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
+      REPOTXN_RETURN_IF_ERROR(SearchBucket(/*deletes=*/true));
       if (std::ranges::any_of(answers_, &NodeAnswer::awaits_entry))
         REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
     } while (std::ranges::any_of(holders_, may_pass) && patience.PauseForNextRound());
@@ -203,6 +205,36 @@ class ExpungeRun {
     }
     report_.holders.insert(report_.holders.end(), holders_.begin(), holders_.end());
     report_.is_gone = report_.holders.empty();
+    return absl::OkStatus();
+  }
+
+  // Adds to holders_. A round retires the old packs, and the next finds them behind the checkpoint
+  // of every node.
+  absl::Status SearchBucket(bool deletes) {
+    const absl::Status searched = parts_.cache->Search(&bucket_, deletes, options_.cancellation);
+    REPOTXN_RETURN_IF_ERROR(limit_.Check());
+    if (!searched.ok())
+      holders_.push_back({Kind::kFile, "the bucket", std::string(searched.message())});
+    // A removal would delete these.
+    const Kind kind = deletes || survey_.targets.empty() ? Kind::kFile : Kind::kLog;
+    for (const std::string& object : bucket_.left)
+      holders_.push_back(
+          {kind, object, "it stays in the bucket until no reader, backup or node can need it"});
+    for (const RepositoryId& id : bucket_.repositories) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          const auto row, parts_.state->RowOf(id, ScopedSnapshot(parts_.state->registry()).lsn()));
+      if (!row || std::ranges::count(holders_, row->path, &ExpungeHolder::name) > 0) continue;
+      holders_.push_back({Kind::kRepository, row->path,
+                          row->is_removed() ? DeletedForkHolder(id, *row).detail
+                                            : "it has its own copy; run an expunge there too"});
+    }
+    for (const std::string& prefix : std::exchange(bucket_.other_prefixes, {})) {
+      std::string warning = absl::StrCat(prefix,
+                                         " was not searched: it belongs to another store, or to "
+                                         "this one before a restore or detachment");
+      if (std::ranges::count(report_.warnings, warning) == 0)
+        report_.warnings.push_back(std::move(warning));
+    }
     return absl::OkStatus();
   }
 
@@ -324,6 +356,7 @@ class ExpungeRun {
   const ExpungeOptions& options_;
   const storage::WaitLimit limit_;
   NetworkSurvey survey_;
+  cache::BucketSearch bucket_{request_.objects};
   std::map<RepositoryId, absl::Status> repacks_;  // The last result of each.
   std::set<wal::NodeName> renewed_, swept_;
   // Of the last step that the nodes were asked for.

@@ -19,6 +19,7 @@
 #include "services/backup/frame_io.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/state/pack_gate.h"
 
 namespace repotxn::txn::expunge {
 namespace {
@@ -76,7 +77,7 @@ FileSearch::FileSearch(storage::FileSystem* fs, const std::vector<ObjectId>* obj
 absl::StatusOr<bool> FileSearch::FileHolds(const storage::StorePath& path) {
   if (IsLooseObjectOf(objects_, path)) return true;
   const auto file = fs_->OpenForRead(path);
-  if (absl::IsNotFound(file.status())) return false;
+  if (absl::IsNotFound(file.status()) || IsEvicted(file.status())) return false;
   REPOTXN_RETURN_IF_ERROR(file.status());
   objects::IndexSearch search(objects_);
   std::string buffer(kSearchedPieceBytes, '\0');
@@ -127,6 +128,8 @@ absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
   const auto index = objects::PackIndex::Open(*fs_, path, objects_.front().format());
   // An index is deleted before its pack, which may still be there.
   if (absl::IsNotFound(index.status())) return true;
+  // The owner searches the bucket once for all nodes.
+  if (IsEvicted(index.status())) return false;
   REPOTXN_RETURN_IF_ERROR(index.status());
   for (const ObjectId& oid : objects_) {
     REPOTXN_ASSIGN_OR_RETURN(const auto offset, (*index)->Find(oid));

@@ -84,6 +84,7 @@ class Surveyor {
 
  private:
   struct OwnObjects {
+    PackHold packs;
     std::shared_ptr<const wal::Lsn> files;
     std::shared_ptr<RepositoryState> state;
     std::unique_ptr<objects::ObjectSet> set;
@@ -105,8 +106,9 @@ class Surveyor {
   absl::StatusOr<OwnObjects> Open(const NetworkMember& member) {
     REPOTXN_RETURN_IF_ERROR(limit_.Check());
     CommittedState& state = *parts_.state;
-    const ScopedSnapshot snapshot(state.registry());
     OwnObjects own;
+    REPOTXN_ASSIGN_OR_RETURN(own.packs, state.HoldPacks({member.id}, {PackUse::kClient, limit_}));
+    const ScopedSnapshot snapshot(state.registry());
     REPOTXN_ASSIGN_OR_RETURN(own.files, state.HoldFilesOf(member.id, snapshot.lsn()));
     own.state = state.OpenState(member.id, member.row);
     const auto is_condemned = PackingOptions(state, member.row.format).is_condemned;

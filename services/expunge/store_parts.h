@@ -3,6 +3,7 @@
 #define REPOTXN_SERVICES_EXPUNGE_STORE_PARTS_H_
 
 #include "services/backup/backup_service.h"
+#include "services/cache/cache_service.h"
 #include "services/housekeeping/housekeeping.h"
 #include "services/replica.h"
 #include "services/shared/shared_state.h"
@@ -31,6 +32,7 @@ struct StoreParts {
   Checkpointer* checkpointer = nullptr;
   Housekeeper* housekeeper = nullptr;
   BackupService* backups = nullptr;
+  cache::CacheService* cache = nullptr;
   // These three are null on a single node.
   Replica* replica = nullptr;
   SharedState* shared = nullptr;

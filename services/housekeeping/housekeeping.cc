@@ -56,6 +56,24 @@ std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
   return tasks;
 }
 
+// A repack reads the packs of all borrowers, to learn what they need.
+absl::StatusOr<PackHold> HoldPacksFor(CommittedState& state, const RepositoryId& id, HousekeepingTask task,
+                                      const PackRequest& request) {
+  std::vector<RepositoryId> ids = {id};
+  if (task == HousekeepingTask::kRepack && state.gate() != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, state.BorrowersOf(id, ScopedSnapshot(state.registry()).lsn()));
+    ids.insert(ids.end(), borrowers.begin(), borrowers.end());
+  }
+  return state.HoldPacks(ids, request);
+}
+
+StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
+  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+  changes->record->SetActor("repotxn", "housekeeping");
+  changes->pack_use = PackUse::kUpkeep;
+  return changes;
+}
+
 bool NeedsAttention(const TaskStatus& task) {
   return task.is_needed() || task.is_running || (task.last && !task.last->is_success());
 }
@@ -315,6 +333,8 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
       if (!GoesOn(work)) return first_failure;
       was_run[IndexOf(need.task)] = true;
       if (need.task == HousekeepingTask::kIndexes && work.is_background && PostponeIndexes(id)) continue;
+      const absl::StatusOr<PackHold> packs = HoldPacksFor(*state_, id, need.task, {PackUse::kIfCached});
+      if (IsEvicted(packs.status())) continue;
       const TaskResult result = RunTask(id, need.task, work.run);
       if (result.outcome() == TaskOutcome::kFailed && !absl::IsNotFound(result.status)) {
         first_failure.Update(result.status);
@@ -393,6 +413,8 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   }
   plan.needs = WhatIsNeeded(judged, rules_, now);
   std::erase_if(plan.needs, [&](const TaskNeed& need) {
+    // An idle repository is not downloaded for its upkeep, nor for that of its pool.
+    if (IsEvicted(HoldPacksFor(*state_, id, need.task, {PackUse::kIfCached}).status())) return true;
     return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
   });
   const storage::MutexLock lock(&mutex_);
@@ -503,6 +525,10 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
 
 void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result) {
   const RepositoryId& id = repository->id();
+  const absl::StatusOr<PackHold> packs =
+      HoldPacksFor(*state_, id, result->task, {PackUse::kUpkeep, {root_->clock(), run.deadline, run.cancellation}, run.progress});
+  result->status = packs.status();
+  if (!packs.ok()) return;
   if (result->task == HousekeepingTask::kPackRefs) {
     const absl::StatusOr<int64_t> packed = ref_packer_->PackLooseRefs(repository, 0);
     result->status = packed.status();
@@ -520,8 +546,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
   const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
-    StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
-    changes->record->SetActor("repotxn", "housekeeping");
+    StagedChanges* const changes = MarkAsHousekeeping(transaction);
     changes->is_incremental = !run.all;
     changes->is_in_flood = is_in_flood;
     changes->collects_all_garbage = run.grace.has_value();
@@ -551,7 +576,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
   if (!pools.ok() || !pools->empty()) {
     const CommitResult shared = transactions_->Run(options, [&](Transaction& transaction) {
-      TransactionManager::ChangesOf(transaction)->record->SetActor("repotxn", "housekeeping");
+      MarkAsHousekeeping(transaction);
       return transaction.SharePacks(id).status();
     });
     // A repository that was deleted since its repack has nothing left to do.
@@ -560,8 +585,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   }
   // This conflicts with any push, so it must not be part of the long transaction above.
   const CommitResult trimmed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
-    StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
-    changes->record->SetActor("repotxn", "housekeeping");
+    StagedChanges* const changes = MarkAsHousekeeping(transaction);
     REPOTXN_ASSIGN_OR_RETURN(const auto content, ShallowWithoutStaleLines(*state_, changes, id));
     if (!content) return absl::OkStatus();
     return content->empty() ? transaction.RemoveFile(id, "shallow") : transaction.PutFile(id, "shallow", {.content = *content});

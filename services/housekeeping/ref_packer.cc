@@ -19,6 +19,11 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, repository->NewestLooseRefs());
   if (loose.size() <= static_cast<size_t>(loose_max)) return 0;
+  // Loose refs are no reason for a download.
+  const absl::StatusOr<PackHold> packs =
+      state_->HoldPacks({repository->id()}, {PackUse::kIfCached});
+  if (IsEvicted(packs.status())) return 0;
+  REPOTXN_RETURN_IF_ERROR(packs.status());
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, repository->Objects());
 
   wal::Manifest manifest = pipeline_->NewOwnManifest();

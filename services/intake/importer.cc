@@ -434,6 +434,8 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
 absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target) {
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(*root_->file_system(), target));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
+  PackGate* const gate = state_->gate();
+  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, gate != nullptr ? gate->HoldForRelease(id) : PackHold());
   bool is_deleted = false;
   const CommitResult result = transactions_->Run({}, [&](Transaction& txn) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(*state_, *ref_packer_, *checkpointer_, txn, id, directory));

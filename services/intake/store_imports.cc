@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "objects/child/git_program.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
@@ -37,6 +38,8 @@
 namespace repotxn::txn {
 namespace {
 
+// Half a minute, after which the sender would take the server for dead.
+constexpr int kRoomPollsMax = 600;
 using storage::StorePath;
 
 // An upload stops when less than this is free, so that it does not make pushes fail.
@@ -95,6 +98,12 @@ class StoreImports::Job {
   Job& operator=(const Job&) = delete;
 
   absl::StatusOr<ImportReport> Run(const ByteSource& stream) {
+    // Imports are faster than uploads, and would fill a disk that is smaller than the store.
+    PackGate* const gate = owner_.state_->gate();
+    for (int polls = 0; gate != nullptr && polls < kRoomPollsMax && gate->IsMakingRoom(); ++polls) {
+      REPOTXN_RETURN_IF_ERROR(Step("waiting for uploads"));
+      absl::SleepFor(absl::Milliseconds(50));
+    }
     REPOTXN_RETURN_IF_ERROR(Receive(stream));
     const absl::Status status = ImportReceived();
     if (IsFaultOfImportedRepository(status) && !has_tried_commit_) {
@@ -305,11 +314,13 @@ class StoreImports::Job {
       report_.lenders.push_back(lender.text());
       directories.push_back(layout::RepositoryDirectory(*id) / "objects");
     }
+    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_, owner_.state_->HoldPacks(lenders_, {}));
     return BorrowFrom(directories);
   }
 
   // Links keep the objects from a repack, and make no chain of alternates longer.
   absl::Status BorrowStoredObjects() {
+    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_, owner_.state_->HoldPacks({updated_}, {}));
     // While the snapshot is in use, the store remembers every later removal of objects.
     borrowed_at_ = snapshot_.emplace(owner_.state_->registry()).lsn();
     const StorePath objects = stored_objects_.directory() / "objects";
@@ -565,6 +576,7 @@ class StoreImports::Job {
   UnpackedRepository unpacked_;
   std::vector<RepositoryId> lenders_;
   wal::Lsn borrowed_at_;
+  PackHold borrowed_packs_;
   std::vector<std::shared_ptr<StagedObjects>> packs_;
   RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;

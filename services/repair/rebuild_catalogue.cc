@@ -29,6 +29,7 @@
 #include "txn/format/store_file.h"
 #include "txn/format/transaction_id.h"
 #include "txn/retention/consumer_table.h"
+#include "txn/state/evictable_file_system.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
 #include "wal/log/positions.h"
@@ -182,6 +183,14 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, directory));
   }
   std::vector<std::string> notes = NotesOnLosses(log.start);
+  // With only some of these records, a sweep would take the other objects for garbage. The markers
+  // still name them, and a new attachment copies them to a generation of its own.
+  std::erase_if(log.rows, [](const auto& row) { return IsBucketRow(row.first); });
+  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel level, ReadStoredLevel(fs));
+  if (level >= wal::kBucketFormatLevel)
+    notes.emplace_back(
+        "lost: the records of the bucket; start with the same --bucket, and keep its old objects "
+        "until `bucket upload` has succeeded");
   DirectoryRebuilder directories(&fs, &log, &notes);
   storage::MetadataBatch set_aside;
   REPOTXN_RETURN_IF_ERROR(
@@ -227,7 +236,8 @@ absl::StatusOr<RebuildReport> RebuildCatalogue(const Environment& environment,
       environment.clock != nullptr ? environment.clock : storage::Clock::System();
   storage::Random* const random =
       environment.random != nullptr ? environment.random : storage::SystemRandom();
-  REPOTXN_RETURN_IF_ERROR(ReplaceCatalogue(*environment.file_system, *random, clock->Now()));
+  EvictableFileSystem files(environment.file_system);
+  REPOTXN_RETURN_IF_ERROR(ReplaceCatalogue(files, *random, clock->Now()));
   return FinishRebuild(environment, options);
 }
 

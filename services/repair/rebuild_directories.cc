@@ -79,6 +79,8 @@ absl::StatusOr<bool> DirectoryRebuilder::Matches(const storage::StorePath& path,
                                                  const wal::PayloadFile& file) {
   const auto digest = Sha256OfFile(*fs_, path);
   if (absl::IsNotFound(digest.status())) return false;
+  // It was compared with its entry when it was uploaded.
+  if (IsEvicted(digest.status())) return true;
   REPOTXN_RETURN_IF_ERROR(digest.status());
   return *digest == file.sha256;
 }
@@ -180,7 +182,7 @@ absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
   live->Publish(effects, log_->end.lsn);
   const storage::MutexLock latch(live->latch());
   const absl::Status written = materializer_.MaterializeRepository(live, log_->end.lsn);
-  if (absl::IsDataLoss(written)) {
+  if (absl::IsDataLoss(written) || IsEvicted(written)) {
     notes_->push_back(
         absl::StrCat("damaged: ", live->directory().text(), " is set aside: ", written.message()));
   } else {

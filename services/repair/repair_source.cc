@@ -74,7 +74,9 @@ absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto path, layout::RepositoryDirectory(id).Child(argument));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(path));
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
+  PackGate* const gate = inspector_->state()->gate();
+  REPOTXN_ASSIGN_OR_RETURN(const auto file,
+                           gate != nullptr ? gate->Stream(path) : fs_->OpenForRead(path));
   REPOTXN_RETURN_IF_ERROR(storage::ReadThrough(*file, reply).status());
   std::string mode;
   wal::Append32(info.mode, &mode);

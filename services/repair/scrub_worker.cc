@@ -131,6 +131,7 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
   };
   options.peers = request.repair ? peers_.get() : nullptr;
   options.rebuilds_indexes = request.repair;
+  options.checks_bucket = true;
   options.may_clear_damage = options.peers == peers_.get();
 
   ScrubReport report;
@@ -395,6 +396,7 @@ void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
   options.pacer = [&](int64_t bytes) { return meter.Exclude([&] { return Throttle(bytes); }); };
   options.peers = peers_.get();
   options.reads_checksums = task.reason != Reason::kUncompared;
+  options.checks_bucket = is_scheduled;
   const absl::Duration start = clock_->Monotonic();
   const auto result = Scrub(task.id, options);
   LogScrubFailure(result.status());

@@ -25,6 +25,9 @@ constexpr int64_t kMetadataScanStepBytes = 256 << 10;
 // A failed write stops the metadata store, which these records are not worth.
 constexpr int64_t kScrubRecordFreeBytesMin = 1 << 20;
 
+bool IsFindingOfBucket(const FileDamage& damage) {
+  return damage.problem.starts_with(kCopyInBucket);
+}
 bool IsFindingOfGit(const FileDamage& damage) { return damage.file == kObjectsItem; }
 
 }  // namespace
@@ -64,7 +67,7 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   };
   REPOTXN_RETURN_IF_ERROR(options.pacer(0));
   ScanDepth depth = options.reads_checksums ? ScanDepth::kChecksums : ScanDepth::kNames;
-  result->has_run_git = options.reads_checksums && NeedsGit(id);
+  result->has_run_git = options.reads_checksums && HasFinding(id, IsFindingOfGit);
   if (result->has_run_git) depth = ScanDepth::kFsck;
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->Scan(id, depth, count));
   const auto note_repaired = [&](const std::vector<std::string>& files, absl::string_view how) {
@@ -81,6 +84,11 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   const auto is_in_objects = [](const FileDamage& one) { return objects::IsObjectFile(one.file); };
   if (absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage, result->has_run_git);
 
+  PackGate* const gate = inspector_->state()->gate();
+  if (gate != nullptr && options.rebuilds_indexes && !damage.empty() &&
+      note_repaired(gate->Restore(id, damage), " from the bucket")) {
+    REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->Scan(id, depth, count));
+  }
   PeerRepair::Result repair;
   if (options.peers != nullptr) {
     repair = options.peers->Run(id, damage, options.pacer);
@@ -100,6 +108,16 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     }
   }
   damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
+  if (gate != nullptr && options.reads_checksums &&
+      (options.checks_bucket || (options.may_clear_damage && HasFinding(id, IsFindingOfBucket)))) {
+    const auto checked = gate->CheckCopies(
+        id, options.rebuilds_indexes ? PackGate::Check::kRepair : PackGate::Check::kContent, count);
+    // An outage must not hide what was found on the disk.
+    if (!checked.ok() && !damage.empty()) RecordDamage(id, damage, result->has_run_git);
+    REPOTXN_RETURN_IF_ERROR(checked.status());
+    damage.insert(damage.end(), checked->damage.begin(), checked->damage.end());
+    result->files_repaired += checked->repaired;
+  }
   if (!damage.empty() && !repair.status.ok()) {
     storage::LogWarning(absl::StrCat("cannot repair repository ", id.ToHex(),
                                      " yet: ", absl::CHexEscape(repair.status.message())));
@@ -155,10 +173,10 @@ absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
   return metadata_->Sync();
 }
 
-bool Scrubber::NeedsGit(const RepositoryId& id) {
+bool Scrubber::HasFinding(const RepositoryId& id, bool (*is_of_kind)(const FileDamage&)) {
   const storage::MutexLock lock(&mutex_);
   const auto known = Damage().find(id);
-  return known != Damage().end() && absl::c_any_of(known->second, IsFindingOfGit);
+  return known != Damage().end() && absl::c_any_of(known->second, is_of_kind);
 }
 
 void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage,

@@ -34,6 +34,8 @@ class Scrubber {
     bool reads_checksums = true;
     // False if this scrub does not repeat all the checks that may have found earlier damage.
     bool may_clear_damage = true;
+    // Whether it also reads the copies in the bucket, if it reads checksums.
+    bool checks_bucket = false;
   };
   struct Result {
     bool is_damaged = false;
@@ -70,9 +72,9 @@ class Scrubber {
   // Returns the files that it has replaced or removed.
   std::vector<std::string> RebuildDerivedFiles(const RepositoryId& id,
                                                const std::vector<FileDamage>& damage);
-  // Whether a finding is recorded that only `git fsck` can disprove.
-  bool NeedsGit(const RepositoryId& id);
-  // Such findings stay unless `has_run_git`, also those that came during the scan.
+  // Some findings can be disproved only by the check that made them.
+  bool HasFinding(const RepositoryId& id, bool (*is_of_kind)(const FileDamage&));
+  // Those of `git fsck` stay unless `has_run_git`, also those that came during the scan.
   void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage, bool has_run_git);
   // Runs `write` unless the disk is nearly full. A failure is logged.
   void Persist(absl::FunctionRef<absl::Status()> write);

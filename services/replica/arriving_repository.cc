@@ -12,6 +12,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/copy_view.h"
 #include "txn/format/layout.h"
+#include "txn/state/evictable_file_system.h"
 
 namespace repotxn::txn {
 namespace {
@@ -93,9 +94,13 @@ absl::StatusOr<bool> ArrivingRepository::HasExpectedPools() {
 }
 
 absl::StatusOr<bool> ArrivingRepository::IsSound(wal::Lsn newest) {
+  const auto evicted =
+      static_cast<size_t>(std::ranges::count_if(expected_.evicted, [this](const std::string& name) {
+        return expected_.inventory.Find(name) != nullptr;
+      }));
   if (has_doubt_ || !directories_.contains("refs") ||
       !directories_.contains(std::string(objects::kPackDirectory)) ||
-      intact_.size() + expected_.present.size() != expected_.inventory.items().size()) {
+      intact_.size() + expected_.present.size() + evicted != expected_.inventory.items().size()) {
     return false;
   }
   for (const std::string& name : unchecked_) {
@@ -121,6 +126,8 @@ absl::StatusOr<bool> ArrivingRepository::Install(wal::Lsn newest) {
   for (const std::string& name : expected_.present) {
     REPOTXN_RETURN_IF_ERROR(fs_->Link(own / name, directory_ / name));
   }
+  for (const Bundle& bundle : expected_.uploaded)
+    REPOTXN_RETURN_IF_ERROR(WriteMarker(*fs_, directory_, bundle));
   // Most repositories are new, and all but the first find their parent.
   if (fs_->Rename(directory_, own).ok()) return true;
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, own));

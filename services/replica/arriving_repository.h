@@ -16,6 +16,7 @@
 #include "services/scan/copy_stream.h"
 #include "storage/base/checksum.h"
 #include "storage/file_system.h"
+#include "txn/format/bundle.h"
 #include "txn/format/inventory.h"
 
 namespace repotxn::txn {
@@ -28,6 +29,9 @@ struct ExpectedRepository {
   std::vector<RepositoryId> pools = {};
   // The files of packs that this node has already, and that are not sent.
   std::set<std::string> present = {};
+  // Bundles that stay in the bucket, and those of their files that are not `present`.
+  std::vector<Bundle> uploaded = {};
+  std::set<std::string> evicted = {};
 };
 
 class ArrivingRepository {

@@ -12,6 +12,7 @@
 #include "objects/read/object_lookup.h"
 #include "refs/ref_error.h"
 #include "refs/ref_storage.h"
+#include "services/replica/uploaded_bundles.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
@@ -23,6 +24,7 @@
 #include "txn/apply/set_aside.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "txn/state/evictable_file_system.h"
 
 namespace repotxn::txn {
 namespace {
@@ -307,6 +309,13 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
     return fs_->SetPermissions(item.path, item.mode);
   };
   if (own.ok() && IsNamedAfterContent(file.name)) return keep();
+  if (const std::string stem = StemOfFile(file.name); !stem.empty() && !exists) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Bundle> uploaded,
+                             ReadUploadedBundles(*catalogue_, file.id));
+    const auto bundle = std::ranges::find(uploaded, stem, &Bundle::stem);
+    if (bundle != uploaded.end())
+      return WriteMarker(*fs_, layout::RepositoryDirectory(file.id), *bundle);
+  }
   const std::string own_digest = own.ok() ? Sha256OfFile(*fs_, item.path).value_or("") : "";
 
   const storage::StorePath arrived = layout::Staging() / "copied";

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "services/replica/arriving_repository.h"
+#include "services/replica/uploaded_bundles.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/scrub_records.h"
@@ -171,8 +172,9 @@ class RepositoryCopier {
       if (!id) break;
       REPOTXN_ASSIGN_OR_RETURN(std::optional<ExpectedRepository> wanted, Plan(*id));
       if (!wanted) continue;
+      REPOTXN_RETURN_IF_ERROR(LeaveInBucket(&*wanted));
       for (const auto& [name, item] : wanted->inventory.items()) {
-        if (!wanted->present.contains(name)) bytes += item.size;
+        if (!wanted->present.contains(name) && !wanted->evicted.contains(name)) bytes += item.size;
       }
       batch.push_back(*std::move(wanted));
     }
@@ -208,6 +210,21 @@ class RepositoryCopier {
     return wanted;
   }
 
+  absl::Status LeaveInBucket(ExpectedRepository* wanted) {
+    REPOTXN_ASSIGN_OR_RETURN(wanted->uploaded, ReadUploadedBundles(*catalogue_, wanted->id));
+    // The record of a removed pack stays until the owner retires it.
+    std::erase_if(wanted->uploaded, [wanted](const Bundle& bundle) {
+      return IsPackStem(bundle.stem()) &&
+             FilesInInventory(wanted->inventory, bundle.stem()) != bundle.files;
+    });
+    for (const Bundle& bundle : wanted->uploaded) {
+      for (const BundledFile& file : bundle.files) {
+        if (!wanted->present.contains(file.name)) wanted->evicted.insert(file.name);
+      }
+    }
+    return absl::OkStatus();
+  }
+
   bool HasLooseObjects(const RepositoryId& id) {
     const storage::StorePath objects = layout::RepositoryDirectory(id) / "objects";
     const auto entries = storage::ListOrEmpty(*fs_, objects);
@@ -239,8 +256,8 @@ class RepositoryCopier {
     std::string request;
     for (const ExpectedRepository& wanted : batch) {
       AppendCopiedRow(wanted.id.bytes(), "", &request);
-      for (const std::string& name : wanted.present) {
-        AppendCopiedRow(wanted.id.bytes(), name, &request);
+      for (const auto* names : {&wanted.present, &wanted.evicted}) {
+        for (const std::string& name : *names) AppendCopiedRow(wanted.id.bytes(), name, &request);
       }
     }
     auto next = batch.begin();

@@ -309,7 +309,9 @@ absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& requ
     view = found->second.view;
   }
   // A witness may be asked for single files without a listing.
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr ? view->OpenForRead(path) : root_->file_system()->OpenForRead(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr             ? view->OpenForRead(path)
+                                            : state_->gate() != nullptr ? state_->gate()->Stream(path)
+                                                                        : root_->file_system()->OpenForRead(path));
   REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
                              return reply ? reply(bytes) : absl::OkStatus();
                            }));

@@ -19,6 +19,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/snapshot_maker.h"
+#include "txn/state/pack_gate.h"
 
 namespace repotxn::txn {
 namespace {
@@ -287,7 +288,8 @@ absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
   std::erase_if(names, [&](const std::string& name) { return refs::IsRefStorage(*backend, name); });
   REPOTXN_ASSIGN_OR_RETURN(Inventory inventory, DigestFiles(fs, repository, names));
   const absl::StatusOr<std::string> content = ReadRefContent(fs, repository, format);
-  if (!content.ok() && !IndicatesDamage(content.status())) return content.status();
+  if (!content.ok() && (!IndicatesDamage(content.status()) || IsEvicted(content.status())))
+    return content.status();
   inventory.emplace(kRefsItem, content.ok() ? storage::Sha256(*content) : kUnreadableItem);
   return inventory;
 }

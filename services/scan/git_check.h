@@ -29,6 +29,9 @@ struct GitCheck {
   // Set by the caller: repositories that this run has found intact, so that their borrowers need
   // not read them again.
   const std::set<RepositoryId>* intact = nullptr;
+  // Set by the caller: Git does not check a repository whose packs would have to be downloaded.
+  bool skips_evicted = false;
+  bool was_evicted = false;
 };
 
 // The values of HEAD and the refs by name, as Git prints them.

@@ -20,6 +20,7 @@ inline StoreOptions OfflineStoreOptions() {
   StoreOptions options;
   options.housekeeping_interval = absl::ZeroDuration();
   options.inventory_interval = absl::ZeroDuration();
+  options.bucket.interval = absl::ZeroDuration();
   options.unreachable_grace = kRetentionMax;
   options.undelete_retention = kRetentionMax;
   options.ref_history_retention = kRetentionMax;

@@ -10,6 +10,7 @@
 #include "refs/ref_inspection.h"
 #include "services/scan/damage_scan.h"
 #include "storage/status_macros.h"
+#include "txn/state/pack_gate.h"
 
 namespace repotxn::txn {
 namespace {
@@ -23,13 +24,14 @@ class LazyPeeler {
       : fs_(fs), objects_(std::move(objects)), format_(format) {}
 
   // No id unless `oid` is an annotated tag. A missing or damaged object stays unpeeled, as in Git.
-  absl::StatusOr<ObjectId> Peel(const ObjectId& oid) {
+  absl::StatusOr<ObjectId> Peel(absl::string_view name, const ObjectId& oid) {
     if (lookup_ == nullptr) {
       auto opened = objects::ObjectLookup::Open(fs_, objects_, {.format = format_});
       if (IndicatesDamage(opened.status())) return ObjectId();
       REPOTXN_ASSIGN_OR_RETURN(lookup_, std::move(opened));
     }
     const auto peeled = lookup_->Peel(oid);
+    if (IsEvicted(peeled.status()) && refs::MayPointToTag(name)) return peeled.status();
     if (IndicatesDamage(peeled.status())) return ObjectId();
     REPOTXN_RETURN_IF_ERROR(peeled.status());
     return peeled->tags > 0 ? peeled->oid : ObjectId();
@@ -75,7 +77,7 @@ absl::StatusOr<std::string> ReadRefContent(storage::FileSystem& fs,
     // A ref that one node has packed, with its peeled id, may be loose on another.
     if (value.is_object() && peeled->empty() &&
         (!is_peeling_known || image->singles().contains(std::string(name)))) {
-      peeled = peeler.Peel(value.oid());
+      peeled = peeler.Peel(name, value.oid());
     }
     status = peeled.status();
     if (!status.ok()) return false;

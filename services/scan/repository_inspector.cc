@@ -171,7 +171,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::FindCorruptFiles(
       if (digest.ok() && *digest != item->sha256()) status = absl::DataLossError(kItemDiffers);
     }
     REPOTXN_RETURN_IF_ERROR(paced);
-    if (status.ok() || absl::IsNotFound(status)) continue;
+    if (status.ok() || absl::IsNotFound(status) || IsEvicted(status)) continue;
     if (!IndicatesDamage(status)) return status;
     // An object file is complete when it gets its name, so its own checksum needs no confirmation.
     const FileDamage one = {name, std::string(status.message())};
@@ -296,6 +296,11 @@ absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id, Damage
 absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
                                                  const objects::ReadPacer& pacer, GitCheck* git,
                                                  Damage* damage) {
+  const auto packs = state_->HoldPacks(
+      {state->id()}, {git->skips_evicted ? PackUse::kIfCached : PackUse::kUpkeep});
+  git->was_evicted = git->skips_evicted && IsEvicted(packs.status());
+  if (git->was_evicted) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(packs.status());
   ScanCopy copy = NewCopy();
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, fs_->AbsolutePath(copy.directory()));
   const bool is_damaged = !damage->empty();
@@ -333,6 +338,8 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
   } else {
     REPOTXN_RETURN_IF_ERROR(listing.status());
   }
+  // Only a pool that was linked after the gate can be evicted.
+  if (IsEvicted(copied)) return Relinked();
   REPOTXN_RETURN_IF_ERROR(copied);
   REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(*fs_, copy.directory()));
   if (absl::Status able = RequireGitFor(backend->format()); !able.ok()) {

@@ -52,7 +52,13 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
   }
   // A read that failed because the store closed must not pass for damage.
   REPOTXN_RETURN_IF_ERROR(CheckRunning());
-  return findings_.ToReport();
+  VerifyReport report = findings_.ToReport();
+  if (const auto evicted = report.examined.find("evicted"); evicted != report.examined.end()) {
+    report.notes.push_back({"bucket", absl::StrCat(evicted->second, " evicted repositories"),
+                            "their packs were not read; verify one by name to download it, or "
+                            "scrub to read the bucket"});
+  }
+  return report;
 }
 
 absl::Status OpenStoreVerifier::CheckRunning() const {
@@ -123,7 +129,13 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
   Findings found;
   found.Looked(check);
   REPOTXN_RETURN_IF_ERROR(ReportFailure(Accept(id, name, found), "checksums", name, found));
-  GitCheck git{.intact = &intact_};
+  if (PackGate* const gate = state_->gate()) {
+    const auto checked = gate->CheckCopies(id, PackGate::Check::kSizes, pacer_);
+    REPOTXN_RETURN_IF_ERROR(ReportFailure(checked.status(), "bucket", name, found));
+    for (const FileDamage& one : checked.value_or(PackGate::Checked()).damage)
+      found.Add("bucket", name, absl::StrCat(one.file, ": ", one.problem));
+  }
+  GitCheck git{.intact = &intact_, .skips_evicted = !options_.repository};
   const auto damage = inspector_.Scan(id, ScanDepth::kFsck, pacer_, &git);
   for (const FileDamage& one : damage.value_or(std::vector<FileDamage>())) {
     const Finding finding = FindingOf(one, id, name, check);
@@ -134,6 +146,7 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
     found.AddNote(note.check, note.subject, note.text);
   }
   if (git.has_run) found.Looked("fsck");
+  if (git.was_evicted) found.Looked("evicted");
   if (git.has_run && damage.ok() && damage->empty()) intact_.insert(id);
   found.Looked("refs", git.refs_compared);
   absl::Status status = damage.status();
@@ -159,6 +172,8 @@ absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string
     if (absl::c_none_of(findings.notes(), is_same)) findings.AddNote(check, subject, text);
   };
   if (options_.accept_objects) {
+    if (PackGate* const gate = state_->gate())
+      REPOTXN_RETURN_IF_ERROR(gate->CheckCopies(id, PackGate::Check::kAccept, pacer_).status());
     // Accepting aborts transactions and calls for a new backup, so a healthy repository is spared.
     REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(id, ScanDepth::kChecksums, pacer_));
     REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_storage.h"
@@ -51,13 +50,6 @@ absl::Status HoldEntries(storage::FileSystem& fs, const storage::StorePath& from
 }
 
 }  // namespace
-
-RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
-  const std::vector<absl::string_view> parts = absl::StrSplit(path.text(), absl::MaxSplits('/', 4));
-  if (parts.size() < 5 || !path.IsWithin(layout::RepositoryDirectories())) return {};
-  const auto id = RepositoryId::FromHex(absl::StripSuffix(parts[3], ".git"));
-  return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
-}
 
 CopyView::CopyView(storage::FileSystem* fs, Leftovers* leftovers)
     : fs_(fs),
@@ -143,8 +135,9 @@ absl::StatusOr<std::string> CopyView::ReadLink(const storage::StorePath& path) {
 
 absl::StatusOr<std::unique_ptr<storage::ReadableFile>> CopyView::OpenForRead(
     const storage::StorePath& path) {
-  return ReadPath(path,
-                  [this](const storage::StorePath& place) { return fs_->OpenForRead(place); });
+  return ReadPath(path, [this](const storage::StorePath& place) {
+    return gate_ != nullptr ? gate_->Stream(place) : fs_->OpenForRead(place);
+  });
 }
 
 absl::Status CopyView::CheckLinkedFiles(const RepositoryId& id, ObjectFormat format) {
@@ -158,6 +151,7 @@ absl::Status CopyView::CheckLinkedFiles(const RepositoryId& id, ObjectFormat for
 
 std::shared_ptr<CopyView> CopyViews::Open() {
   auto view = std::make_shared<CopyView>(fs_, leftovers_);
+  view->gate_ = gate_.load();
   {
     const storage::MutexLock lock(&mutex_);
     std::erase_if(views_, [](const auto& each) { return each.expired(); });

@@ -10,6 +10,7 @@
 #ifndef REPOTXN_TXN_APPLY_COPY_VIEW_H_
 #define REPOTXN_TXN_APPLY_COPY_VIEW_H_
 
+#include <atomic>
 #include <memory>
 #include <set>
 #include <string>
@@ -19,18 +20,13 @@
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
+#include "txn/format/layout.h"
 #include "txn/state/leftovers.h"
+#include "txn/state/pack_gate.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 
 namespace repotxn::txn {
-
-struct RepositoryFile {
-  RepositoryId id;
-  std::string name;  // Empty if the path is not inside a repository.
-};
-// Splits repositories/@id/<aa>/<id>.git/<name>.
-RepositoryFile SplitRepositoryFile(const storage::StorePath& path);
 
 // Errors: those of the file system, and kUnavailable once refs could not be held.
 class CopyView {
@@ -67,6 +63,7 @@ class CopyView {
   storage::FileSystem* const fs_;
   Leftovers* const leftovers_;  // may be null
   const storage::StorePath root_;
+  PackGate* gate_ = nullptr;  // Set before the view is shared.
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   bool has_files_ ABSL_GUARDED_BY(mutex_) = false;
   std::set<RepositoryId> held_ ABSL_GUARDED_BY(mutex_);
@@ -91,9 +88,13 @@ class CopyViews {
   absl::Status BeforeBatch(const RepositoryId& id, const RepositoryState::Batch& batch);
   absl::Status BeforeRewrite(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Later views read evicted files from the bucket through `gate`.
+  void set_gate(PackGate* gate) { gate_.store(gate); }
+
  private:
   storage::FileSystem* const fs_;
   const RepositoryTable* const repositories_;
+  std::atomic<PackGate*> gate_{nullptr};
   Leftovers* const leftovers_;  // may be null
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::vector<std::weak_ptr<CopyView>> views_ ABSL_GUARDED_BY(mutex_);

@@ -18,6 +18,7 @@
 #include "txn/calls/transaction_parts.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/stored_objects.h"
 #include "txn/transaction.h"
 
@@ -173,6 +174,7 @@ class TransactionObjects final : public StoredObjects {
     REPOTXN_ASSIGN_OR_RETURN(const auto live,
                              parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
     REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
+    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*parts_.state, *parts_.changes, {id_}));
     return live->Objects();
   }
 

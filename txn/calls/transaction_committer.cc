@@ -276,6 +276,7 @@ void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
   }
   changes->life->children()->Release();
   changes->write_snapshots.clear();
+  if (changes->memo != nullptr && !changes->is_attempt) changes->memo->pack_holds.clear();
   if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
   // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.
   if (!changes->is_attempt && !changes->is_detached)

@@ -228,7 +228,6 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
     });
     result.status = body(**transaction);
   }
-  call->memo = changes->memo;
   // If the body called Commit(), that outcome stands whatever the body returned.
   if (result.status.ok() || changes->result) {
     result = changes->result ? *changes->result : (*transaction)->Commit();
@@ -236,6 +235,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
     NoteLossInBody(result.status, changes);
   }
   if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(*changes);
+  call->memo = changes->memo;
   call->is_detached = changes->is_detached;
   call->was_put_off = changes->was_put_off;
   call->lines.insert(call->lines.end(), changes->lines_to_stand_in.begin(),

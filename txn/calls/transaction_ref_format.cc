@@ -21,6 +21,7 @@
 #include "txn/apply/ref_storage_check.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -124,6 +125,8 @@ absl::Status Transaction::SetRefFormat(const RepositoryId& id, RefFormat format)
     RepositoryState* const live = repository->live.get();
     REPOTXN_ASSIGN_OR_RETURN(committed, live->RefFormatAt(changes_->snapshot_lsn));
     REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(*applier_, live, changes_->snapshot_lsn));
+    // The conversion peels tags.
+    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
   }
   absl::StatusOr<FileValue> config = ReadFile(id, "config");
   if (absl::IsNotFound(config.status())) {

@@ -200,12 +200,12 @@ wal::Manifest CommitPipeline::NewOwnManifest() {
 }
 
 CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
-                                       std::unique_ptr<PendingCommit> commit) {
+                                       std::unique_ptr<PendingCommit> commit,
+                                       locks::DeclaredReads reads) {
   commit->is_of_store = true;
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(wal::FormatLevelOf(manifest)));
-    locks::DeclaredReads reads;
     for (const wal::LoggedInventory& inventory : manifest.note.inventories)
       reads.whole_repositories.push_back(inventory.id);
     REPOTXN_RETURN_IF_ERROR(PrepareManifest(manifest, reads, &payload, commit.get()));

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/status_macros.h"
+#include "txn/format/bundle.h"
 
 namespace repotxn::txn {
 namespace {
@@ -252,6 +253,9 @@ class CatalogueBuilder {
       PutAlternates(link->member, link->alternates);
     } else if (const auto* key = std::get_if<wal::PutKey>(&operation)) {
       Put(KeyOfKeySpace(key->partition, key->key), key->value);
+    } else if (const auto* derived = std::get_if<wal::ReplaceDerived>(&operation)) {
+      // No inventory names the file, so nothing else would show that its copy in a bucket is out of date.
+      changes_[RowOfBucketKey(UploadedKey(derived->id, derived->path))] = std::nullopt;
     }
   }
 

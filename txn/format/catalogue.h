@@ -10,7 +10,7 @@
 //   l/<pool id><member id>    "L" the member borrows from the pool; "D" it does, and is removed
 //   d/<ns, big endian><id>    when a repository was removed, empty value: finds what is due to be purged
 //   c/<id><pack>              a pack that was removed and is still at its place, empty value: until nobody can need it
-//   k/<partition, big endian><key>   a row of the key space
+//   k/<partition, big endian><key>   a row of the key space, or a record about the bucket (txn/format/bundle.h)
 //   p/<path>                  "R<repository id>" a repository, "G" a group
 //   t/<transaction id>        an outcome row: committed; the LSN prefix says where. Zero: txn/commit/empty_commits.h
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused

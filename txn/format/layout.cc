@@ -3,6 +3,19 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+
+namespace repotxn::txn {
+
+RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(path.text(), absl::MaxSplits('/', 4));
+  if (parts.size() < 5 || !path.IsWithin(layout::RepositoryDirectories())) return {};
+  const auto id = RepositoryId::FromHex(absl::StripSuffix(parts[3], ".git"));
+  return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
+}
+
+}  // namespace repotxn::txn
 
 namespace repotxn::txn::layout {
 namespace {

@@ -13,6 +13,17 @@
 #include "storage/base/store_path.h"
 #include "storage/id128.h"
 
+namespace repotxn::txn {
+
+struct RepositoryFile {
+  RepositoryId id;
+  std::string name;  // Empty if the path is not inside a repository.
+};
+// Splits repositories/@id/<aa>/<id>.git/<name>.
+RepositoryFile SplitRepositoryFile(const storage::StorePath& path);
+
+}  // namespace repotxn::txn
+
 namespace repotxn::txn::layout {
 
 inline storage::StorePath StoreFile() { return storage::StorePath::Literal("STORE"); }

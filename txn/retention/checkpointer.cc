@@ -77,6 +77,11 @@ bool Checkpointer::CheckpointIsDue() {
       REPOTXN_PLANT("rest.uncounted_payload") ? covered_payload_ : payloads_->retention()->totals();
   const int64_t replayed_bytes_max =
       std::max(root_->options().overlay_bytes_high, kReplayedBytesIgnored);
+  // Payload files are links to packs, and keep their space after an eviction or a merge.
+  const int64_t cache_bytes = root_->options().bucket.cache_bytes;
+  if (cache_bytes > 0 &&
+      payload.all - covered_payload_.all >= std::max(cache_bytes / 8, kReplayedBytesIgnored))
+    return true;
   if (log_bytes + payload.all - covered_payload_.all >= root_->options().checkpoint_log_bytes ||
       log_bytes + payload.replayed - covered_payload_.replayed >= replayed_bytes_max)
     return true;

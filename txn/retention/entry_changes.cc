@@ -9,6 +9,7 @@
 #include "refs/ref_operations.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -156,6 +157,7 @@ absl::StatusOr<std::vector<ConsumedFileChange>> DecodeFileChanges(const wal::Man
 absl::StatusOr<std::vector<ConsumedKeyChange>> DecodeKeyChanges(const wal::Manifest& manifest) {
   std::vector<ConsumedKeyChange> changes;
   for (const wal::Operation& operation : manifest.operations) {
+    if (wal::IsBucketOperation(operation)) continue;
     if (const auto* put = std::get_if<wal::PutKey>(&operation)) {
       REPOTXN_ASSIGN_OR_RETURN(changes.emplace_back(), DecodeLoggedKey(put->partition, put->key));
       changes.back().value = put->value;

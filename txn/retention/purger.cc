@@ -126,6 +126,7 @@ absl::Status Purger::SearchForLeftKeys() {
     const std::string& row = rows.front().key;
     const std::optional<OwnedKey> key = SplitLoggedKey(absl::ClippedSubstr(row, partition_end));
     after = key ? storage::PrefixEnd(row.substr(0, row.size() - key->key.size())) : row;
+    if (IsBucketRow(row)) after = storage::PrefixEnd(RowOfBucketKey(wal::kBucketKeyPrefix));
     if (!key || !key->repository) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(*key->repository, snapshot));
     if (!repository) NoteLeft({PartitionOfKeyRow(row), KeyPrefixOfRepository(*key->repository)});

@@ -78,6 +78,7 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, std::vector(borrowers.begin(), borrowers.end())));
   REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
                                                                     RemovedAtSnapshot(committed, *changes)));
   for (const RepositoryId& borrower : borrowers) {

@@ -14,6 +14,7 @@
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -75,6 +76,7 @@ absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
   auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, changes, {repository->id}));
   const auto lookup = repository->live->Objects();
   if (!lookup.ok()) return SkipDamagedTip(*repository, lookup.status());
   std::vector<ObjectId> cruft;

@@ -187,6 +187,8 @@ class ObjectLinker {
 absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator& validator,
                                 ObjectStager& stager, StagedChanges* changes,
                                 const LinkedObjects& request, StagedRepository* to) {
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
   return ObjectLinker(committed, validator, stager, changes, request, to).Run();
 }
 

@@ -289,6 +289,11 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
 absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, ObjectRemoval* removal, wal::Lsn at) {
   storage::FileSystem* const fs = state_->file_system();
   WatchedUser& watched = removal->watched.at(id);
+  // Pushes wait for the turn, so a borrower that came with evicted packs aborts the prune instead.
+  if (turn_.is_held() && IsEvicted(state_->HoldPacks({id}, {PackUse::kIfCached}).status())) {
+    return absl::AbortedError("a repository with evicted packs was linked concurrently");
+  }
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);

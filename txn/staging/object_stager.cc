@@ -72,6 +72,9 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
   context.unlinks_seen = state_->unlinks();
   if (live != nullptr) {
     absl::Status failure;
+    // Only a push holds a small pack. For other stagings the transaction has counted as the use.
+    const PackUse use = options.holds_small_pack ? PackUse::kClient : PackUse::kUpkeep;
+    REPOTXN_ASSIGN_OR_RETURN(context.packs, state_->HoldPacks({live->id()}, {use, options.limit}));
     context.links_from = state_->ChainOf(live->id(), state_->committed_lsn(), &failure);
     REPOTXN_RETURN_IF_ERROR(failure);
     std::sort(context.links_from.begin(), context.links_from.end());

@@ -125,6 +125,7 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
   if (parents.empty()) return absl::OkStatus();
   // A concurrent repack may give the parents up.
   AddReadsOfUses(member.id, &changes->reads);
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member.id, pool}));
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, {member.id, pool}));
   REPOTXN_ASSIGN_OR_RETURN(
       const auto held,

@@ -21,6 +21,7 @@
 #include "txn/format/entry_effects.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/staging/write_directories.h"
+#include "txn/state/pack_gate.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/transaction_life.h"
 #include "txn/state/transaction_record.h"
@@ -87,6 +88,8 @@ struct StagedRepository {
 // Results of the steps of Transaction::RunOnce: one for all plays of a body.
 struct RunMemo {
   std::map<std::string, std::any> results;
+  // The repositories whose packs are held. A replay, which may have a turn, thus downloads nothing again.
+  std::map<RepositoryId, PackHold> pack_holds = {};
 };
 
 // Kept within 1,032 bytes, the most that glibc's malloc serves from its per-thread cache.
@@ -100,7 +103,7 @@ struct StagedChanges {
   TransactionId id;
   std::unique_ptr<TransactionLife> life;
   std::shared_ptr<TransactionRecord> record;
-  std::shared_ptr<RunMemo> memo;  // null until it is needed
+  mutable std::shared_ptr<RunMemo> memo;  // null until it is needed
   wal::Lsn snapshot_lsn;
   // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
   wal::Lsn first_snapshot_lsn;
@@ -130,6 +133,7 @@ struct StagedChanges {
   bool is_in_flood = false;
   // An incremental repack still rewrites every pack that holds an unreachable object.
   bool collects_all_garbage = false;
+  PackUse pack_use = PackUse::kClient;
 
   // Set when objects are removed (txn/staging/object_looks.h).
   std::unique_ptr<ObjectRemoval> removal;

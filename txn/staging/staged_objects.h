@@ -21,6 +21,7 @@
 #include "txn/apply/transaction_payload.h"
 #include "txn/object_staging.h"
 #include "txn/state/leftovers.h"
+#include "txn/state/pack_gate.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/snapshot_registry.h"
 #include "wal/operation.h"
@@ -68,6 +69,8 @@ class StagedObjects final : public ObjectStaging {
     std::function<absl::Status()> check_open = nullptr;
     // A handle that the store has given out, which keeps what these fields point to in memory; may be null.
     std::shared_ptr<const void> store_handle = nullptr;
+    // Keeps the packs of the live repository and its pools from eviction.
+    PackHold packs = nullptr;
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.

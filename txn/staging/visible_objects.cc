@@ -81,6 +81,33 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
 
 }  // namespace
 
+absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
+                         absl::Span<const RepositoryId> ids) {
+  if (committed.gate() == nullptr) return absl::OkStatus();
+  if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
+  std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
+  std::set<RepositoryId> seen;
+  std::vector<RepositoryId> left(ids.begin(), ids.end()), wanted;
+  while (!left.empty()) {
+    const RepositoryId id = left.back();
+    left.pop_back();
+    if (!seen.insert(id).second) continue;
+    if (!holds.contains(id)) wanted.push_back(id);
+    // Lookups and Git follow the alternates files, which may be newer than the snapshot.
+    for (const wal::Lsn at : {changes.snapshot_lsn, committed.committed_lsn()}) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto pools, committed.AlternatesOf(id, at));
+      left.insert(left.end(), pools.begin(), pools.end());
+    }
+    if (const StagedRepository* const staged = changes.Find(id); staged && staged->alternates)
+      left.insert(left.end(), staged->alternates->begin(), staged->alternates->end());
+  }
+  if (wanted.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const PackHold hold,
+                           committed.gate()->Hold(wanted, {changes.pack_use, changes.limit}));
+  for (const RepositoryId& id : wanted) holds.emplace(id, hold);
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
   std::vector<storage::StorePath> directories;
@@ -138,6 +165,7 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
     REPOTXN_RETURN_IF_ERROR(
         CheckPoolsHaveTheirPacks(committed, repository.live.get(), changes->snapshot_lsn));
   }
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {repository.id}));
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
@@ -210,7 +238,7 @@ absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedCha
     if (absl::Status objects = state->Objects().status(); absl::IsUnavailable(objects))
       return objects;
   }
-  return absl::OkStatus();
+  return HoldPacksOf(committed, changes, std::vector(ids.begin(), ids.end()));
 }
 
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,

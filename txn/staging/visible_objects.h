@@ -15,6 +15,11 @@
 
 namespace repotxn::txn {
 
+// Passes the gate (txn/state/pack_gate.h) for `ids` and all that they borrow from, by committed or
+// staged links. The packs stay until the transaction ends. Declares no read.
+absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
+                         absl::Span<const RepositoryId> ids);
+
 // The object directories, live and staged, that hold the own objects of `ids`. Written objects are
 // there only once they are packed. Staged packs that were held in memory are written.
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(

@@ -16,6 +16,7 @@
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/leftovers.h"
 
@@ -108,6 +109,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
 }
 
 absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes, {part->id}));
   const StagedRepository& repository = changes->repositories.at(part->id);
   if (part->live == nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(*state_->file_system(), part->path, part->format));

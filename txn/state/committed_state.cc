@@ -362,6 +362,21 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(cons
   return registry_->HoldFiles(std::move(chain), at, held);
 }
 
+absl::StatusOr<PackHold> CommittedState::HoldPacks(absl::Span<const RepositoryId> ids,
+                                                   const PackRequest& request) {
+  if (gate() == nullptr) return nullptr;
+  std::vector<RepositoryId> all;
+  absl::Status failure;
+  const wal::Lsn at = registry_->Enter();
+  for (const RepositoryId& id : ids)
+    std::ranges::copy(ChainOf(id, at, &failure), std::back_inserter(all));
+  registry_->Leave(at);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  std::ranges::sort(all);
+  all.erase(std::unique(all.begin(), all.end()), all.end());
+  return gate()->Hold(all, request);
+}
+
 int64_t CommittedState::DropReplacedVersions() {
   int64_t dropped = rows_->DropReplacedVersions();
   for (const auto& state : repositories_->Dirty()) dropped += state->DropReplacedVersions();

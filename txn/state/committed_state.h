@@ -16,6 +16,7 @@
 #include "storage/kv/metadata_store.h"
 #include "txn/state/condemned_files.h"
 #include "txn/state/inventory_table.h"
+#include "txn/state/pack_gate.h"
 #include "txn/state/publisher.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"
@@ -102,6 +103,13 @@ class CommittedState {
   // result exists. The caller has a snapshot in use that is not newer than `at`.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
                                                               Held held = Held::kFiles);
+  // Null unless the store uses a bucket.
+  PackGate* gate() const { return gate_.load(std::memory_order_acquire); }
+  void set_gate(PackGate* gate) { gate_.store(gate); }
+  // Passes the gate for the repositories and the pools that they have now. The result is null
+  // without a gate. Errors: those of PackGate::Hold().
+  absl::StatusOr<PackHold> HoldPacks(absl::Span<const RepositoryId> ids,
+                                     const PackRequest& request);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
 
   wal::Lsn committed_lsn() const { return publisher_->committed_lsn(); }
@@ -136,6 +144,7 @@ class CommittedState {
   std::unique_ptr<RepositoryTable> repositories_;
   std::unique_ptr<Publisher> publisher_;
   std::shared_ptr<SnapshotRegistry> registry_;
+  std::atomic<PackGate*> gate_{nullptr};
   std::atomic<int64_t> overlay_bytes_{0};
   std::atomic<uint64_t> unlinks_{0};
   std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge

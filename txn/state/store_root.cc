@@ -186,6 +186,7 @@ absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {
   const absl::Status raised = RaiseStoredLevel(*fs_, level, /*rewrite=*/has_raise_failed_);
   has_raise_failed_ = !raised.ok();
   REPOTXN_RETURN_IF_ERROR(raised);
+  if (level >= wal::kBucketFormatLevel) evictable_.Enable();
   format_level_.store(level);
   return absl::OkStatus();
 }

@@ -11,6 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "txn/state/disk_space.h"
+#include "txn/state/evictable_file_system.h"
 #include "txn/state/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
@@ -24,7 +25,10 @@ class StoreRoot {
   StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
             const StoreOptions& options)
       : owned_file_system_(std::move(owned)),
-        fs_(environment.file_system),
+        evictable_(environment.file_system, !options.bucket.url.empty() ||
+                                                options.bucket.bucket != nullptr ||
+                                                options.bucket.cache_bytes > 0),
+        fs_(&evictable_),
         clock_(environment.clock),
         random_(environment.random),
         options_(options),
@@ -53,6 +57,7 @@ class StoreRoot {
   absl::Status CheckNotClosed() const;
 
   storage::FileSystem* file_system() const { return fs_; }
+  EvictableFileSystem* evictable() { return &evictable_; }
   storage::Clock* clock() const { return clock_; }
   storage::Random* random() const { return random_; }
   const StoreOptions& options() const { return options_; }
@@ -76,6 +81,7 @@ class StoreRoot {
   absl::Status WriteCleanMarker(const wal::LogPosition& position);
 
   const std::shared_ptr<storage::FileSystem> owned_file_system_;
+  EvictableFileSystem evictable_;
   storage::FileSystem* const fs_;
   storage::Clock* const clock_;
   storage::Random* const random_;

@@ -29,11 +29,23 @@ FormatLevel FormatLevelOfPath(absl::string_view path) {
   return has_dot_name ? kDotPathFormatLevel : kBaseFormatLevel;
 }
 
+bool IsBucketOperation(const Operation& operation) {
+  const auto is_record = [](const auto* op) {
+    return op != nullptr && op->partition == kNameSpacePartition &&
+           absl::StartsWith(op->key, kBucketKeyPrefix);
+  };
+  return is_record(std::get_if<PutKey>(&operation)) ||
+         is_record(std::get_if<DeleteKey>(&operation));
+}
+
 FormatLevel FormatLevelOf(RefFormat format) {
   return format == RefFormat::kReftable ? kReftableFormatLevel : kBaseFormatLevel;
 }
 
 FormatLevel FormatLevelOf(const Manifest& manifest) {
+  // Such an entry has no other operations.
+  if (!manifest.operations.empty() && IsBucketOperation(manifest.operations.front()))
+    return kBucketFormatLevel;
   if (!manifest.note.inventories.empty()) return kInventoryFormatLevel;
   FormatLevel level = manifest.note.ref_formats.empty() ? kBaseFormatLevel : kReftableFormatLevel;
   for (const Operation& operation : manifest.operations) {

@@ -27,7 +27,13 @@ inline constexpr FormatLevel kDotPathFormatLevel = 2;
 inline constexpr FormatLevel kReftableFormatLevel = 3;
 // An entry may carry the inventory of a repository.
 inline constexpr FormatLevel kInventoryFormatLevel = 4;
-inline constexpr FormatLevel kNewestFormatLevel = kInventoryFormatLevel;
+// Packs may be in a bucket instead of on the disk, and an entry may record that.
+inline constexpr FormatLevel kBucketFormatLevel = 5;
+inline constexpr FormatLevel kNewestFormatLevel = kBucketFormatLevel;
+
+// The logged keys that are records about a bucket (txn/format/bundle.h) begin like this.
+inline constexpr absl::string_view kBucketKeyPrefix = "b";
+bool IsBucketOperation(const Operation& operation);
 
 // The lowest level that can record the path of a repository or group.
 FormatLevel FormatLevelOfPath(absl::string_view path);

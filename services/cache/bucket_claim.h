@@ -1,0 +1,64 @@
+// Decides whether this node may write to the bucket and delete from it, without conditional writes.
+//
+// The owner works in *sessions*. It logs a new one when it begins and then periodically, and writes
+// an empty object of that name, the *claim*. An object has its session in its name, and can be
+// recorded only while that is current. So a late upload is never recorded, and an unrecorded object
+// of an earlier session is garbage for good.
+//
+// A store that was restored from a backup has a generation of its own. A plain copy of a directory
+// has the same one, and would delete what the other still needs. Two checks stop that. The copy is
+// not at the recorded *home*, unless it is an image of the whole machine or a cluster. And once
+// both have run, each finds a claim that its own log does not know. Then neither deletes until an
+// operator chooses.
+//
+// Thread-compatible. The arguments must outlive it.
+#ifndef REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_
+#define REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "services/cache/store_bucket.h"
+
+namespace repotxn::txn::cache {
+
+class BucketClaim {
+ public:
+  BucketClaim(BucketRecords* records, StoreBucket* bucket, bool is_cluster)
+      : records_(records), bucket_(bucket), is_cluster_(is_cluster) {}
+
+  enum class Want : uint8_t {
+    kSession,  // Keeps the present one until it is due.
+    kNewSession,
+    kAttach,   // Also if the bucket was detached.
+    kSoleUse,  // Makes this directory the home, and deletes the claims of others.
+  };
+  // Whether Ensure() has a bucket to work with.
+  absl::StatusOr<bool> IsWanted();
+  // Returns the attachment, whose current session is this object's. Attaches a configured bucket
+  // that is new to the store, and calls off an unfinished detachment.
+  absl::StatusOr<Attachment> Ensure(Want want, const storage::CancellationToken& cancel);
+  // kFailedPrecondition if another copy of the store may use the same objects.
+  absl::Status CheckSoleUse(const Attachment& attachment, const storage::CancellationToken& cancel);
+  // Removes the records of a bucket that is detached.
+  absl::Status DropRecords();
+
+ private:
+  absl::StatusOr<std::string> Home();
+  absl::StatusOr<Attachment> Attach(const std::optional<Attachment>& before,
+                                    const storage::CancellationToken& cancel);
+  absl::StatusOr<Attachment> Renew(const Attachment& before, Want want,
+                                   const storage::CancellationToken& cancel);
+
+  BucketRecords* const records_;
+  StoreBucket* const bucket_;
+  const bool is_cluster_;
+  std::string session_;  // The last that this object has logged.
+  bool has_claim_ = false;
+};
+
+}  // namespace repotxn::txn::cache
+
+#endif  // REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_

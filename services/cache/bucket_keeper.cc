@@ -1,0 +1,305 @@
+#include "services/cache/bucket_keeper.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
+#include "storage/bucket/bucket_file.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::cache {
+namespace {
+
+constexpr size_t kUploadsAtOnce = 4;
+// A round of the background begins no upload after this time, so that other work gets a turn.
+constexpr absl::Duration kUploadRoundMax = absl::Seconds(30);
+constexpr absl::Duration kFailedUploadPause = absl::Minutes(1);
+constexpr size_t kCacheProblemsListedMax = 10;
+
+}  // namespace
+
+absl::Status BucketKeeper::InTurn(const storage::CancellationToken& cancel,
+                                  absl::FunctionRef<absl::Status()> work) {
+  {
+    const storage::WaitLimit limit{.cancellation = cancel};
+    const storage::CancellationWaker waker(limit, &mutex_, &turn_ended_);
+    const storage::MutexLock lock(&mutex_);
+    ++awaiting_turn_;
+    while (is_turn_taken_ && limit.Check().ok()) turn_ended_.Wait(&mutex_);
+    --awaiting_turn_;
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
+    is_turn_taken_ = true;
+  }
+  const absl::Cleanup end = [this] {
+    const storage::MutexLock lock(&mutex_);
+    is_turn_taken_ = false;
+    turn_ended_.SignalAll();
+  };
+  return work();
+}
+
+void BucketKeeper::Suspect(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  suspects_.insert(id);
+}
+
+absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
+                                     const CacheControl& control) {
+  const StoreRoot& root = records_->root();
+  REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
+                           claim_.Ensure(BucketClaim::Want::kSession, control.cancellation));
+  const absl::Time due = waits_to_settle ? root.clock()->Now() : absl::InfiniteFuture();
+  const absl::Duration begun = root.clock()->Monotonic();
+  std::vector<RepositoryId> ids = table_->Due(due);
+  {
+    const std::set<RepositoryId> all(ids.begin(), ids.end());
+    const storage::MutexLock lock(&mutex_);
+    auto& failed = failed_uploads_;
+    std::erase_if(failed, [&](const auto& each) {
+      return !is_paced || each.second.retry_at <= begun || !all.contains(each.first);
+    });
+    std::erase_if(ids, [&failed](const RepositoryId& id) { return failed.contains(id); });
+  }
+  absl::Status of_one;  // Guarded by the mutex.
+  const auto caller = std::this_thread::get_id();
+  REPOTXN_RETURN_IF_ERROR(ForEachInParallel(
+      ids.size(), root.options().background_thread ? kUploadsAtOnce : 1,
+      [&](size_t i) -> absl::Status {
+        REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = control.cancellation}.Check());
+        if (is_paced) {
+          const bool is_over = root.clock()->Monotonic() - begun > kUploadRoundMax;
+          const storage::MutexLock lock(&mutex_);
+          if (is_over || awaiting_turn_ > 0) return absl::OkStatus();
+        }
+        if (std::this_thread::get_id() == caller)
+          storage::ReportProgress(control.progress, {"uploading repositories",
+                                                     static_cast<int64_t>(i), std::ssize(ids)});
+        before_upload_(ids[i]);
+        absl::Status status = uploader_.Sync(
+            attachment, ids[i], due - records_->options().settle_time, control.cancellation);
+        if (status.ok() || !records_->refusal().ok()) return status;
+        // One damaged repository must not hold up the others. So the claim is written again, to see
+        // whether the fault is the bucket's.
+        REPOTXN_RETURN_IF_ERROR(storage::PutBytes(
+            *bucket_, attachment.claims() + attachment.sessions.back(), "", control.cancellation));
+        std::string text =
+            absl::StrCat("cannot upload ", records_->NameOf(ids[i]), ": ", status.message());
+        const absl::Duration pause =
+            absl::IsDataLoss(status) ? kFailedUploadPause : 5 * records_->options().interval;
+        const storage::MutexLock lock(&mutex_);
+        of_one.Update({status.code(), text});
+        failed_uploads_[ids[i]] = {std::move(text), root.clock()->Monotonic() + pause};
+        return absl::OkStatus();
+      }));
+  return is_paced ? absl::OkStatus() : of_one;
+}
+
+absl::Status BucketKeeper::Collect(const storage::CancellationToken& cancel) {
+  REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
+                           claim_.Ensure(BucketClaim::Want::kSession, cancel));
+  // The status shows another copy of the store even while there is nothing to delete.
+  REPOTXN_RETURN_IF_ERROR(claim_.CheckSoleUse(attachment, cancel));
+  absl::Status status = collector_.DeleteDue(attachment, cancel);
+  const absl::Duration period =
+      std::clamp(records_->options().grace, absl::Seconds(10), absl::Hours(24));
+  if (absl::AbsDuration(records_->root().clock()->Now() - attachment.swept_at) >= period)
+    status.Update(collector_.Sweep(cancel));
+  return status;
+}
+
+absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationToken& cancel) {
+  const BucketCacheOptions& options = records_->options();
+  std::set<RepositoryId> suspects;
+  absl::Status status = InTurn(cancel, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, claim_.IsWanted());
+    if (!is_wanted || !records_->refusal().ok()) {
+      const storage::MutexLock lock(&mutex_);
+      upload_failure_ = deletion_failure_ = absl::OkStatus();
+      failed_uploads_.clear();
+      losses_.clear();
+      return absl::OkStatus();
+    }
+    // Other nodes cannot ask for uploads, so the backlog is kept well below the size of a cache.
+    const bool is_hurried =
+        is_hurried_.exchange(false) ||
+        (options.cache_bytes > 0 && table_->totals().backlog > options.cache_bytes / 4);
+    absl::Status uploaded = UploadDue(!is_hurried, is_paced, {.cancellation = cancel});
+    std::optional<absl::Status> collected;
+    // A full bucket refuses uploads until something is deleted.
+    const absl::Duration now = records_->root().clock()->Monotonic();
+    if ((uploaded.ok() || absl::IsResourceExhausted(uploaded)) &&
+        (!is_paced || now >= collect_at_)) {
+      collect_at_ = now + std::min(options.grace / 4, absl::Minutes(1));
+      collected = Collect(cancel);
+    }
+    const storage::MutexLock lock(&mutex_);
+    upload_failure_ = uploaded;
+    if (collected) uploaded.Update(deletion_failure_ = *collected);
+    if (upload_failure_.ok()) suspects.swap(suspects_);
+    return uploaded;
+  });
+  for (const RepositoryId& id : suspects) {
+    const absl::Status checked =
+        CheckCopies(id, PackGate::Check::kRepair, nullptr, cancel).status();
+    if (!checked.ok()) Suspect(id);
+    status.Update(checked);
+  }
+  return status;
+}
+
+absl::StatusOr<int64_t> BucketKeeper::Upload(const CacheControl& control) {
+  const int64_t before = uploader_.uploaded_bytes();
+  REPOTXN_RETURN_IF_ERROR(meter_->MeasureAll(control.cancellation));
+  REPOTXN_RETURN_IF_ERROR(InTurn(control.cancellation, [&] {
+    return UploadDue(/*waits_to_settle=*/false, /*is_paced=*/false, control);
+  }));
+  if (const auto id = table_->FindStuck()) {
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, records_->ReadHoldings(*id));
+    if (holdings.exists && !holdings.inventory)
+      return absl::FailedPreconditionError(
+          absl::StrCat("cannot upload ", records_->NameOf(*id), ": it has no inventory yet"));
+  }
+  return uploader_.uploaded_bytes() - before;
+}
+
+absl::Status BucketKeeper::Ensure(BucketClaim::Want want,
+                                  const storage::CancellationToken& cancel) {
+  return InTurn(cancel, [&] {
+    REPOTXN_RETURN_IF_ERROR(claim_.Ensure(want, cancel).status());
+    collect_at_ = absl::ZeroDuration();
+    const storage::MutexLock lock(&mutex_);
+    deletion_failure_ = absl::OkStatus();
+    return absl::OkStatus();
+  });
+}
+
+absl::Status BucketKeeper::Detach(const CacheControl& control) {
+  return InTurn(control.cancellation, [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(records_->refusal());
+    REPOTXN_ASSIGN_OR_RETURN(const auto before, records_->ReadAttachment());
+    if (!before) return absl::FailedPreconditionError("no bucket is attached");
+    if (before->state != Attachment::State::kDetached) {
+      Attachment detaching = *before;
+      detaching.state = Attachment::State::kDetaching;
+      REPOTXN_RETURN_IF_ERROR(records_->ReplaceAttachment(before, detaching));
+      absl::Status filled = peers_->FillAll(control);
+      // A new owner calls the detachment off with a new session, after which nodes may evict.
+      Attachment after = detaching;
+      after.state = filled.ok() ? Attachment::State::kDetached : Attachment::State::kAttached;
+      filled.Update(records_->ReplaceAttachment(detaching, after));
+      REPOTXN_RETURN_IF_ERROR(filled);
+    }
+    REPOTXN_RETURN_IF_ERROR(claim_.DropRecords());
+    // A node that joined at the last moment has trusted the records.
+    return peers_->is_cluster() ? peers_->FillAll(control) : absl::OkStatus();
+  });
+}
+
+absl::StatusOr<std::optional<FileDamage>> BucketKeeper::Mend(
+    const RepositoryId& id, const Bundle& bad, const absl::Status& fault, PackGate::Check check,
+    const storage::CancellationToken& cancel) {
+  const std::string stem = bad.stem();
+  FileDamage finding{
+      IsPackStem(stem) ? objects::PackFileName(stem, objects::PathKind::kPack) : stem,
+      absl::StrCat(kCopyInBucket, fault.message(), " (", bad.object, ")")};
+  REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
+  evictor_->Doubt(bad.object);
+  if (check < PackGate::Check::kRepair) return finding;
+  const absl::Status replaced = InTurn(cancel, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
+                             claim_.Ensure(BucketClaim::Want::kSession, cancel));
+    return uploader_.Replace(attachment, id, bad, cancel);
+  });
+  if (!absl::IsDataLoss(replaced)) {
+    REPOTXN_RETURN_IF_ERROR(replaced);
+    storage::LogWarning(absl::StrCat("uploaded ", stem, " of repository ", id.ToHex(),
+                                     " again: ", finding.problem));
+    return std::nullopt;
+  }
+  if (check == PackGate::Check::kAccept || !IsPackStem(stem))
+    REPOTXN_RETURN_IF_ERROR(records_->files().Unmark(id, stem));
+  if (!IsPackStem(stem)) {
+    // Housekeeping writes a derived file anew.
+    REPOTXN_RETURN_IF_ERROR(records_->Commit([&](wal::Lsn, RecordEdit* edit) {
+      edit->Delete(UploadedKey(id, stem));
+      return absl::OkStatus();
+    }));
+    return std::nullopt;
+  }
+  absl::StrAppend(&finding.problem, ", and no disk has it");
+  return finding;
+}
+
+absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
+    const RepositoryId& id, PackGate::Check check, const PackGate::Pacer& pacer,
+    const storage::CancellationToken& cancel) {
+  PackGate::Checked checked;
+  const bool reads = check != PackGate::Check::kSizes;
+  REPOTXN_ASSIGN_OR_RETURN(const auto attachment, records_->ReadAttachment());
+  if (!attachment || attachment->state == Attachment::State::kDetached ||
+      (reads && !records_->refusal().ok()))
+    return checked;
+  REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_->ReadUploaded(id));
+  std::map<std::string, storage::BucketObject> listed;
+  if (!reads && !uploaded.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(listed, bucket_->ListOf(*attachment, id, cancel));
+  }
+  for (const auto& [stem, bundle] : uploaded) {
+    const storage::BucketObject& seen = listed[bundle.object];
+    if (seen.size == bundle.bytes() && seen.modified == bundle.stored_at) continue;
+    const absl::Status fault = VerifyObject(*bucket_, bundle, cancel, pacer);
+    if (fault.ok()) continue;
+    if (!absl::IsDataLoss(fault)) return fault;
+    // The pack may have been removed, or its object replaced, during the check.
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
+    if (now.Uploaded(stem) == nullptr || now.Uploaded(stem)->object != bundle.object) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto finding, Mend(id, bundle, fault, check, cancel));
+    if (finding) checked.damage.push_back(*finding);
+    if (!finding) ++checked.repaired;
+  }
+  if (check < PackGate::Check::kRepair) return checked;
+  const std::string name = records_->NameOf(id);
+  const storage::MutexLock lock(&mutex_);
+  losses_.erase(id);
+  if (!checked.damage.empty() && check == PackGate::Check::kRepair)
+    losses_[id] = absl::StrCat(name, " has lost ", checked.damage.front().file, ": ",
+                               checked.damage.front().problem);
+  return checked;
+}
+
+absl::Status BucketKeeper::Search(BucketSearch* search, bool deletes,
+                                  const storage::CancellationToken& cancel) {
+  return InTurn(cancel, [&] { return collector_.Search(search, deletes, cancel); });
+}
+
+bool BucketKeeper::are_uploads_working() const {
+  const storage::MutexLock lock(&mutex_);
+  return upload_failure_.ok() && failed_uploads_.empty();
+}
+
+void BucketKeeper::AddTo(CacheStatus* status) const {
+  status->uploaded_bytes = uploader_.uploaded_bytes();
+  status->deleted_bytes = collector_.deleted_bytes();
+  const auto add = [status](std::string text) {
+    if (status->problems.size() < kCacheProblemsListedMax)
+      status->problems.push_back(std::move(text));
+  };
+  std::map<RepositoryId, std::string> losses;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!upload_failure_.ok())
+      add(absl::StrCat("nothing is uploaded: ", upload_failure_.message()));
+    if (!deletion_failure_.ok())
+      add(absl::StrCat("nothing is deleted from the bucket: ", deletion_failure_.message()));
+    for (const auto& [id, failure] : failed_uploads_) add(failure.text);
+    losses = losses_;
+  }
+  for (const auto& [id, text] : losses) {
+    if (records_->Open(id).value_or(nullptr) != nullptr) add(text);
+  }
+}
+
+}  // namespace repotxn::txn::cache

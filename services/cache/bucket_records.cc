@@ -1,0 +1,209 @@
+#include "services/cache/bucket_records.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "locks/verdict.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::cache {
+namespace {
+
+constexpr int kRecordsPerPage = 256;
+constexpr int kRecordAttemptsMax = 8;
+
+}  // namespace
+
+bool Holdings::Names(const Bundle& bundle) const {
+  const std::string stem = bundle.stem();
+  return exists &&
+         (!inventory || !IsPackStem(stem) || FilesInInventory(*inventory, stem) == bundle.files);
+}
+
+const Bundle* Holdings::Uploaded(const std::string& stem) const {
+  const auto found = uploaded.find(stem);
+  return found != uploaded.end() && Names(found->second) ? &found->second : nullptr;
+}
+
+bool Holdings::Awaits(const std::string& stem) const {
+  return exists && local.contains(stem) && Uploaded(stem) == nullptr &&
+         (!inventory || !IsPackStem(stem) || !FilesInInventory(*inventory, stem).empty());
+}
+
+void RecordEdit::Put(absl::string_view key, std::string value) {
+  keys_[std::string(key)] = std::move(value);
+}
+
+void RecordEdit::Delete(absl::string_view key) { keys_[std::string(key)] = std::nullopt; }
+
+void RecordEdit::Retire(const RepositoryId& id, const Bundle& bundle, absl::Time now) {
+  Put(RetiredKey(id, bundle.object), Encode(Retired{now, bundle.bytes(), bundle}));
+}
+
+void RecordEdit::RelyOn(const RepositoryId& id, const Bundle& bundle) {
+  for (const BundledFile& file : bundle.files) reads_.files.push_back({id, file.name});
+}
+
+void RecordEdit::RelyOnKeys(absl::string_view prefix) {
+  reads_.key_ranges.push_back(
+      {wal::kNameSpacePartition, std::string(prefix), storage::PrefixEnd(prefix)});
+}
+
+absl::StatusOr<std::optional<Attachment>> BucketRecords::ReadAttachment(At at) {
+  const ScopedSnapshot newest(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->rows()->Get(RowOfBucketKey(kAttachmentKey),
+                                                               at.value_or(newest.lsn())));
+  if (!row) return std::nullopt;
+  return DecodeAttachment(row->value);
+}
+
+absl::StatusOr<Attachment> BucketRecords::ReadAttached(At at) {
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<Attachment> attachment, ReadAttachment(at));
+  if (attachment && attachment->state == Attachment::State::kAttached)
+    return *std::move(attachment);
+  return absl::FailedPreconditionError(attachment &&
+                                               attachment->state == Attachment::State::kDetaching
+                                           ? "the bucket is being detached"
+                                           : "no bucket is attached");
+}
+
+absl::Status BucketRecords::VisitPages(
+    absl::string_view prefix, absl::FunctionRef<absl::Status(const std::vector<Row>&)> visit,
+    At at) {
+  for (std::string after;;) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const std::vector<Row> rows,
+        state_->rows()->Scan(prefix, after, at.value_or(ScopedSnapshot(state_->registry()).lsn()),
+                             kRecordsPerPage));
+    if (!rows.empty()) REPOTXN_RETURN_IF_ERROR(visit(rows));
+    if (std::ssize(rows) < kRecordsPerPage) return absl::OkStatus();
+    after = rows.back().key;
+  }
+}
+
+absl::Status BucketRecords::VisitRepositories(
+    absl::FunctionRef<absl::Status(const RepositoryId&)> visit) {
+  return VisitPages("r/", [&](const std::vector<Row>& rows) -> absl::Status {
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(row.key.substr(2)));
+      REPOTXN_RETURN_IF_ERROR(visit(id));
+    }
+    return absl::OkStatus();
+  });
+}
+
+absl::StatusOr<Bundles> BucketRecords::ReadUploaded(const RepositoryId& id, At at) {
+  Bundles bundles;
+  const auto add = [&bundles](const std::vector<Row>& rows) -> absl::Status {
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(const Bundle bundle, DecodeBundle(row.value));
+      bundles.emplace(bundle.stem(), bundle);
+    }
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitPages(RowOfBucketKey(UploadedKey(id, "")), add, at));
+  return bundles;
+}
+
+absl::StatusOr<Holdings> BucketRecords::ReadHoldings(const RepositoryId& id, At at) {
+  const ScopedSnapshot newest(state_->registry());
+  Holdings holdings;
+  REPOTXN_ASSIGN_OR_RETURN(holdings.uploaded, ReadUploaded(id, at.value_or(newest.lsn())));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at.value_or(newest.lsn())));
+  holdings.exists = row.has_value();
+  if (!row) return holdings;
+  // The row of a repository that is not open is up to date, and a pass over all must not open them.
+  const auto open = state_->repositories()->IsOpen(id) ? state_->FindState(id) : nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(holdings.inventory,
+                           open != nullptr ? open->Inventory() : state_->inventories()->Load(id));
+  REPOTXN_ASSIGN_OR_RETURN(holdings.local, files().ListBundles(id));
+  return holdings;
+}
+
+absl::StatusOr<std::vector<Bundle>> BucketRecords::CopiesOf(const RepositoryId& id,
+                                                            const std::string& stem) {
+  const ScopedSnapshot snapshot(state_->registry());
+  const absl::StatusOr<Bundle> marker = files().ReadMarker(id, stem);
+  if (!absl::IsDataLoss(marker.status())) REPOTXN_RETURN_IF_ERROR(marker.status());
+  std::vector<Bundle> copies;
+  const auto add = [&](Bundle copy) {
+    if (marker.ok() && copy.files != marker->files) return;
+    // An age that is too low only delays a prune.
+    copy.modified = marker.ok() ? marker->modified : root_->clock()->Now();
+    if (std::ranges::count(copies, copy.object, &Bundle::object) == 0)
+      copies.push_back(std::move(copy));
+  };
+  // After a repair, the record names another object than the marker does.
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto row, state_->rows()->Get(RowOfBucketKey(UploadedKey(id, stem)), snapshot.lsn()));
+  if (row) {
+    REPOTXN_ASSIGN_OR_RETURN(Bundle recorded, DecodeBundle(row->value));
+    add(std::move(recorded));
+  }
+  if (marker.ok()) add(*marker);
+  if (copies.empty()) return marker.status();
+  const auto add_retired = [&](const std::vector<Row>& rows) -> absl::Status {
+    for (const Row& each : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(Retired retired, DecodeRetired(each.value));
+      if (retired.bundle) add(*std::move(retired.bundle));
+    }
+    return absl::OkStatus();
+  };
+  if (!row)
+    REPOTXN_RETURN_IF_ERROR(
+        VisitPages(RowOfBucketKey(RetiredKey(id, "")), add_retired, snapshot.lsn()));
+  return copies;
+}
+
+absl::Status BucketRecords::Commit(absl::FunctionRef<absl::Status(wal::Lsn at, RecordEdit*)> fill) {
+  for (int attempt = 1;; ++attempt) {
+    const ScopedSnapshot snapshot(state_->registry());
+    RecordEdit edit;
+    REPOTXN_RETURN_IF_ERROR(fill(snapshot.lsn(), &edit));
+    if (edit.keys_.empty()) return absl::OkStatus();
+    edit.reads_.keys.push_back({wal::kNameSpacePartition, std::string(kAttachmentKey)});
+    wal::Manifest manifest = pipeline_->NewOwnManifest();
+    for (auto& [key, value] : edit.keys_) {
+      if (value) {
+        manifest.operations.emplace_back(
+            wal::PutKey{wal::kNameSpacePartition, key, *std::move(value)});
+      } else {
+        manifest.operations.emplace_back(wal::DeleteKey{wal::kNameSpacePartition, key});
+      }
+    }
+    REPOTXN_DCHECK(std::ranges::all_of(manifest.operations, wal::IsBucketOperation));
+    auto commit = std::make_unique<PendingCommit>();
+    commit->snapshot_lsn = snapshot.lsn();
+    absl::Status status =
+        pipeline_->CommitOwn(manifest, std::move(commit), std::move(edit.reads_)).status;
+    if (!absl::IsAborted(status) || attempt == kRecordAttemptsMax) return status;
+    if (const auto conflict = locks::ConflictDetailOf(status))
+      pipeline_->AwaitWinner(conflict->conflicting_lsn, {});
+  }
+}
+
+absl::Status BucketRecords::ReplaceAttachment(const std::optional<Attachment>& before,
+                                              const Attachment& after) {
+  return Commit([&](wal::Lsn at, RecordEdit* edit) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto now, ReadAttachment(at));
+    if ((now ? Encode(*now) : "") != (before ? Encode(*before) : ""))
+      return absl::AbortedError("another node has taken over the bucket meanwhile");
+    edit->Put(kAttachmentKey, Encode(after));
+    return absl::OkStatus();
+  });
+}
+
+absl::StatusOr<std::shared_ptr<RepositoryState>> BucketRecords::Open(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto row,
+                           state_->RowOf(id, ScopedSnapshot(state_->registry()).lsn()));
+  return row ? state_->OpenState(id, *row) : nullptr;
+}
+
+std::string BucketRecords::NameOf(const RepositoryId& id) {
+  const auto row = state_->RowOf(id, ScopedSnapshot(state_->registry()).lsn());
+  return row.ok() && *row ? (*row)->path : id.ToHex();
+}
+
+}  // namespace repotxn::txn::cache

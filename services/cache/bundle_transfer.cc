@@ -1,0 +1,186 @@
+#include "services/cache/bundle_transfer.h"
+
+#include <algorithm>
+#include <memory>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "objects/read/file_check.h"
+#include "storage/base/check.h"
+#include "storage/bucket/bucket_file.h"
+#include "storage/fs/file_digest.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn::cache {
+
+Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& cancel) {
+  return [bucket, cancel](const Bundle& bundle, Sink sink) {
+    absl::Status taken;
+    const auto take = [&](absl::string_view bytes) { return taken = sink(bytes); };
+    absl::Status status = bucket->Get(bundle.object, 0, bundle.bytes(), take, cancel);
+    REPOTXN_RETURN_IF_ERROR(taken);
+    if (absl::IsNotFound(status)) return absl::DataLossError("is missing");
+    return absl::IsOutOfRange(status) ? absl::DataLossError("is too short") : status;
+  };
+}
+
+Source FromDisk(storage::FileSystem* fs, const RepositoryId& id) {
+  return [fs, id](const Bundle& bundle, Sink sink) -> absl::Status {
+    for (const BundledFile& each : bundle.files) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto file,
+                               fs->OpenForRead(layout::RepositoryDirectory(id) / each.name));
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file->Size());
+      if (size != each.content.size) return absl::DataLossError("has the wrong size");
+      std::string buffer(static_cast<size_t>(std::min<int64_t>(size, 256 << 10)), '\0');
+      for (int64_t offset = 0; offset < size; offset += std::ssize(buffer)) {
+        REPOTXN_ASSIGN_OR_RETURN(const size_t got, file->ReadAt(offset, absl::MakeSpan(buffer)));
+        REPOTXN_RETURN_IF_ERROR(sink(absl::string_view(buffer.data(), got)));
+      }
+    }
+    return absl::OkStatus();
+  };
+}
+
+absl::Status ReadChecked(
+    const Bundle& bundle, const Source& source,
+    absl::FunctionRef<absl::Status(size_t file, absl::string_view bytes)> take) {
+  const auto differs = [] { return absl::DataLossError("differs from what was committed"); };
+  size_t file = 0;
+  int64_t done = 0;
+  storage::Sha256Stream digest;
+  REPOTXN_RETURN_IF_ERROR(source(bundle, [&](absl::string_view bytes) -> absl::Status {
+    for (; file < bundle.files.size(); ++file) {
+      const InventoryItem& content = bundle.files[file].content;
+      const absl::string_view piece = bytes.substr(0, static_cast<size_t>(content.size - done));
+      bytes.remove_prefix(piece.size());
+      digest.Update(piece);
+      REPOTXN_RETURN_IF_ERROR(take(file, piece));
+      done += std::ssize(piece);
+      if (done < content.size) break;
+      done = 0;
+      if (std::exchange(digest, {}).Finish() != content.sha256() &&
+          !REPOTXN_PLANT("cache.unchecked_bytes"))
+        return differs();
+    }
+    return bytes.empty() ? absl::OkStatus() : differs();
+  }));
+  return file == bundle.files.size() ? absl::OkStatus() : differs();
+}
+
+absl::Status VerifyObject(storage::Bucket& bucket, const Bundle& bundle,
+                          const storage::CancellationToken& cancel,
+                          const std::function<absl::Status(int64_t)>& pacer) {
+  const auto read = [&] {
+    return ReadChecked(bundle, FromBucket(&bucket, cancel), [&](size_t, absl::string_view bytes) {
+      return pacer ? pacer(std::ssize(bytes)) : absl::OkStatus();
+    });
+  };
+  absl::Status status = read();
+  return absl::IsDataLoss(status) ? read() : status;
+}
+
+std::string NewToken(storage::Random& random) { return storage::NewId<StoreId>(random).ToHex(); }
+
+absl::StatusOr<Attachment> NewAttachment(storage::Bucket& bucket, storage::Random& random,
+                                         absl::Time now, const storage::CancellationToken& cancel) {
+  Attachment attachment;
+  attachment.url = bucket.url();
+  attachment.generation = NewToken(random);
+  attachment.sessions = {NewToken(random)};
+  attachment.renewed_at = attachment.swept_at = now;
+  REPOTXN_RETURN_IF_ERROR(
+      storage::PutBytes(bucket, attachment.claims() + attachment.sessions.back(), "", cancel));
+  return attachment;
+}
+
+absl::StatusOr<Bundle> DescribeFiles(storage::FileSystem& fs, const RepositoryId& id,
+                                     const std::string& stem) {
+  Bundle bundle;
+  for (std::string& name : FilesOfStem(stem)) {
+    const storage::StorePath path = layout::RepositoryDirectory(id) / name;
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyObjectFile(fs, path, name));
+    REPOTXN_ASSIGN_OR_RETURN(const auto file, fs.OpenForRead(path));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const storage::FileDigest digest,
+        storage::ReadThrough(*file, [](absl::string_view) { return absl::OkStatus(); }));
+    bundle.files.push_back({std::move(name), InventoryItem::OfDigest(digest.size, digest.sha256)});
+  }
+  REPOTXN_DCHECK(!bundle.files.empty());
+  return bundle;
+}
+
+absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& attachment,
+                                    storage::Random& random, const RepositoryId& id, Bundle bundle,
+                                    const Source& source,
+                                    const storage::CancellationToken& cancel) {
+  const std::string stem = bundle.stem();
+  std::string object =
+      absl::StrCat(attachment.prefix(), id.ToHex(), "/", attachment.sessions.back(), "-",
+                   NewToken(random).substr(0, 16), "-", stem.substr(stem.rfind('/') + 1));
+  REPOTXN_ASSIGN_OR_RETURN(const auto upload, bucket.Put(object, cancel));
+  REPOTXN_RETURN_IF_ERROR(ReadChecked(
+      bundle, source, [&](size_t, absl::string_view bytes) { return upload->Append(bytes); }));
+  REPOTXN_RETURN_IF_ERROR(upload->Finish());
+  bundle.object = std::move(object);
+  // The time comes first, so that it cannot be that of a change after the reading.
+  const auto stored = storage::StatObject(bucket, bundle.object, cancel);
+  absl::Status verified = stored.status();
+  if (stored.ok() && !REPOTXN_PLANT("cache.unverified_upload"))
+    verified = VerifyObject(bucket, bundle, cancel);
+  if (absl::IsDataLoss(verified) || absl::IsNotFound(verified)) {
+    // Nothing names the object, and a bucket that damages every upload would collect them.
+    REPOTXN_RETURN_IF_ERROR(bucket.Delete(bundle.object, cancel));
+    return absl::UnavailableError(
+        absl::StrCat(bucket.url(), " did not return ", bundle.object, " as it was uploaded"));
+  }
+  REPOTXN_RETURN_IF_ERROR(verified);
+  bundle.stored_at = stored->modified;
+  return bundle;
+}
+
+absl::Status WriteBundle(storage::FileSystem& fs, const storage::StorePath& directory,
+                         const Bundle& bundle, const Source& source, std::atomic<int64_t>* done) {
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, directory));
+  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(directory));
+  std::vector<storage::StorePath> paths;
+  std::vector<std::unique_ptr<storage::WritableFile>> files;
+  for (const BundledFile& file : bundle.files) {
+    paths.push_back(directory / file.name.substr(file.name.rfind('/') + 1));
+    REPOTXN_ASSIGN_OR_RETURN(files.emplace_back(),
+                             fs.OpenForWrite(paths.back(), storage::OpenMode::kCreateNew, 0444));
+  }
+  REPOTXN_RETURN_IF_ERROR(ReadChecked(bundle, source, [&](size_t file, absl::string_view bytes) {
+    *done += std::ssize(bytes);
+    return files[file]->Append(bytes);
+  }));
+  for (size_t i = 0; i < files.size(); ++i) {
+    REPOTXN_RETURN_IF_ERROR(files[i]->Close());
+    REPOTXN_RETURN_IF_ERROR(fs.SetModified(paths[i], bundle.modified));
+  }
+  // After a crash, a file that has its name is believed.
+  return REPOTXN_PLANT("cache.unsynced_download") ? absl::OkStatus() : fs.SyncFiles(paths);
+}
+
+absl::Status ForEachInParallel(size_t count, size_t threads,
+                               absl::FunctionRef<absl::Status(size_t)> work) {
+  std::vector<absl::Status> results(count);
+  std::atomic<size_t> next{0};
+  const auto run = [&] {
+    for (size_t i = next++; i < count; i = next++) {
+      results[i] = work(i);
+      if (!results[i].ok()) next = count;
+    }
+  };
+  {
+    std::vector<std::jthread> helpers;
+    while (helpers.size() + 1 < std::min(count, threads)) helpers.emplace_back(run);
+    run();
+  }
+  for (const absl::Status& result : results) REPOTXN_RETURN_IF_ERROR(result);
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn::cache

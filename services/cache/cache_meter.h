@@ -1,0 +1,46 @@
+// Keeps the CacheTable in step with the log and the disk. Thread-safe. The arguments must outlive
+// it.
+#ifndef REPOTXN_SERVICES_CACHE_CACHE_METER_H_
+#define REPOTXN_SERVICES_CACHE_CACHE_METER_H_
+
+#include <atomic>
+#include <cstdint>
+#include <string>
+
+#include "services/cache/bucket_records.h"
+#include "services/cache/cache_table.h"
+
+namespace repotxn::txn::cache {
+
+// What a repository takes, and when it next needs the owner. Pure.
+Usage UsageOf(const Holdings& holdings, absl::Duration settle_time);
+
+class CacheMeter {
+ public:
+  CacheMeter(BucketRecords* records, CacheTable* table) : records_(records), table_(table) {}
+
+  // Called for each entry before it becomes visible. Does no I/O. Returns the bytes that it adds.
+  int64_t NoteEntry(const EntryEffects& effects, wal::Lsn lsn);
+
+  // After an error, the repository is measured again later.
+  absl::Status Measure(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Measures what has changed, and the next repositories of the pass that follows the start.
+  absl::Status Advance() ABSL_LOCKS_EXCLUDED(pass_mutex_);
+  // Also completes that pass.
+  absl::Status MeasureAll(const storage::CancellationToken& cancel);
+  bool has_passed() const { return has_passed_.load(); }
+
+ private:
+  BucketRecords* const records_;
+  CacheTable* const table_;
+  // Held by Advance(), so that its caller can rely on the changes that another has taken.
+  storage::Mutex pass_mutex_{storage::MutexRank::kLifecycle};
+  std::string pass_after_ ABSL_GUARDED_BY(pass_mutex_);
+  std::atomic<bool> has_passed_{false};
+  // Keeps an older measurement from overwriting a newer one.
+  storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+};
+
+}  // namespace repotxn::txn::cache
+
+#endif  // REPOTXN_SERVICES_CACHE_CACHE_METER_H_

@@ -1,0 +1,356 @@
+#include "services/cache/cache_service.h"
+
+#include <functional>
+#include <optional>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/base/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::cache {
+
+CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
+                           CommitPipeline* pipeline, Checkpointer* checkpointer,
+                           RefPacker* ref_packer, Replica* replica, wal::PeerLink* link)
+    : materializer_(materializer),
+      records_(root, state, pipeline),
+      tags_(&records_, ref_packer),
+      peers_(&records_, checkpointer, replica, link,
+             {.suspect = [this](const RepositoryId& id) { keeper_.Suspect(id); },
+              .fill = std::bind_front(&CacheService::BringAllBack, this)}),
+      evictor_(&records_, &bucket_, table_.get(), &meter_, checkpointer, materializer,
+               {.before_eviction = std::bind_front(&TagPacker::Pack, &tags_),
+                .suspect = std::bind_front(&CachePeers::Suspect, &peers_),
+                .want_uploads =
+                    [this] {
+                      keeper_.Hurry();
+                      bucket_worker_.Wake();
+                    }}),
+      keeper_(&records_, &bucket_, table_.get(), &meter_, &evictor_, &peers_,
+              std::bind_front(&TagPacker::Pack, &tags_)) {
+  peers_.Start();
+}
+
+template <typename Call>
+auto CacheService::Enter(const storage::CancellationToken& cancel, Call call)
+    -> decltype(call(cancel)) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (closing_.stop_requested()) return absl::UnavailableError("store is closing");
+    ++calls_;
+  }
+  const absl::Cleanup leave = [this] {
+    const storage::MutexLock lock(&mutex_);
+    --calls_;
+    call_ended_.SignalAll();
+  };
+  StartIfInUse();
+  storage::CancellationSource either;
+  const auto stop = [&either] { either.request_stop(); };
+  const std::stop_callback on_close(closing_.get_token(), stop), on_request(cancel, stop);
+  auto result = call(either.get_token());
+  if (!result.ok() && closing_.stop_requested()) return absl::UnavailableError("store is closing");
+  return result;
+}
+
+void CacheService::RunLoop(storage::Worker& worker, absl::FunctionRef<absl::Status()> round) {
+  const absl::Duration interval = records_.options().interval;
+  absl::Duration log_at;
+  do {
+    const absl::Status status = round();
+    if (status.ok() || closing_.stop_requested()) continue;
+    if (storage::MonotonicNow() >= log_at) {
+      log_at = storage::MonotonicNow() + absl::Minutes(1);
+      storage::LogWarning(absl::StrCat("work on the bucket failed: ", status.message()));
+    }
+    // Wake-ups must not turn a failure into a busy loop.
+    worker.Sleep(interval);
+    worker.Wake();
+  } while (worker.Wait(interval));
+}
+
+void CacheService::StartIfInUse() {
+  if (!is_in_use() || has_started_.exchange(true)) return;
+  records_.state().set_gate(this);
+  materializer_->copy_views()->set_gate(this);
+  if (!records_.root().options().background_thread ||
+      records_.options().interval == absl::ZeroDuration())
+    return;
+  disk_worker_.Start([this] {
+    RunLoop(disk_worker_, [this] {
+      if (!meter_.has_passed()) disk_worker_.Wake();
+      return TendDisk(closing_.get_token());
+    });
+  });
+  bucket_worker_.Start([this] {
+    RunLoop(bucket_worker_, [this] {
+      tags_.PackSettled();
+      return keeper_.RunRound(/*is_paced=*/true, closing_.get_token());
+    });
+  });
+}
+
+void CacheService::Stop() {
+  if (closing_.request_stop()) peers_.Stop();
+  disk_worker_.Stop();
+  bucket_worker_.Stop();
+  downloads_.Stop();
+  const storage::MutexLock lock(&mutex_);
+  while (calls_ > 0) call_ended_.Wait(&mutex_);
+}
+
+void CacheService::NoteEntry(const EntryEffects& effects, wal::Lsn lsn) {
+  tags_.NoteEntry(effects);
+  const int64_t added = meter_.NoteEntry(effects, lsn);
+  const int64_t limit = records_.options().cache_bytes;
+  // Large pushes could fill the disk within one pause.
+  if (added > 0 && limit > 0 && (unmeasured_bytes_ += added) > limit / 16) disk_worker_.Wake();
+}
+
+absl::Status CacheService::TendDisk(const storage::CancellationToken& cancel) {
+  unmeasured_bytes_ = 0;
+  absl::Status status = meter_.Advance();
+  // This ends an outage, which no request tries during it.
+  if (!bucket_.outage().ok()) REPOTXN_RETURN_IF_ERROR(bucket_.CheckIsOurs(cancel));
+  // A change of the ref format peels tags. The materializer must not wait for the bucket, so it has
+  // set the repository aside.
+  RepositoryTable* const repositories = records_.state().repositories();
+  for (const auto& state : repositories->set_aside_count() > 0 ? repositories->All()
+                                                               : decltype(repositories->All())()) {
+    if (!IsEvicted(state->fault())) continue;
+    const auto hold =
+        records_.state().HoldPacks({state->id()}, {PackUse::kUpkeep, {.cancellation = cancel}});
+    const storage::MutexLock latch(state->latch());
+    status.Update(hold.ok() ? materializer_->MaterializeRepository(state.get(),
+                                                                   records_.state().committed_lsn())
+                            : hold.status());
+  }
+  status.Update(evictor_.MakeRoom(0, cancel));
+  const bool is_overfull = evictor_.IsOverfull();
+  const storage::MutexLock lock(&mutex_);
+  // A repository that has failed is left alone for some rounds.
+  if (!status.ok() || !is_overfull) eviction_failure_ = status;
+  return status;
+}
+
+absl::Status CacheService::RunRound() {
+  if (!is_in_use()) return absl::FailedPreconditionError("no bucket is attached");
+  return Enter({}, [this](const storage::CancellationToken& cancel) {
+    absl::Status status = meter_.MeasureAll(cancel);
+    tags_.PackSettled();
+    status.Update(keeper_.RunRound(/*is_paced=*/false, cancel));
+    status.Update(TendDisk(cancel));
+    return status;
+  });
+}
+
+CacheStatus CacheService::Status() {
+  using State = CacheStatus::State;
+  CacheStatus status;
+  if (!is_in_use() || closing_.stop_requested()) return status;
+  StartIfInUse();
+  const auto attachment = records_.ReadAttachment();
+  if (!attachment.ok()) status.problems.emplace_back(attachment.status().message());
+  if (attachment.ok() && *attachment) {
+    constexpr State kStates[] = {State::kAttached, State::kDetaching, State::kDetached};
+    status.state = kStates[static_cast<size_t>((*attachment)->state)];
+    status.prefix = (*attachment)->prefix();
+  } else if (bucket_.is_configured()) {
+    status.state = State::kAttaching;
+  }
+  bucket_.AddTo(&status);
+  if (status.state == State::kDetached) status.problems.clear();
+  keeper_.AddTo(&status);
+  // A store that runs no rounds has not measured anything.
+  if (!records_.root().options().background_thread ||
+      records_.options().interval == absl::ZeroDuration()) {
+    if (const absl::Status measured = meter_.MeasureAll(closing_.get_token()); !measured.ok())
+      status.problems.emplace_back(measured.message());
+  }
+  const CacheTable::Totals totals = table_->totals();
+  status.is_measured = meter_.has_passed();
+  status.cache_bytes_max = records_.options().cache_bytes;
+  status.cached_bytes = totals.bytes;
+  status.cached_repositories = totals.repositories;
+  status.backlog_bytes =
+      status.state == State::kDetached || status.state == State::kNone ? 0 : totals.backlog;
+  status.waiting = downloads_.waiting();
+  status.hits = hits_.load();
+  status.misses = misses_.load();
+  status.downloaded_bytes = downloader_.downloaded_bytes();
+  status.evicted_bytes = evictor_.evicted_bytes();
+  const storage::MutexLock lock(&mutex_);
+  if (!eviction_failure_.ok() && status.state == State::kAttached && status.is_reachable)
+    status.problems.push_back(absl::StrCat("cannot evict: ", eviction_failure_.message()));
+  return status;
+}
+
+absl::StatusOr<std::vector<RepositoryId>> CacheService::ChainOf(const RepositoryPath& path) {
+  CommittedState& state = records_.state();
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, state.IdOf(path));
+  absl::Status failure;
+  std::vector<RepositoryId> chain =
+      state.ChainOf(id, ScopedSnapshot(state.registry()).lsn(), &failure);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  REPOTXN_DCHECK(chain.front() == id);
+  return chain;
+}
+
+absl::StatusOr<bool> CacheService::IsCached(const RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(path));
+  if (!is_in_use()) return true;
+  const absl::Status held = Hold(chain, {PackUse::kIfCached}).status();
+  if (!IsEvicted(held)) REPOTXN_RETURN_IF_ERROR(held);
+  return held.ok();
+}
+
+absl::StatusOr<PackHold> CacheService::Hold(const RepositoryPath& path, absl::Time deadline,
+                                            const CacheControl& control) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(path));
+  if (!is_in_use()) return nullptr;
+  bool was_cached = true;
+  auto hold = downloads_.Hold(chain,
+                              {PackUse::kClient,
+                               {records_.root().clock(), deadline, control.cancellation},
+                               control.progress},
+                              &was_cached);
+  ++(was_cached ? hits_ : misses_);
+  return hold;
+}
+
+absl::StatusOr<PackHold> CacheService::Hold(absl::Span<const RepositoryId> ids,
+                                            const PackRequest& request) {
+  return downloads_.Hold(ids, request);
+}
+
+absl::StatusOr<int64_t> CacheService::Upload(const CacheControl& control) {
+  if (!is_in_use()) return absl::FailedPreconditionError("no bucket is attached");
+  return Enter(control.cancellation, [&](const auto& cancel) {
+    return keeper_.Upload({cancel, control.progress});
+  });
+}
+
+absl::StatusOr<int64_t> CacheService::Evict(const RepositoryPath& path) {
+  return Enter({}, [&](const storage::CancellationToken& cancel) -> absl::StatusOr<int64_t> {
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(path));
+    REPOTXN_RETURN_IF_ERROR(records_.ReadAttached().status());
+    if (!was_in_use_at_open_)
+      return absl::FailedPreconditionError(
+          "this node was started before the bucket was attached: restart it first");
+    int64_t sum = 0;
+    for (const RepositoryId& id : chain) {
+      const absl::StatusOr<int64_t> freed = evictor_.Evict(id, cancel);
+      if (id == chain.front() || !absl::IsAborted(freed.status()))
+        REPOTXN_RETURN_IF_ERROR(freed.status());
+      sum += freed.value_or(0);
+    }
+    return sum;
+  });
+}
+
+absl::Status CacheService::Attach() {
+  return Enter({}, [this](const auto& cancel) {
+    return keeper_.Ensure(BucketClaim::Want::kAttach, cancel);
+  });
+}
+
+absl::Status CacheService::Claim() {
+  return Enter({}, [this](const auto& cancel) {
+    return keeper_.Ensure(BucketClaim::Want::kSoleUse, cancel);
+  });
+}
+
+absl::Status CacheService::Detach(const CacheControl& control) {
+  return Enter(control.cancellation, [&](const auto& cancel) {
+    return keeper_.Detach({cancel, control.progress});
+  });
+}
+
+absl::StatusOr<PackHold> CacheService::BringBack(const RepositoryId& id,
+                                                 const storage::CancellationToken& cancel) {
+  // A file that was lost beside its marker has to be noticed before the marker goes.
+  table_->Hold({id}, std::nullopt);
+  table_->SetWhole(id, false);
+  table_->Release({id});
+  REPOTXN_ASSIGN_OR_RETURN(PackHold hold, Hold({id}, {PackUse::kUpkeep, {.cancellation = cancel}}));
+  REPOTXN_ASSIGN_OR_RETURN(const LocalBundles local, records_.files().ListBundles(id));
+  for (const auto& [stem, each] : local) {
+    if (each.has_marker && !each.is_evicted)
+      REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(records_.files().Unmark(id, stem)));
+  }
+  return hold;
+}
+
+absl::Status CacheService::BringAllBack(const CacheControl& control) {
+  return Enter(control.cancellation, [&](const storage::CancellationToken& cancel) {
+    storage::Progress progress{"downloading repositories"};
+    return records_.VisitRepositories([&](const RepositoryId& id) {
+      REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
+      storage::ReportProgress(control.progress, progress);
+      ++progress.done;
+      return BringBack(id, cancel).status();
+    });
+  });
+}
+
+absl::StatusOr<PackHold> CacheService::HoldForRelease(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto attachment, records_.ReadAttachment());
+  if (peers_.is_cluster() && attachment && attachment->state != Attachment::State::kDetached)
+    return absl::FailedPreconditionError(
+        "other nodes may have evicted the repository's packs: export and delete it instead");
+  return Enter({}, [&](const auto& cancel) { return BringBack(id, cancel); });
+}
+
+absl::StatusOr<std::unique_ptr<storage::ReadableFile>> CacheService::Stream(
+    const storage::StorePath& path) {
+  return downloader_.Stream(path, closing_.get_token());
+}
+
+absl::StatusOr<PackGate::Checked> CacheService::CheckCopies(const RepositoryId& id, Check check,
+                                                            const Pacer& pacer) {
+  return Enter({},
+               [&](const auto& cancel) { return keeper_.CheckCopies(id, check, pacer, cancel); });
+}
+
+std::vector<std::string> CacheService::Restore(const RepositoryId& id,
+                                               const std::vector<FileDamage>& damage) {
+  // Another node may have the files, and must not wait for the bucket's retries.
+  if (peers_.is_cluster() && !bucket_.outage().ok()) return {};
+  return downloader_.Restore(id, damage, closing_.get_token());
+}
+
+absl::Status CacheService::Search(BucketSearch* search, bool deletes,
+                                  const storage::CancellationToken& cancel) {
+  if (!is_in_use()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto attachment, records_.ReadAttachment());
+  if (!attachment) return absl::OkStatus();
+  if (attachment->state == Attachment::State::kDetached) {
+    search->other_prefixes.insert(absl::StrCat(attachment->url, "/", attachment->prefix()));
+    return absl::OkStatus();
+  }
+  return Enter(cancel, [&](const auto& either) { return keeper_.Search(search, deletes, either); });
+}
+
+bool CacheService::IsMakingRoom() {
+  const bool has_rounds = records_.root().options().background_thread &&
+                          records_.options().interval > absl::ZeroDuration();
+  if (!has_rounds || !evictor_.IsOverfull() || !bucket_.outage().ok() ||
+      !keeper_.are_uploads_working() || !records_.ReadAttached().ok())
+    return false;
+  disk_worker_.Wake();
+  return table_->CanShrink();
+}
+
+}  // namespace repotxn::txn::cache
+
+namespace repotxn::txn {
+
+absl::string_view CacheStateName(CacheStatus::State state) {
+  constexpr absl::string_view kNames[] = {"none", "attaching", "attached", "detaching", "detached"};
+  return kNames[static_cast<size_t>(state)];
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,193 @@
+#include "services/cache/evictor.h"
+
+#include <limits>
+#include <optional>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "services/cache/bundle_transfer.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::cache {
+namespace {
+
+constexpr absl::Duration kFailedEvictionPause = absl::Seconds(5);
+constexpr absl::Duration kRoomPoll = absl::Milliseconds(100);
+// How long a download waits for others to end, before it exceeds the cache size, or gives up.
+constexpr absl::Duration kCacheRoomPatience = absl::Seconds(2);
+constexpr absl::Duration kDiskRoomPatience = absl::Seconds(30);
+constexpr int64_t kNoCacheLimit = std::numeric_limits<int64_t>::max();
+
+}  // namespace
+
+void Evictor::Doubt(const std::string& object) {
+  const storage::MutexLock lock(&mutex_);
+  doubted_.insert(object);
+}
+
+bool Evictor::IsDoubted(const std::string& object) {
+  const storage::MutexLock lock(&mutex_);
+  return doubted_.contains(object);
+}
+
+absl::Status Evictor::KeepConfirmed(const RepositoryId& id, Holdings* holdings,
+                                    const storage::CancellationToken& cancel) {
+  Bundles candidates = std::exchange(holdings->uploaded, {});
+  REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment, records_->ReadAttached());
+  std::erase_if(candidates, [holdings](const auto& each) {
+    return !holdings->Names(each.second) || holdings->local[each.first].bytes == 0;
+  });
+  if (candidates.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, bucket_->ListOf(attachment, id, cancel));
+  absl::Status first_failure;
+  for (const auto& [stem, bundle] : candidates) {
+    // Derived files may differ between nodes.
+    const auto drop = [](size_t, absl::string_view) { return absl::OkStatus(); };
+    if (!IsPackStem(stem) && !ReadChecked(bundle, FromDisk(&records_->files(), id), drop).ok())
+      continue;
+    const auto found = listed.find(bundle.object);
+    const bool is_unchanged = found != listed.end() && found->second.size == bundle.bytes() &&
+                              found->second.modified == bundle.stored_at &&
+                              !IsDoubted(bundle.object);
+    const absl::Status status = is_unchanged || REPOTXN_PLANT("cache.evict_unconfirmed")
+                                    ? absl::OkStatus()
+                                    : VerifyObject(*bucket_, bundle, cancel);
+    if (status.ok()) holdings->uploaded.emplace(stem, bundle);
+    if (absl::IsDataLoss(status)) {
+      REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
+      hooks_.suspect(id);
+      first_failure.Update(absl::UnavailableError(absl::StrCat(
+          "the bucket's copy of ", stem, " ", status.message(), ", and has to be uploaded again")));
+    } else {
+      REPOTXN_RETURN_IF_ERROR(status);
+    }
+  }
+  return first_failure;
+}
+
+absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdings& confirmed) {
+  const RepositoryId& id = state->id();
+  // An entry that adds a removed pack again waits for the latch, so the files are not its own.
+  const storage::MutexLock latch(state->latch());
+  const ScopedSnapshot snapshot(records_->state().registry());
+  REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+  REPOTXN_RETURN_IF_ERROR(records_->ReadAttached(snapshot.lsn()).status());
+  REPOTXN_ASSIGN_OR_RETURN(Holdings now, records_->ReadHoldings(id, snapshot.lsn()));
+  // The work that a repository owes may need its objects.
+  if (state->packs_changed() > snapshot.lsn() || !state->fault().ok() ||
+      state->RefFormatChangedAfter(state->materialized_lsn()))
+    return absl::AbortedError("the repository is being written");
+  int64_t freed = 0;
+  for (auto [stem, bundle] : confirmed.uploaded) {
+    const Bundle* const recorded = now.Uploaded(stem);
+    const LocalBundle& local = now.local[stem];
+    if (recorded == nullptr || recorded->object != bundle.object || local.bytes == 0) continue;
+    // After a crash the pack itself may be gone already.
+    bundle.modified = local.info.size > 0 ? local.info.modified : records_->root().clock()->Now();
+    REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(
+        records_->files().Mark(id, bundle, &confirmed.local.at(stem).info)));
+    REPOTXN_RETURN_IF_ERROR(records_->files().Evict(id, bundle));
+    if (IsPackStem(stem)) state->ClosePack(stem.substr(stem.rfind('/') + 1));
+    freed += local.bytes;
+    evicted_bytes_ += local.bytes;
+  }
+  return freed;
+}
+
+absl::StatusOr<int64_t> Evictor::Evict(const RepositoryId& id,
+                                       const storage::CancellationToken& cancel) {
+  if (materializer_->has_failed_sync())
+    return absl::UnavailableError("sync of a materialized file failed");
+  const absl::Cleanup close = [&, was_open = records_->state().repositories()->IsOpen(id)] {
+    if (!was_open) records_->state().repositories()->CloseIfIdle(id);
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, records_->Open(id));
+  REPOTXN_ASSIGN_OR_RETURN(Holdings holdings, records_->ReadHoldings(id));
+  const absl::Status unconfirmed = KeepConfirmed(id, &holdings, cancel);
+  absl::StatusOr<int64_t> freed = 0;
+  if (state != nullptr && !holdings.uploaded.empty()) {
+    hooks_.before_eviction(id);
+    // Until a checkpoint, the log has links to new packs, and a recovery would bring them back.
+    // Without one, as on a full disk, the older packs are still worth evicting.
+    if (holdings.inventory && holdings.inventory->lsn > checkpointer_->applied_lsn()) {
+      const absl::Status checkpointed = checkpointer_->Checkpoint();
+      if (!absl::IsResourceExhausted(checkpointed)) REPOTXN_RETURN_IF_ERROR(checkpointed);
+    }
+    if (!table_->BeginEviction(id)) return absl::AbortedError("the repository is in use");
+    freed = RemoveFiles(state.get(), holdings);
+    table_->EndEviction(id);
+  }
+  REPOTXN_RETURN_IF_ERROR(meter_->Measure(id));
+  REPOTXN_RETURN_IF_ERROR(unconfirmed);
+  return freed;
+}
+
+int64_t Evictor::FreeBytes() {
+  const StoreOptions& options = records_->root().options();
+  return records_->files().FreeBytes().value_or(kNoCacheLimit) - options.segment_bytes -
+         options.reserve_bytes;
+}
+
+bool Evictor::Fits(int64_t bytes) {
+  const int64_t limit = records_->options().cache_bytes;
+  const CacheTable::Totals totals = table_->totals();
+  return limit == 0 || (totals.bytes + totals.reserved + bytes <= limit &&
+                        totals.reserved + bytes <= FreeBytes());
+}
+
+absl::Status Evictor::MakeRoom(int64_t bytes, const storage::CancellationToken& cancel) {
+  absl::Status first_failure;
+  const absl::Time begun = records_->root().clock()->Now();
+  while (!Fits(bytes) && records_->ReadAttached().ok()) {
+    REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
+    const std::optional<RepositoryId> id = table_->ChooseVictim(begun);
+    if (!id) {
+      hooks_.want_uploads();
+      break;
+    }
+    const absl::StatusOr<int64_t> freed = Evict(*id, cancel);
+    const bool was_busy = absl::IsAborted(freed.status());
+    table_->PutOff(*id, freed.value_or(0) > 0
+                            ? absl::InfinitePast()
+                            : begun + (was_busy ? kRoomPoll : kFailedEvictionPause));
+    if (freed.ok() || was_busy) continue;
+    first_failure.Update({freed.status().code(),
+                          absl::StrCat(records_->NameOf(*id), ": ", freed.status().message())});
+    if (!bucket_->outage().ok()) break;
+  }
+  return first_failure;
+}
+
+absl::Status Evictor::Reserve(int64_t bytes, const storage::CancellationToken& cancel) {
+  const int64_t limit = records_->options().cache_bytes;
+  const absl::Duration begun = storage::MonotonicNow();
+  const auto no_room = [&] {
+    return absl::UnavailableError(
+        absl::StrCat("the disk has no room for ", bytes,
+                     " bytes of packs, and nothing more can be evicted now"));
+  };
+  // Emptying the cache would not help.
+  if (meter_->has_passed() &&
+      bytes - table_->totals().bytes - table_->totals().reserved > FreeBytes())
+    return no_room();
+  while (true) {
+    // An error of one repository must not keep another from its packs.
+    absl::Status made = meter_->has_passed() && Fits(bytes) ? absl::OkStatus() : meter_->Advance();
+    made.Update(MakeRoom(bytes, cancel));
+    REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
+    if (!made.ok()) REPOTXN_RETURN_IF_ERROR(bucket_->outage());
+    const bool may_wait =
+        limit > 0 && records_->root().options().background_thread && records_->ReadAttached().ok();
+    const absl::Duration waited =
+        may_wait ? storage::MonotonicNow() - begun : absl::InfiniteDuration();
+    const bool may_exceed = bytes > limit || waited >= kCacheRoomPatience;
+    if (table_->Reserve(bytes, may_exceed ? kNoCacheLimit : limit, FreeBytes()))
+      return absl::OkStatus();
+    if (waited >= kDiskRoomPatience) return no_room();
+    table_->AwaitChange(kRoomPoll);
+  }
+}
+
+}  // namespace repotxn::txn::cache

@@ -1,0 +1,66 @@
+// The bucket of a store: the one in its options, or else the one that is attached. It is opened at
+// first use, and remembers whether it answers. Thread-safe. `records` must outlive it.
+#ifndef REPOTXN_SERVICES_CACHE_STORE_BUCKET_H_
+#define REPOTXN_SERVICES_CACHE_STORE_BUCKET_H_
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "services/bucket_cache.h"
+#include "services/cache/bucket_records.h"
+#include "storage/bucket.h"
+
+namespace repotxn::txn::cache {
+
+class StoreBucket final : public storage::Bucket {
+ public:
+  explicit StoreBucket(BucketRecords* records) : records_(records) {}
+
+  bool is_configured() const;
+  // The failure of the last read, if that says that no read works.
+  absl::Status outage() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The sessions that have claims.
+  absl::StatusOr<std::set<std::string>> ListClaims(const Attachment& attachment,
+                                                   const storage::CancellationToken& cancel);
+  // kFailedPrecondition if the store has no claim here. It always has one in its own bucket, so
+  // missing objects then mean a wrong URL or endpoint, and no loss.
+  absl::Status CheckIsOurs(const storage::CancellationToken& cancel);
+  // The objects of a repository, by name.
+  absl::StatusOr<std::map<std::string, storage::BucketObject>> ListOf(
+      const Attachment& attachment, const RepositoryId& id,
+      const storage::CancellationToken& cancel);
+  void AddTo(CacheStatus* status) const;
+
+  std::string url() const override;
+  absl::StatusOr<std::unique_ptr<storage::BucketUpload>> Put(
+      absl::string_view name, const storage::CancellationToken& cancel) override;
+  absl::Status Get(absl::string_view name, int64_t offset, int64_t size, Sink sink,
+                   const storage::CancellationToken& cancel) override;
+  absl::Status List(absl::string_view prefix, Visitor visit,
+                    const storage::CancellationToken& cancel) override;
+  absl::Status Delete(absl::string_view name, const storage::CancellationToken& cancel) override;
+  absl::Status DeleteAbandonedUploads(absl::string_view prefix, absl::Time before,
+                                      const storage::CancellationToken& cancel) override;
+
+ private:
+  absl::StatusOr<std::shared_ptr<storage::Bucket>> Open() const ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status NoteRead(absl::Status status) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  BucketRecords* const records_;
+  std::atomic<int64_t> calls_{0}, errors_{0};
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  // By URL and endpoint. None is closed before the store, since an upload may still use it.
+  mutable std::map<std::pair<std::string, std::string>, std::shared_ptr<storage::Bucket>> opened_
+      ABSL_GUARDED_BY(mutex_);
+  absl::Status outage_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn::cache
+
+#endif  // REPOTXN_SERVICES_CACHE_STORE_BUCKET_H_

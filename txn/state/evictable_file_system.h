@@ -1,0 +1,154 @@
+// The file system of a store, in which an evicted file keeps its name, size and time.
+//
+// List() and Stat() answer from the marker (txn/format/bundle.h), which they hide. Opening or
+// linking such a file fails with an error that satisfies IsEvicted(). So code that goes by names
+// needs to know nothing of the cache, and no code can take an evicted pack for an absent one.
+//
+// A marker is durable before a file goes, and it stays when the file returns. It goes when its pack
+// is removed, or its derived file is removed or replaced. A crash can thus leave any subset of a
+// bundle's files beside the marker.
+//
+// Thread-safe. `disk` must outlive it.
+#ifndef REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
+#define REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "storage/base/sync.h"
+#include "storage/file_system.h"
+#include "txn/format/bundle.h"
+
+namespace repotxn::txn {
+
+// What a disk has of one bundle.
+struct LocalBundle {
+  bool has_marker = false;
+  bool is_evicted = false;  // It has a marker, and lacks a file.
+  int64_t bytes = 0;        // Of the files that are here.
+  storage::FileInfo info;   // Of the pack or the derived file.
+};
+using LocalBundles = std::map<std::string, LocalBundle>;  // By stem.
+
+bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b);
+// Writes the marker of `bundle` below the directory of a repository, without a sync.
+absl::Status WriteMarker(storage::FileSystem& disk, const storage::StorePath& repository,
+                         const Bundle& bundle);
+
+class EvictableFileSystem final : public storage::FileSystem {
+ public:
+  using StorePath = storage::StorePath;
+
+  explicit EvictableFileSystem(storage::FileSystem* disk, bool is_enabled = true)
+      : disk_(disk), is_enabled_(is_enabled) {}
+
+  // Until then it only forwards, which is right for a store that has never had a bucket.
+  void Enable() { is_enabled_.store(true); }
+  bool is_enabled() const { return is_enabled_.load(std::memory_order_relaxed); }
+
+  // Leaves out small derived files. Empty if the repository has no directory.
+  absl::StatusOr<LocalBundles> ListBundles(const RepositoryId& id);
+  // kNotFound if there is none, and kDataLoss if it is damaged.
+  absl::StatusOr<Bundle> ReadMarker(const RepositoryId& id, absl::string_view stem);
+  // Makes `bundle` the marker, durably. With `seen`, it is kAborted if a derived file is another by
+  // now. For a pack, the caller holds the repository's latch, as for the two calls that follow.
+  absl::Status Mark(const RepositoryId& id, const Bundle& bundle, const storage::FileInfo* seen);
+  // Removes the files of a bundle that still has its marker.
+  absl::Status Evict(const RepositoryId& id, const Bundle& bundle);
+  // Moves the synced files from the directory `from` into place, unless their marker has gone.
+  // Files that are there already stay, unless `replaces`.
+  absl::Status Install(const RepositoryId& id, const Bundle& bundle, const StorePath& from,
+                       bool replaces);
+  // Durably removes a marker. The files that are not here are missing from then on.
+  absl::Status Unmark(const RepositoryId& id, absl::string_view stem);
+
+  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenForRead(
+      const StorePath& path) override;
+  absl::StatusOr<storage::FileInfo> Stat(const StorePath& path) override;
+  absl::StatusOr<std::vector<storage::DirectoryEntry>> List(const StorePath& path) override;
+  absl::Status Remove(const StorePath& path) override;
+  absl::Status Rename(const StorePath& from, const StorePath& to) override;
+  absl::Status Link(const StorePath& from, const StorePath& to) override;
+  absl::Status SetModified(const StorePath& path, absl::Time time) override;
+
+  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenPastCache(
+      const StorePath& path) override {
+    return disk_->OpenPastCache(path);
+  }
+  absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenForWrite(
+      const StorePath& path, storage::OpenMode mode, uint32_t permissions) override {
+    return disk_->OpenForWrite(path, mode, permissions);
+  }
+  absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenLog(const StorePath& path) override {
+    return disk_->OpenLog(path);
+  }
+  absl::Status MakeDirectory(const StorePath& path, uint32_t permissions) override {
+    return disk_->MakeDirectory(path, permissions);
+  }
+  absl::Status RemoveDirectory(const StorePath& path) override {
+    return disk_->RemoveDirectory(path);
+  }
+  absl::Status Symlink(absl::string_view target, const StorePath& path) override {
+    return disk_->Symlink(target, path);
+  }
+  absl::StatusOr<std::string> ReadLink(const StorePath& path) override {
+    return disk_->ReadLink(path);
+  }
+  absl::Status SetPermissions(const StorePath& path, uint32_t permissions) override {
+    return disk_->SetPermissions(path, permissions);
+  }
+  absl::Status SyncFile(const StorePath& path) override { return disk_->SyncFile(path); }
+  absl::Status SyncFiles(absl::Span<const StorePath> paths) override {
+    return disk_->SyncFiles(paths);
+  }
+  absl::Status SyncDirectory(const StorePath& path) override { return disk_->SyncDirectory(path); }
+  absl::Status SyncAll() override { return disk_->SyncAll(); }
+  absl::StatusOr<std::unique_ptr<storage::FileLock>> Lock(const StorePath& path,
+                                                          absl::string_view note) override {
+    return disk_->Lock(path, note);
+  }
+  absl::StatusOr<int64_t> FreeBytes() override { return disk_->FreeBytes(); }
+  absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
+    return disk_->AbsolutePath(path);
+  }
+
+ private:
+  struct Place {
+    RepositoryId id;
+    std::string name, stem;
+  };
+  struct Stripe {
+    // Keeps a derived file and its marker in step, since a commit replaces it without the latch.
+    storage::Mutex mutex{storage::MutexRank::kLeaf};
+    // Rises between the coming of a name and the going of the one that it stands for.
+    std::atomic<uint64_t> swaps{0};
+  };
+
+  Stripe& StripeOf(const RepositoryId& id) {
+    return stripes_[static_cast<uint8_t>(id.bytes()[0]) % stripes_.size()];
+  }
+  // Nothing unless the file can be part of a bundle.
+  std::optional<Place> PlaceOf(const StorePath& path) const;
+  // A listing that has a file or its marker, even if one replaces the other meanwhile.
+  absl::StatusOr<std::vector<storage::DirectoryEntry>> ListDisk(const RepositoryId& id,
+                                                                const StorePath& path);
+  // Calls `use`, and turns its kNotFound into the error of an evicted file if `path` is one.
+  template <typename Use>
+  auto UseFile(const StorePath& path, Use use) -> decltype(use());
+
+  storage::FileSystem* const disk_;
+  std::atomic<bool> is_enabled_;
+  std::atomic<uint64_t> temporaries_{0};
+  std::array<Stripe, 64> stripes_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
