@@ -37,6 +37,7 @@
 #include "storage/id128.h"
 #include "storage/progress.h"
 #include "storage/wait_limit.h"
+#include "txn/bucket_options.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -257,6 +258,10 @@ struct RestoreOptions {
   // Writes nothing, and reports what the backups' own records promise. `files` and `bytes` are
   // estimates for the whole store, and there is no new incarnation.
   bool dry_run = false;
+  // If it names a bucket, the packs go there instead of the target, which thus needs room for only
+  // one repository's. The store has that bucket attached. It may be the one that the source used,
+  // whose objects are left alone. Otherwise the store has all its packs, and no bucket.
+  BucketCacheOptions bucket{};
 };
 
 struct RestoredRepository {

@@ -181,8 +181,11 @@ class BackupPass {
     }
     // Refs are shared only by their content. A large packed-refs changes little at a time, and a
     // damaged table may be put right without a new size or time.
-    const bool is_bulk =
-        IsCopiedPackFile(name) || (found.size >= kBulkFileBytesMin && !refs::MayBeRefStorage(name));
+    // A file that may be evicted is not downloaded again for each backup.
+    const bool is_bundled = source_->state()->gate() != nullptr &&
+                            found.size >= kBundledDerivedBytesMin && !StemOfFile(name).empty();
+    const bool is_bulk = IsCopiedPackFile(name) || is_bundled ||
+                         (found.size >= kBulkFileBytesMin && !refs::MayBeRefStorage(name));
     // The age of an object decides when it may be pruned.
     if (is_bulk || absl::StrContains(found.path.text(), ".git/objects/")) {
       item.modified_ns = absl::ToUnixNanos(modified);

@@ -11,7 +11,9 @@
 #include "services/backup/data_files.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
+#include "txn/format/bundle.h"
 #include "txn/format/layout.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn::backup {
 namespace {
@@ -111,6 +113,8 @@ absl::StatusOr<RestoreFilter> RestoreFilter::OfPath(const PlannedCatalogue& cata
 }
 
 bool RestoreFilter::KeepsRow(absl::string_view key) const {
+  // The objects in the bucket are the source's, which may still run, and may delete them.
+  if (IsBucketRow(key)) return false;
   if (!wanted_) return true;
   if (absl::StartsWith(key, kCondemnedPrefix)) {
     const auto row = DecodeCondemnedKey(key);
@@ -131,6 +135,7 @@ bool RestoreFilter::KeepsFile(const storage::StorePath& path) const {
 }
 
 void RestoreFilter::Apply(wal::DecodedEntry* entry) const {
+  std::erase_if(entry->manifest.operations, wal::IsBucketOperation);
   if (!wanted_) return;
   std::erase_if(entry->manifest.operations, [this](const wal::Operation& operation) {
     const RepositoryId* const id = RepositoryOfFiles(operation);

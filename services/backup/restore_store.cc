@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "services/backup.h"
 #include "services/backup/directory_session.h"
@@ -88,6 +89,12 @@ class StoreAssembler {
         output_(output) {}
 
   absl::StatusOr<RestoreReport> Run(const RestorePlan& wanted, DirectorySession* session) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        offloader_, cache::Offloader::Open(options_.bucket, options_.control.cancellation));
+    absl::Cleanup abandon = [this] {
+      if (offloader_ != nullptr)
+        WarnOnFailure("cannot delete the packs of the unfinished restore", offloader_->Abandon());
+    };
     REPOTXN_RETURN_IF_ERROR(output_->Begin());
     REPOTXN_ASSIGN_OR_RETURN(const size_t first, BuildFirst());
     // A backup that has recorded damage comes last. The replay may replace the damaged file.
@@ -114,6 +121,10 @@ class StoreAssembler {
                                               built_.set_aside.size()));
     }
     REPOTXN_RETURN_IF_ERROR(ProgressMeter(options_.control).Begin("syncing"));
+    if (offloader_ != nullptr)
+      REPOTXN_RETURN_IF_ERROR(offloader_->Finish(output_->work(), report_.lsn));
+    // After a failure from here on the store may be complete, and need them.
+    std::move(abandon).Cancel();
     REPOTXN_RETURN_IF_ERROR(output_->Finish());
     return std::move(report_);
   }
@@ -121,8 +132,9 @@ class StoreAssembler {
  private:
   absl::StatusOr<BuiltStore> Build(storage::FileSystem* store, const RestorePlan& plan,
                                    const RestoreFilter& filter) {
-    REPOTXN_ASSIGN_OR_RETURN(BuiltStore built, BuildStore(directory_, store, incarnation_, plan,
-                                                          filter, options_.control));
+    REPOTXN_ASSIGN_OR_RETURN(BuiltStore built,
+                             BuildStore(directory_, store, incarnation_, plan, filter,
+                                        options_.control, offloader_.get()));
     for (const auto& [id, repository] : built.damaged) found_[plan.route.backup].insert(id);
     return built;
   }
@@ -182,6 +194,7 @@ class StoreAssembler {
   const RestoreOptions& options_;
   RestoreTarget* const output_;
   const StoreId incarnation_ = storage::NewId<StoreId>(*storage::SystemRandom());
+  std::unique_ptr<cache::Offloader> offloader_;
   BuiltStore built_;
   FoundDamage found_;
   RestoreReport report_;

@@ -31,12 +31,16 @@ namespace {
 
 constexpr int64_t kRestoredRowBatchBytes = 4 << 20;
 constexpr int kInspectedRowsMax = 1000;
+// The packs of the archive that may collect on the disk before they go to a bucket.
+constexpr int64_t kReplayedPackBytesMax = 32 << 20;
 
 class StoreBuilder {
  public:
   StoreBuilder(Directory* directory, storage::FileSystem* store, const RestorePlan& plan,
-               const RestoreFilter& filter, const BackupControl& control)
+               const RestoreFilter& filter, const BackupControl& control,
+               cache::Offloader* offloader)
       : directory_(directory),
+        offloader_(offloader),
         store_(store),
         plan_(plan),
         backup_(*plan.route.backup),
@@ -56,11 +60,21 @@ class StoreBuilder {
     REPOTXN_RETURN_IF_ERROR(WriteItems(backup_.bulk, /*is_bulk=*/true));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*store_, layout::RepositoryDirectories()));
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("replaying the log"));
+    REPOTXN_RETURN_IF_ERROR(Offload());
     REPOTXN_RETURN_IF_ERROR(Replay(incarnation));
+    REPOTXN_RETURN_IF_ERROR(Offload());
     return std::move(built_);
   }
 
  private:
+  absl::Status Offload() {
+    offloaded_bytes_ = built_.bytes;
+    for (const RepositoryId& id : std::exchange(filled_, {})) {
+      if (offloader_ != nullptr) REPOTXN_RETURN_IF_ERROR(offloader_->Offload(store_, id));
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status WriteRows() {
     REPOTXN_ASSIGN_OR_RETURN(
         const auto metadata,
@@ -108,6 +122,8 @@ class StoreBuilder {
 
   absl::Status WriteBulkItem(const Item& item) {
     const RepositoryFile file = SplitRepositoryFile(item.file.path);
+    if (!filled_.contains(file.id)) REPOTXN_RETURN_IF_ERROR(Offload());
+    filled_.insert(file.id);
     if (item.is_damaged) flagged_.emplace(file.id, file.name);
     const auto content = data_.Open(item.extent);
     absl::Status written = content.ok() ? WriteItem(item, content->get()) : content.status();
@@ -143,10 +159,15 @@ class StoreBuilder {
   }
 
   absl::Status Replay(const StoreId& incarnation) {
-    LogReplay replay(store_, incarnation, backup_.format_level, backup_.base);
+    const wal::FormatLevel level =
+        offloader_ != nullptr ? wal::kBucketFormatLevel : wal::kBaseFormatLevel;
+    LogReplay replay(store_, incarnation, std::max(backup_.format_level, level), backup_.base);
     const auto add_entry = [&](wal::DecodedEntry entry, PieceReader* payload) {
-      if (entry.lsn > backup_.end.lsn && replay.is_full()) {
+      const bool has_many_packs =
+          offloader_ != nullptr && built_.bytes - offloaded_bytes_ > kReplayedPackBytesMax;
+      if (entry.lsn > backup_.end.lsn && (replay.is_full() || has_many_packs)) {
         REPOTXN_RETURN_IF_ERROR(replay.Apply());
+        REPOTXN_RETURN_IF_ERROR(Offload());
       }
       REPOTXN_RETURN_IF_ERROR(PrepareEntry(&entry, payload));
       REPOTXN_RETURN_IF_ERROR(replay.Add(entry));
@@ -205,15 +226,24 @@ class StoreBuilder {
     if (!damage.empty()) {
       return absl::DataLossError(absl::StrCat(damage.front().file, ": ", damage.front().problem));
     }
+    EvictableFileSystem files(store_);
     for (const auto& [name, item] : inventory->items()) {
       if (!IsPackItem(name) && built_.set_aside.contains(id)) continue;
+      if (offloader_ != nullptr &&
+          IsEvicted(files.OpenForRead(repository.directory() / name).status())) {
+        // The marker has the digests of what was uploaded.
+        REPOTXN_ASSIGN_OR_RETURN(const Bundle bundle, files.ReadMarker(id, StemOfFile(name)));
+        if (std::ranges::count(bundle.files, BundledFile{name, item}) > 0) continue;
+        return absl::DataLossError(name + ": differs from what was committed");
+      }
       REPOTXN_ASSIGN_OR_RETURN(const auto file, store_->OpenForRead(repository.directory() / name));
       const auto count = [this](absl::string_view piece) { return meter_.Add(std::ssize(piece)); };
       REPOTXN_ASSIGN_OR_RETURN(const storage::FileDigest read, storage::ReadThrough(*file, count));
       if (read.sha256 == item.sha256()) continue;
       return absl::DataLossError(name + ": differs from what was committed");
     }
-    return RemoveDamagedIndexes(repository);
+    // Only intact derived files were uploaded, and the scrubber replaces the others.
+    return offloader_ != nullptr ? absl::OkStatus() : RemoveDamagedIndexes(repository);
   }
 
   // No inventory names derived files, so a backup copies them as they are. Housekeeping writes new
@@ -248,6 +278,7 @@ class StoreBuilder {
     }
     // A repository that was given back has left the store, and the copy may have only part of it.
     for (wal::Operation& operation : entry->manifest.operations) {
+      if (const auto* const pack = std::get_if<wal::AddPack>(&operation)) filled_.insert(pack->id);
       if (auto* const remove = std::get_if<wal::RemoveRepository>(&operation)) {
         remove->released_to.clear();
       }
@@ -256,6 +287,10 @@ class StoreBuilder {
   }
 
   Directory* const directory_;
+  cache::Offloader* const offloader_;
+  // The repositories that have got packs since the last Offload(), and the bytes written by then.
+  std::set<RepositoryId> filled_;
+  int64_t offloaded_bytes_ = 0;
   storage::FileSystem* const store_;
   const RestorePlan& plan_;
   const Descriptor& backup_;
@@ -273,8 +308,9 @@ class StoreBuilder {
 
 absl::StatusOr<BuiltStore> BuildStore(Directory* directory, storage::FileSystem* store,
                                       const StoreId& incarnation, const RestorePlan& plan,
-                                      const RestoreFilter& filter, const BackupControl& control) {
-  return StoreBuilder(directory, store, plan, filter, control).Run(incarnation);
+                                      const RestoreFilter& filter, const BackupControl& control,
+                                      cache::Offloader* offloader) {
+  return StoreBuilder(directory, store, plan, filter, control, offloader).Run(incarnation);
 }
 
 absl::Status GraftRepositories(storage::FileSystem* store, const storage::StorePath& other,

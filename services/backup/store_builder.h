@@ -12,6 +12,7 @@
 #include "services/backup/directory.h"
 #include "services/backup/restore_filter.h"
 #include "services/backup/restore_plan.h"
+#include "services/cache/offloader.h"
 #include "storage/file_system.h"
 
 namespace repotxn::txn::backup {
@@ -24,10 +25,12 @@ struct BuiltStore {
 };
 
 // `store` must be empty. A pack that cannot be read from the backup only damages its repository.
-// Errors: kDataLoss if anything else cannot; kCancelled; those of the directorys.
+// Errors: kDataLoss if anything else cannot; kCancelled; those of the directory, the disk and
+// `offloader`, which may be null.
 absl::StatusOr<BuiltStore> BuildStore(Directory* directory, storage::FileSystem* store,
                                       const StoreId& incarnation, const RestorePlan& plan,
-                                      const RestoreFilter& filter, const BackupControl& control);
+                                      const RestoreFilter& filter, const BackupControl& control,
+                                      cache::Offloader* offloader);
 
 // Replaces the repositories `ids` of a built store with those of the store in its subdirectory
 // `other`, which must be at the same LSN. Not durable or atomic.
