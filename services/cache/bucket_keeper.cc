@@ -55,13 +55,13 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
   const absl::Duration begun = root.clock()->Monotonic();
   std::vector<RepositoryId> ids = table_->Due(due);
   {
-    const std::set<RepositoryId> all(ids.begin(), ids.end());
+    std::set<RepositoryId> all(ids.begin(), ids.end());
     const storage::MutexLock lock(&mutex_);
-    auto& failed = failed_uploads_;
-    std::erase_if(failed, [&](const auto& each) {
+    std::erase_if(failed_uploads_, [&](const auto& each) {
       return !is_paced || each.second.retry_at <= begun || !all.contains(each.first);
     });
-    std::erase_if(ids, [&failed](const RepositoryId& id) { return failed.contains(id); });
+    for (const auto& [id, failure] : failed_uploads_) all.erase(id);
+    std::erase_if(ids, [&all](const RepositoryId& id) { return !all.contains(id); });
   }
   absl::Status of_one;  // Guarded by the mutex.
   const auto caller = std::this_thread::get_id();
