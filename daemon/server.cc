@@ -343,6 +343,9 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   REPOTXN_ASSIGN_OR_RETURN(const std::string root, storage::AbsoluteHostPath(options.store));
   txn::StoreOptions store_options = options.store_options;
   store_options.create_if_missing = true;
+  store_options.bucket.endpoint = options.bucket_endpoint;
+  // Half of each lane stays free for cached repositories while the bucket is slow.
+  store_options.bucket.slow_waiters_max = std::max(1, std::min(options.fetches_max, options.pushes_max) / 2);
   REPOTXN_ASSIGN_OR_RETURN(const std::string backup_directory, PrepareBackups(options, store_options));
   std::unique_ptr<txn::Store> store;
   std::unique_ptr<ClusterRole> cluster;

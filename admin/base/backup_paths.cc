@@ -11,6 +11,7 @@
 #include "objects/error_detail.h"
 #include "services/backup/directory_session.h"
 #include "storage/base/store_path.h"
+#include "storage/bucket.h"
 #include "storage/bucket/bucket_rules.h"
 #include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
@@ -157,6 +158,14 @@ absl::StatusOr<std::string> BackupPaths::ResolveBelowRoot(const std::string& nam
     return absl::InvalidArgumentError("the path is inside the store: expected one outside it");
   }
   return JoinBackupPath(parts);
+}
+
+absl::Status CheckPackBucket(const std::string& url, const std::string& endpoint,
+                             const std::string& store) {
+  absl::Status status = storage::OpenBucket(url, {.endpoint = endpoint}).status();
+  if (status.ok() && txn::backup::HostPathOf(url)) status = BackupPaths::Below(url, store).status();
+  if (status.ok()) return status;
+  return absl::InvalidArgumentError(absl::StrCat("invalid value for --bucket: ", status.message()));
 }
 
 }  // namespace repotxn::admin

@@ -1,4 +1,4 @@
-// Decides which directories the backup routes may use. A value type; thread-compatible.
+// Decides which directories the backup routes and the bucket of packs may use. Thread-compatible.
 #ifndef REPOTXN_ADMIN_BACKUP_PATHS_H_
 #define REPOTXN_ADMIN_BACKUP_PATHS_H_
 
@@ -37,6 +37,11 @@ class BackupPaths {
   std::string root_;
   std::string store_;
 };
+
+// Checks the value of --bucket for the store at `store`, which need not exist. Sends no request.
+// kInvalidArgument if the bucket cannot be opened, or is a directory inside the store.
+absl::Status CheckPackBucket(const std::string& url, const std::string& endpoint,
+                             const std::string& store);
 
 }  // namespace repotxn::admin
 

@@ -9,6 +9,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "admin/base/bucket_json.h"
 #include "admin/routes/routes.h"
 #include "services/backup.h"
 #include "storage/status_macros.h"
@@ -125,6 +126,8 @@ absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
     Json& item = body["scrub"]["without_inventory"].emplace_back(Json{{"path", path}});
     SetBytes(item, "reason", reason);
   }
+  const txn::CacheStatus cache = store.cache()->Status();
+  body["bucket"] = cache.state == txn::CacheStatus::State::kNone ? Json() : CacheStatusJson(cache);
   body["cluster"] = nullptr;  // A cluster node fills it in.
   return reply;
 }

@@ -38,7 +38,7 @@ std::pair<absl::string_view, absl::string_view> CutAtSlash(absl::string_view pat
 Parts PartsOf(absl::string_view path) {
   Parts parts;
   const auto [collection, rest] = CutAtSlash(path);
-  if (collection == "backups") return {std::string(path), "", ""};
+  if (collection == "backups" || collection == "bucket") return {std::string(path), "", ""};
   absl::string_view item = rest;
   parts.resource = std::string(collection);
   const size_t end = rest.find(kOwnerEnd);
@@ -146,7 +146,7 @@ const std::vector<RouteRule>& AdminRoutes() {
     for (const auto rows : {RepositoryRoutes, RefFormatRoutes, LinkRoutes, TransferRoutes, GroupRoutes, RefRoutes,
                             RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ExpungeRoutes, ScrubRoutes,
                             NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes, QuotaRoutes, ContentRoutes, BranchRoutes,
-                            BatchRoutes, OpenApiRoutes}) {
+                            BatchRoutes, BucketRoutes, OpenApiRoutes}) {
       for (RouteRule& rule : rows()) all->push_back(std::move(rule));
     }
     return all;

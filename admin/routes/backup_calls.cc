@@ -17,6 +17,7 @@
 #include "services/backup.h"
 #include "services/restore_repository.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/bucket.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
@@ -232,6 +233,16 @@ absl::Status WithRestoreRemedy(const absl::Status& status) {
       status.message(), "; restore beside it with --to NEW-PATH, or move it away first"));
 }
 
+absl::StatusOr<txn::RestoreReport> RestoreWholeStore(const std::string& directory,
+                                                     const std::string& root,
+                                                     const txn::RestoreOptions& options) {
+  absl::StatusOr<txn::RestoreReport> report = txn::RestoreBackup(directory, root, options);
+  if (!storage::IsOutOfSpace(report.status()) || !options.bucket.url.empty()) return report;
+  return absl::ResourceExhaustedError(absl::StrCat(
+      report.status().message(),
+      "; to restore a store that is larger than the disk, run `backup restore` with --bucket URL"));
+}
+
 template <BackupRoute kRoute>
 absl::StatusOr<Reply> WithBackupHost(const Matched& matched) {
   return kRoute(&matched.store, *matched.backup_host, matched.call);
@@ -364,14 +375,16 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
                                      "; to restore elsewhere, run repotxn without --server"),
                         "target");
     }
+    point.bucket = host.restore_bucket;
     REPOTXN_ASSIGN_OR_RETURN(const txn::RestoreReport report,
-                             txn::RestoreBackup(directory, *root, point));
+                             RestoreWholeStore(directory, *root, point));
     Reply reply = point.dry_run ? Reply{200, RestoreSourceJson(report)}
                                 : Reply{201, BackupResultJson(report)};
     reply.body["ok"] = std::ranges::all_of(report.repositories,
                                            [](const auto& each) { return each.problem.empty(); });
     reply.body["dry_run"] = point.dry_run;
     reply.body["target"] = *root;
+    if (!point.bucket.url.empty()) reply.body["bucket"] = point.bucket.url;
     for (const Json& warning : warnings) reply.body["warnings"].push_back(warning);
     return reply;
   }

@@ -25,6 +25,9 @@ struct BackupHost {
   // On a cluster node, waits briefly until the store has every acknowledged commit, and returns
   // whether it does.
   std::function<bool()> catch_up = {};
+  // Where the packs of a restored store go. It is no field of the call, because a server's caller
+  // must not name URLs.
+  txn::BucketCacheOptions restore_bucket = {};
 };
 
 // `store` may be null, except to create a backup or, without `send_to_owner`, restore a repository.

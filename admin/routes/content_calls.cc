@@ -241,7 +241,7 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
   absl::StatusOr<Json> body = kRead(matched.call, shown, path);
-  if (absl::IsDataLoss(body.status()))
+  if (absl::IsDataLoss(body.status()) && !txn::IsEvicted(body.status()))
     matched.store.SuspectDamage(*txn::RepositoryPath::Parse(matched.owner));
   REPOTXN_RETURN_IF_ERROR(WithSizeCode(body.status()));
   return Reply{200, *std::move(body)};

@@ -27,12 +27,6 @@ Json VerifyFindingsToJson(const std::vector<txn::VerifyFinding>& findings) {
   return list;
 }
 
-// Behind a balancer, the client does not know which node answers.
-Reply ReplyFromThisNode(txn::Store& store, Json body) {
-  if (store.replica() != nullptr) body["node"] = store.replica()->log()->self().plain().text();
-  return {200, std::move(body)};
-}
-
 absl::StatusOr<Reply> VerifyNode(const Matched& matched) {
   const Call& call = matched.call;
   txn::VerifyOptions options;
@@ -75,6 +69,11 @@ absl::StatusOr<Reply> DropLogConsumer(const Matched& matched) {
 }
 
 }  // namespace
+
+Reply ReplyFromThisNode(txn::Store& store, Json body) {
+  if (store.replica() != nullptr) body["node"] = store.replica()->log()->self().plain().text();
+  return {200, std::move(body)};
+}
 
 Json VerifyReportToJson(const txn::VerifyReport& report) {
   Json document;

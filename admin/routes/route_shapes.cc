@@ -148,7 +148,7 @@ ShapeTable UpkeepShapes() {
        {"getStatus",
         "healthy!:bool reasons!:[{severity! code! message!}] time incarnation committed_lsn:int "
         "materialized_lsn:int applied_lsn:int oldest_snapshot_lsn:int commits:int conflicts:int "
-        "open_transactions:int disk:{} backup:{} scrub:{} cluster:{}?"}},
+        "open_transactions:int disk:{} backup:{} scrub:{} bucket:{}? cluster:{}?"}},
       {"GET activity", {"getActivity", "from_owner!:bool samples!:[{}]"}},
       {"GET conflicts", {"listConflicts", "from_owner!:bool conflicts!:[{}] contended_keys!:[{}]"}},
       {"GET transactions", {"listTransactions", "from_owner!:bool total!:int transactions!:[{}]"}},
@@ -156,6 +156,24 @@ ShapeTable UpkeepShapes() {
       {"GET transactions/*", {"getTransactionOutcome", outcome}},
       {"GET requests", {"getRequestOutcome", outcome}},
       {"GET openapi.json", {"getOpenApi", ""}},
+  };
+}
+
+ShapeTable BucketShapes() {
+  const std::string attachment = "state! url! prefix! ";
+  return {
+      {"GET bucket",
+       {"getBucket",
+        attachment +
+            "problems!:[string] is_reachable!:bool is_measured!:bool cache_bytes_max!:int "
+            "cached_bytes!:int cached_repositories!:int backlog_bytes!:int waiting!:int hits!:int "
+            "misses!:int uploaded_bytes!:int downloaded_bytes!:int evicted_bytes!:int "
+            "deleted_bytes!:int bucket_calls!:int bucket_errors!:int path is_cached:bool node"}},
+      {"POST bucket/upload", {"uploadPacks", "uploaded_bytes!:int"}},
+      {"POST bucket/evict", {"evictRepository", "path! evicted_bytes!:int node", "repository!"}},
+      {"POST bucket/attach", {"attachBucket", attachment}},
+      {"POST bucket/claim", {"claimBucket", attachment + "claimed!:bool digest!", "confirm"}},
+      {"POST bucket/detach", {"detachBucket", attachment}},
   };
 }
 
@@ -198,8 +216,8 @@ ShapeTable BackupAndClusterShapes() {
 
 std::map<std::string, RouteShape> RouteShapes() {
   ShapeTable all;
-  for (const auto part :
-       {RepositoryShapes, RefAndKeyShapes, ContentShapes, UpkeepShapes, BackupAndClusterShapes})
+  for (const auto part : {RepositoryShapes, RefAndKeyShapes, ContentShapes, UpkeepShapes,
+                          BucketShapes, BackupAndClusterShapes})
     all.merge(part());
   return all;
 }

@@ -111,6 +111,7 @@ std::vector<RouteRule> ScrubRoutes();
 std::vector<RouteRule> NodeRoutes();
 std::vector<RouteRule> ActivityRoutes();
 std::vector<RouteRule> BackupRoutes();
+std::vector<RouteRule> BucketRoutes();
 std::vector<RouteRule> OutcomeRoutes();
 std::vector<RouteRule> ContentRoutes();
 std::vector<RouteRule> BranchRoutes();

@@ -1,5 +1,4 @@
 // The verbs `status`, `txn` and `conflicts`.
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <ostream>
@@ -14,27 +13,12 @@
 #include "admin/base/call.h"
 #include "cli/base/answer.h"
 #include "cli/verbs/admin_verbs.h"
+#include "cli/verbs/bucket_verbs.h"
 #include "cli/verbs/show_reply.h"
 #include "cli/verbs/verb_groups.h"
 
 namespace repotxn::cli {
 namespace {
-
-using ActivityRows = std::vector<std::vector<std::string>>;
-
-void WriteActivityRows(const ActivityRows& rows, std::ostream& out) {
-  std::vector<size_t> widths;
-  for (const auto& row : rows) {
-    widths.resize(std::max(widths.size(), row.size()));
-    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
-  }
-  for (const auto& row : rows) {
-    for (size_t i = 0; i + 1 < row.size(); ++i) {
-      out << row[i] << std::string(widths[i] - row[i].size() + 2, ' ');
-    }
-    out << row.back() << "\n";
-  }
-}
 
 // "-" for what is missing or empty.
 std::string ActivityCell(const Json& object, const char* field) {
@@ -83,7 +67,7 @@ std::string DiskStatusText(const Json& disk) {
 }
 
 void WriteClusterNodes(const Json& cluster, std::ostream& out) {
-  ActivityRows rows = {{"NODE", "ROLE", "ANSWERS", "LSN", "BEHIND", "FREE", "URL"}};
+  TextRows rows = {{"NODE", "ROLE", "ANSWERS", "LSN", "BEHIND", "FREE", "URL"}};
   for (const Json& node : cluster.at("members")) {
     rows.push_back({ActivityCell(node, "name"), ActivityCell(node, "role"),
                     node.value("answers", false) ? "yes" : "no",
@@ -92,7 +76,7 @@ void WriteClusterNodes(const Json& cluster, std::ostream& out) {
                     ActivityCell(node, "url")});
   }
   out << "\n";
-  WriteActivityRows(rows, out);
+  WriteRows(rows, out);
 }
 
 void WriteStoreStatus(const Json& body, std::ostream& out) {
@@ -105,7 +89,7 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
   const Json& last = body.at("backup").at("last");
   const Json& archive = body.at("backup").at("archive");
   const Json& scrubbed = body.at("scrub").at("pass_completed_at");
-  ActivityRows rows = {
+  TextRows rows = {
       {"LSN", absl::StrCat("committed ", ActivityCell(body, "committed_lsn"), ", materialized ",
                            ActivityCell(body, "materialized_lsn"), ", applied ",
                            ActivityCell(body, "applied_lsn"))},
@@ -123,9 +107,13 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
                           : absl::StrCat("at LSN ", ActivityCell(archive, "lsn"), ", ",
                                          ActivityCell(archive, "lag_entries"), " entries behind")},
       {"last scrub", scrubbed.is_null() ? "never" : PrintableValue(scrubbed)}};
+  // An older server sends no such field.
+  if (const Json bucket = body.value("bucket", Json()); !bucket.is_null()) {
+    for (auto& row : BucketSummaryRows(bucket)) rows.push_back(std::move(row));
+  }
   if (!cluster.is_null()) rows.insert(rows.begin(), {"this node", ActivityCell(cluster, "node")});
   out << "\n";
-  WriteActivityRows(rows, out);
+  WriteRows(rows, out);
   if (!cluster.is_null()) WriteClusterNodes(cluster, out);
 }
 
@@ -140,7 +128,7 @@ void WriteOpenTransactions(const Json& body, std::ostream& out) {
     out << "no open transactions\n";
     return;
   }
-  ActivityRows rows = {
+  TextRows rows = {
       {"ID", "STATE", "ACCESS", "AGE", "IDLE", "SNAPSHOT", "ACTOR", "ORIGIN", "REPOSITORIES"}};
   for (const Json& open : list) {
     auto repositories = open.at("repositories").get<std::vector<std::string>>();
@@ -151,7 +139,7 @@ void WriteOpenTransactions(const Json& body, std::ostream& out) {
                     ActivityCell(open, "actor"), ActivityCell(open, "origin"),
                     repositories.empty() ? "-" : Printable(absl::StrJoin(repositories, " "))});
   }
-  WriteActivityRows(rows, out);
+  WriteRows(rows, out);
   const auto total = body.at("total").get<size_t>();
   if (total > list.size()) out << "and " << total - list.size() << " newer ones; see --limit\n";
 }
@@ -168,21 +156,21 @@ void WriteRecentConflicts(const Json& body, std::ostream& out) {
     const Json& winner = conflict.at("winner");
     out << ActivityCell(conflict, "time") << "  " << ConflictKeyText(conflict.at("key")) << ": "
         << ActivityCell(conflict, "rule") << "\n";
-    ActivityRows rows = {{"  lost", ActivityCell(loser, "id"), ActivityCell(loser, "actor"),
-                          "snapshot at LSN " + ActivityCell(loser, "snapshot_lsn")}};
+    TextRows rows = {{"  lost", ActivityCell(loser, "id"), ActivityCell(loser, "actor"),
+                      "snapshot at LSN " + ActivityCell(loser, "snapshot_lsn")}};
     if (!winner.is_null()) {
       rows.push_back({"  won", ActivityCell(winner, "id"), ActivityCell(winner, "actor"),
                       "committed at LSN " + ActivityCell(winner, "lsn")});
     }
-    WriteActivityRows(rows, out);
+    WriteRows(rows, out);
   }
   if (body.at("contended_keys").empty()) return;
-  ActivityRows rows = {{"CONFLICTS", "MOST CONTENDED KEYS OF THE LAST HOUR"}};
+  TextRows rows = {{"CONFLICTS", "MOST CONTENDED KEYS OF THE LAST HOUR"}};
   for (const Json& key : body.at("contended_keys")) {
     rows.push_back({ActivityCell(key, "conflicts"), ConflictKeyText(key.at("key"))});
   }
   out << "\n";
-  WriteActivityRows(rows, out);
+  WriteRows(rows, out);
 }
 
 absl::StatusOr<admin::Call> ConflictsCall(const AdminArguments& arguments) {

@@ -156,6 +156,8 @@ Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
   host.scratch_directory = needs_store
                                ? absl::StrCat(context.root(), "/", txn::layout::Staging().text())
                                : TemporaryDirectory();
+  host.restore_bucket = {.url = arguments.Option("bucket"),
+                         .endpoint = context.command().bucket_endpoint};
   return context.Show(ServeBackupHere(context, route, *store, host, *std::move(call)));
 }
 
@@ -218,6 +220,9 @@ Outcome RestoreRepositoryToServer(VerbContext& context) {
 Outcome RunBackupRestore(VerbContext& context) {
   const CommandLine& command = context.command();
   AdminArguments arguments = context.arguments();
+  const bool has_bucket = arguments.options.contains("bucket");
+  if (has_bucket && (!command.server.empty() || arguments.options.contains("repository")))
+    return BackupUsageError("--bucket cannot be combined with --server or --repository");
   if (arguments.options.contains("repository")) {
     if (!command.server.empty()) return RestoreRepositoryToServer(context);
     if (command.store.empty()) return BackupUsageError("--repository needs --server or --store");
@@ -232,6 +237,11 @@ Outcome RunBackupRestore(VerbContext& context) {
   if (arguments.operands.size() < 2) {
     return BackupUsageError(
         "backup restore needs the backup directory DIR and the new store TARGET, or --repository");
+  }
+  if (has_bucket) {
+    const absl::Status usable = admin::CheckPackBucket(
+        arguments.Option("bucket"), command.bucket_endpoint, arguments.Operand(1));
+    if (!usable.ok()) return {ExitCode::kUsage, usable};
   }
   return RunBackupCall(context, arguments, admin::ServeBackupRestore, /*needs_store=*/false);
 }
@@ -354,6 +364,10 @@ void WriteBackupRestored(const Json& body, std::ostream& out) {
   WriteRestoreSource(source, out);
   if (is_store && !is_dry_run) {
     out << "new incarnation: " << BackupField(body, "incarnation") << "\n";
+    if (body.contains("bucket")) {
+      out << "the packs are in the bucket; serve the store with --bucket "
+          << BackupField(body, "bucket") << " and a --cache-size\n";
+    }
   } else if (!is_dry_run) {
     for (const Json& note : body.at("notes")) out << "note: " << PrintableValue(note) << "\n";
   }
@@ -393,7 +407,7 @@ VerbGroup BackupVerbs() {
                   "restore the store to the new directory TARGET, or one --repository into a store",
                   {"DIR", "TARGET"},
                   0,
-                  {"at", "backup", "repository", "to", "dry-run", "allow-damaged"}},
+                  {"at", "backup", "repository", "to", "dry-run", "allow-damaged", "bucket"}},
                  BackupRestoreCall, WriteBackupRestored, RunBackupRestore),
       BackupVerb({{"backup", "prune"},
                   "remove old backups and the data that only they need",
@@ -406,6 +420,7 @@ VerbGroup BackupVerbs() {
           {{"allow-damaged", "", "restore the store even if some repositories have no intact copy"},
            {"at", "TIME|LSN", "the point to restore (the newest)"},
            {"backup", "ID", "the backup to restore, or with --at to start from"},
+           {"bucket", "URL", "put the packs in this bucket, so that TARGET needs no room for them"},
            {"full", "", "copy everything again and share no data with earlier backups"},
            {"keep", "N", "keep the newest N backups"},
            {"keep-within", "TIME", "keep what is needed to restore the last TIME, such as 30d"},

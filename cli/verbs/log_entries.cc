@@ -7,6 +7,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
@@ -15,8 +16,10 @@
 #include "services/verify/closed_store.h"
 #include "storage/base/store_path.h"
 #include "storage/status_macros.h"
+#include "txn/format/bundle.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "wal/format/format_level.h"
 #include "wal/format/segment.h"
 #include "wal/log/recovery.h"
 
@@ -139,6 +142,42 @@ struct DescribeOperation {
   Json operator()(const wal::DeleteKey& remove) const { return OfKey("delete_key", remove); }
 };
 
+// `value` is null if the record is deleted. Fails for a record that this version cannot read.
+absl::StatusOr<Json> OfBucketRecord(const std::string& key, const std::string* value) {
+  if (key == txn::kAttachmentKey && value != nullptr) {
+    constexpr const char* kStates[] = {"bucket_attached", "bucket_detaching", "bucket_detached"};
+    REPOTXN_ASSIGN_OR_RETURN(const txn::Attachment attachment, txn::DecodeAttachment(*value));
+    return Json{{"operation", kStates[static_cast<size_t>(attachment.state)]},
+                {"url", attachment.url},
+                {"prefix", attachment.prefix()},
+                {"session", attachment.sessions.back()}};
+  }
+  const auto parts = txn::SplitBucketRow(txn::RowOfBucketKey(key));
+  if (!parts) return absl::DataLossError("unknown bucket record");
+  if (absl::StartsWith(key, txn::kRetiredKeys)) {
+    Json json = Start(value != nullptr ? "bucket_retire" : "bucket_forget_retired", parts->first);
+    SetBytes(json, "object", parts->second);
+    return json;
+  }
+  Json json = Start(value != nullptr ? "bucket_upload" : "bucket_forget_upload", parts->first);
+  SetBytes(json, "path", parts->second);
+  if (value == nullptr) return json;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::Bundle bundle, txn::DecodeBundle(*value));
+  SetBytes(json, "object", bundle.object);
+  json["bytes"] = bundle.bytes();
+  return json;
+}
+
+Json OperationToJson(const wal::Operation& operation) {
+  if (wal::IsBucketOperation(operation)) {
+    const auto* const put = std::get_if<wal::PutKey>(&operation);
+    absl::StatusOr<Json> json = put != nullptr ? OfBucketRecord(put->key, &put->value)
+                                               : OfBucketRecord(std::get<wal::DeleteKey>(operation).key, nullptr);
+    if (json.ok()) return *std::move(json);
+  }
+  return std::visit(DescribeOperation(), operation);
+}
+
 std::string ValueText(const wal::LoggedRefValue& value) {
   switch (value.kind) {
     case wal::LoggedRefValue::Kind::kAbsent: return "absent";
@@ -195,7 +234,7 @@ int64_t BytesOf(const LogRecord& record) {
 std::string Summary(const wal::Manifest& manifest) {
   std::map<std::string, int> kinds;
   for (const wal::Operation& operation : manifest.operations) {
-    ++kinds[std::visit(DescribeOperation(), operation)["operation"].get<std::string>()];
+    ++kinds[OperationToJson(operation)["operation"].get<std::string>()];
   }
   std::string text;
   for (const auto& [kind, count] : kinds) {
@@ -244,7 +283,7 @@ Json EntryToJson(const LogRecord& record) {
   SetBytes(json, "request_id", manifest.request_id);
   json["operations"] = Json::array();
   for (const wal::Operation& operation : manifest.operations) {
-    json["operations"].push_back(std::visit(DescribeOperation(), operation));
+    json["operations"].push_back(OperationToJson(operation));
   }
   json["note"] = NoteToJson(manifest.note);
   json["dropped"] = Json::array();

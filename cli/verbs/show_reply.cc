@@ -124,6 +124,20 @@ std::string BytesOfField(const Json& object, const std::string& name) {
   return object.value(name, "");
 }
 
+void WriteRows(const TextRows& rows, std::ostream& out) {
+  std::vector<size_t> widths;
+  for (const auto& row : rows) {
+    widths.resize(std::max(widths.size(), row.size()));
+    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  for (const auto& row : rows) {
+    for (size_t i = 0; i + 1 < row.size(); ++i) {
+      out << row[i] << std::string(widths[i] - row[i].size() + 2, ' ');
+    }
+    out << row.back() << "\n";
+  }
+}
+
 ExitCode ShowReply(const AdminVerb& verb, bool json, const admin::Reply& reply, std::ostream& out,
                    std::ostream& err) {
   const ExitCode code = CodeOf(reply);

@@ -6,6 +6,7 @@
 
 #include <ostream>
 #include <string>
+#include <vector>
 
 #include "admin/base/call.h"
 #include "cli/base/exit_code.h"
@@ -22,6 +23,10 @@ std::string PrintableValue(const admin::Json& value);
 
 // The bytes that admin::SetBytes() stored as `name`; empty if there is no such field.
 std::string BytesOfField(const admin::Json& object, const std::string& name);
+
+using TextRows = std::vector<std::vector<std::string>>;
+// Aligns the columns. No row may be empty.
+void WriteRows(const TextRows& rows, std::ostream& out);
 
 }  // namespace repotxn::cli
 

@@ -14,6 +14,7 @@ absl::StatusOr<txn::Store*> VerbContext::OpenStore() {
   if (command_.store.empty()) return absl::InvalidArgumentError("--store is missing");
   if (store_ == nullptr) {
     txn::StoreOptions options = OpenOptions();
+    options.bucket.url = arguments().Option("bucket");
     // Only these verbs are meant to prune, or to tell whether it is due.
     if (command_.admin->words.front() == "housekeeping") {
       const admin::RecordedRetention recorded = admin::ReadRecordedRetention(root_);

@@ -14,7 +14,7 @@ namespace {
 VerbGroup MergeVerbGroups() {
   VerbGroup all = {{}, CommonVerbOptions()};
   for (const auto rows : {BasicVerbs, ContentVerbs, SetupVerbs, TransferVerbs, RefHistoryVerbs,
-                          ExpungeVerbs, BackupVerbs, ActivityVerbs}) {
+                          ExpungeVerbs, BackupVerbs, BucketVerbs, ActivityVerbs}) {
     VerbGroup group = rows();
     for (const admin::OptionSpec& option : group.options) {
       for (AdminVerb& verb : group.verbs) {

@@ -40,6 +40,9 @@ VerbGroup ExpungeVerbs();
 // Backups.
 VerbGroup BackupVerbs();
 
+// Packs in object storage.
+VerbGroup BucketVerbs();
+
 // The state of a running store.
 VerbGroup ActivityVerbs();
 

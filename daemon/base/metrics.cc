@@ -330,6 +330,29 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
   AppendSamples(archive, out);
 }
 
+void AppendBucketMetrics(const txn::CacheStatus& status, std::string* out) {
+  if (status.state == txn::CacheStatus::State::kNone || status.state == txn::CacheStatus::State::kDetached) return;
+  const auto number = [](auto value) { return static_cast<double>(value); };
+  const Sample samples[] = {
+      {"bucket_unreachable", "gauge", "1 while the bucket of the packs cannot be read.", number(!status.is_reachable)},
+      {"bucket_problems", "gauge", "Problems that `bucket status` lists.", number(status.problems.size())},
+      {"bucket_cache_limit_bytes", "gauge", "The value of --cache-size; 0 if there is no limit.", number(status.cache_bytes_max)},
+      {"bucket_cached_bytes", "gauge", "Packs and indexes on this node's disk.", number(status.cached_bytes)},
+      {"bucket_cached_repositories", "gauge", "Repositories with a pack on this node's disk.", number(status.cached_repositories)},
+      {"bucket_backlog_bytes", "gauge", "Packs and indexes that are not uploaded yet.", number(status.backlog_bytes)},
+      {"bucket_requests_waiting", "gauge", "Requests that wait for a download.", number(status.waiting)},
+      {"bucket_cache_hits_total", "counter", "Fetches and pushes that needed no download.", number(status.hits)},
+      {"bucket_cache_misses_total", "counter", "Fetches and pushes that needed a download.", number(status.misses)},
+      {"bucket_uploaded_bytes_total", "counter", "Bytes uploaded to the bucket.", number(status.uploaded_bytes)},
+      {"bucket_downloaded_bytes_total", "counter", "Bytes downloaded into the cache.", number(status.downloaded_bytes)},
+      {"bucket_evicted_bytes_total", "counter", "Bytes evicted from the cache.", number(status.evicted_bytes)},
+      {"bucket_deleted_bytes_total", "counter", "Bytes deleted from the bucket.", number(status.deleted_bytes)},
+      {"bucket_calls_total", "counter", "Calls to the bucket; a large transfer counts once.", number(status.bucket_calls)},
+      {"bucket_errors_total", "counter", "Reads of the bucket that failed after their retries.", number(status.bucket_errors)},
+  };
+  AppendSamples(samples, out);
+}
+
 void AppendEtcdMetrics(const EtcdMetrics& usage, std::string* out) {
   const auto number = [](int64_t value) { return static_cast<double>(value); };
   const Sample samples[] = {

@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "protocol/result.h"
 #include "services/backup.h"
+#include "services/bucket_cache.h"
 #include "services/replica.h"
 #include "txn/activity.h"
 #include "txn/store.h"
@@ -66,6 +67,9 @@ void AppendReadMetrics(int64_t forwarded, int64_t unconfirmed, std::string* out)
 void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out);
 
 void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out);
+
+// Appends nothing for a store that uses no bucket.
+void AppendBucketMetrics(const txn::CacheStatus& status, std::string* out);
 
 // Of a node of a cluster.
 struct ClusterMetrics {

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "daemon/events/webhook.h"
+#include "storage/bucket.h"
 #include "storage/text/setting_value.h"
 
 namespace repotxn::daemon {
@@ -58,6 +59,15 @@ OptionValue EndpointValue(std::string* url) {
                 !absl::StartsWithIgnoreCase(text, "https://")) {
               return absl::InvalidArgumentError("expected an http:// or https:// URL");
             }
+            *url = text;
+            return absl::OkStatus();
+          }};
+}
+
+OptionValue BucketValue(std::string* url) {
+  return {"URL", *url, [url](const std::string& text) {
+            if (!storage::IsBucketUrl(text))
+              return absl::InvalidArgumentError("expected s3://NAME/PREFIX or file:///DIRECTORY");
             *url = text;
             return absl::OkStatus();
           }};
@@ -118,8 +128,6 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
   add_group("backups", {
       {"backup-directory", DirectoryOrBucketValue(&o.backup_directory),
        "where `repotxn backup` may write: a path outside the store, or a bucket URL"},
-      {"bucket-endpoint", EndpointValue(&o.bucket_endpoint),
-       "the S3 service of `s3://` URLs, instead of that in the AWS settings"},
       {"backup-max-age", LongTimeValue(&o.backup_age_max, kOff),
        "the status is unhealthy while the newest backup is older, or `off`"},
       {"archive-log", SwitchValue(&o.archive_log),
@@ -128,6 +136,18 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "the longest that a commit stays out of the archive"},
       {"archive-max-lag", SizeValue(&store.archive_lag_bytes_max),
        "log kept while the archive fails; beyond it there is a gap"},
+  });
+  add_group("buckets", {
+      {"bucket", BucketValue(&store.bucket.url),
+       "keep packs in `s3://NAME/PREFIX` or `file:///DIRECTORY`, with the disk as their cache"},
+      {"bucket-endpoint", EndpointValue(&o.bucket_endpoint),
+       "the S3 service of `s3://` URLs, instead of that in the AWS settings"},
+      {"cache-size", SizeOrOffValue(&store.bucket.cache_bytes),
+       "with `--bucket`, evict uploaded packs above this size; 0 or `off` never evicts"},
+      {"bucket-settle", TimeValue(&store.bucket.settle_time, kNumber),
+       "age at which a pack is uploaded, unless the cache needs its space earlier"},
+      {"bucket-grace", RetentionValue(&store.bucket.grace, kNumber),
+       "how long a pack stays in the bucket after it has left the store"},
   });
   add_group("network", {
       {"tls-cert", FileValue(&o.tls_cert),

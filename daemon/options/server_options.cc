@@ -137,10 +137,23 @@ absl::Status CheckTlsOptions(const OptionDraft& draft) {
   return absl::OkStatus();
 }
 
+absl::Status CheckCacheOptions(const ServerOptions& options) {
+  const txn::BucketCacheOptions& bucket = options.store_options.bucket;
+  if (bucket.url.empty()) {
+    return bucket.cache_bytes > 0 ? absl::InvalidArgumentError("--cache-size needs --bucket URL")
+                                  : absl::OkStatus();
+  }
+  if (!options.store_options.keep_inventories) {
+    return absl::InvalidArgumentError("--bucket cannot be combined with --inventories=off");
+  }
+  return admin::CheckPackBucket(bucket.url, options.bucket_endpoint, options.store);
+}
+
 absl::Status CheckDraft(const OptionDraft& draft) {
   if (draft.options.store.empty()) return absl::InvalidArgumentError("serve needs --store DIR");
   if (!draft.has_listen) return absl::InvalidArgumentError("serve needs --listen HOST:PORT");
   REPOTXN_RETURN_IF_ERROR(CheckTlsOptions(draft));
+  REPOTXN_RETURN_IF_ERROR(CheckCacheOptions(draft.options));
   return CheckBackupOptions(draft.options);
 }
 

@@ -13,12 +13,15 @@
  *     latency_seconds?: {p50: number, p99: number}}} Sample
  * @typedef {{name: string, id: string, role: string, url: string, answers: boolean,
  *     committed_lsn?: number, missing_entries?: number, free_bytes?: number}} Member
+ * @typedef {{state: string, url: string, is_reachable: boolean, is_measured: boolean,
+ *     cache_bytes_max: number, cached_bytes: number, cached_repositories: number, backlog_bytes: number,
+ *     waiting: number, hits: number, misses: number, uploaded_bytes: number}} Bucket
  * @typedef {{healthy: boolean, reasons: {severity: string, message: string}[],
  *     committed_lsn: number, materialized_lsn: number, applied_lsn: number,
  *     disk: {free_bytes: ?number, used_bytes: ?number, repositories_bytes: number, problem?: string},
  *     backup: {last: ?{time: string, lsn: number}, archive: ?{lsn: number}},
  *     scrub: {pass_completed_at: ?string, repositories_damaged: number},
- *     cluster: ?{node: string, members: Member[]}}} Status
+ *     bucket: ?Bucket, cluster: ?{node: string, members: Member[]}}} Status
  * @typedef {{path: string, id: string, format: string, ref_format: ?string}} Repository
  * @typedef {{x: number, y: ?number}} Point
  */
@@ -131,6 +134,25 @@ function showHealth(text, style) {
   document.title = `${text} – repotxn`;
 }
 
+/** @param {?Bucket} bucket */
+function showBucket(bucket) {
+  byId("bucket-tiles").hidden = !bucket || bucket.state === "detached";
+  if (!bucket) return;
+  const {state, hits, cache_bytes_max: limit} = bucket;
+  const requests = hits + bucket.misses;
+  const bound = bucket.is_measured ? "" : "≥ ";
+  setText("bucket", bucket.is_reachable ? state[0].toUpperCase() + state.slice(1) : "Unreachable");
+  setText("bucket-detail", bucket.url);
+  setText("cache", bound + formatBytes(bucket.cached_bytes));
+  setText("cache-detail", (limit > 0 ? `of ${formatBytes(limit)}` : "no limit") +
+      `, repositories: ${formatNumber(bucket.cached_repositories)}`);
+  setText("hits", requests > 0 ? `${formatNumber(100 * hits / requests)} %` : "–");
+  setText("hits-detail",
+      `${formatNumber(hits)} of ${formatNumber(requests)} requests, ${formatNumber(bucket.waiting)} waiting`);
+  setText("backlog", bound + formatBytes(bucket.backlog_bytes));
+  setText("backlog-detail", `${formatBytes(bucket.uploaded_bytes)} uploaded since the start`);
+}
+
 /** @param {Status & {time: string}} status */
 function showStatus(status) {
   const {disk, backup, scrub, cluster, reasons} = status;
@@ -153,6 +175,7 @@ function showStatus(status) {
   setText("scrub", formatAge(scrub.pass_completed_at));
   setText("scrub-detail", scrub.repositories_damaged > 0 ?
       `damaged repositories: ${formatNumber(scrub.repositories_damaged)}` : "no known damage");
+  showBucket(status.bucket);
 
   byId("cluster").hidden = !cluster;
   if (!cluster) return;

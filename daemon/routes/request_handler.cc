@@ -264,6 +264,7 @@ void RequestHandler::Probe(ProbeKind probe, ResponseWriter& out) {
   AppendHostMetrics(*store_->activity(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendBackupMetrics(store_->backups()->Status(), &text);
+  AppendBucketMetrics(store_->cache()->Status(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);
   if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
   out.Reply(200, "text/plain; version=0.0.4", text);

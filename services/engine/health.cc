@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "services/backup.h"
+#include "services/bucket_cache.h"
 #include "txn/activity.h"
 #include "txn/store.h"
 
@@ -101,6 +102,11 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
   }
 }
 
+void CheckBucketHealth(const CacheStatus& cache, std::vector<HealthReason>& reasons) {
+  for (const std::string& problem : cache.problems)
+    reasons.push_back({cache.is_reachable ? "bucket_failing" : "bucket_unreachable", problem});
+}
+
 void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,
                              std::vector<HealthReason>& reasons) {
   if (housekeeping.is_paused) {
@@ -137,6 +143,7 @@ std::vector<HealthReason> CheckHealth(Store& store) {
                                     " lagged too far and has missed the entries after LSN ",
                                     consumer.acknowledged.value(), "; see `consumers drop`")});
   }
+  CheckBucketHealth(store.cache()->Status(), reasons);
   CheckBackupHealth(store.backups()->Status(), reasons);
   CheckHousekeepingHealth(store.HousekeepingStatus(), reasons);
   std::stable_partition(reasons.begin(), reasons.end(),

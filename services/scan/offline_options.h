@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "absl/time/time.h"
+#include "storage/bucket/open_bucket.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -21,6 +22,8 @@ inline StoreOptions OfflineStoreOptions() {
   options.housekeeping_interval = absl::ZeroDuration();
   options.inventory_interval = absl::ZeroDuration();
   options.bucket.interval = absl::ZeroDuration();
+  // The tool's own endpoint replaces the one that the store has logged.
+  options.bucket.endpoint = storage::DefaultBucketEndpoint();
   options.unreachable_grace = kRetentionMax;
   options.undelete_retention = kRetentionMax;
   options.ref_history_retention = kRetentionMax;

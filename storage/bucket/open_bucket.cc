@@ -50,19 +50,21 @@ absl::StatusOr<std::shared_ptr<Bucket>> OpenBucket(absl::string_view url,
   if (scheme != "s3") {
     return absl::UnimplementedError(absl::StrCat(scheme, ":// is not supported; ", kForms));
   }
-  BucketDefaults& defaults = TheBucketDefaults();
-  const S3Opener open_s3 = defaults.open_s3.load();
+  const S3Opener open_s3 = TheBucketDefaults().open_s3.load();
   if (open_s3 == nullptr) {
     return absl::UnimplementedError(
         "this program has no S3 support: it was built without REPOTXN_S3, or does not call "
         "EnableS3()");
   }
   BucketOptions completed = options;
-  if (completed.endpoint.empty()) {
-    const MutexLock lock(&defaults.mutex);
-    completed.endpoint = defaults.endpoint;
-  }
+  if (completed.endpoint.empty()) completed.endpoint = DefaultBucketEndpoint();
   return open_s3(location, completed);
+}
+
+std::string DefaultBucketEndpoint() {
+  BucketDefaults& defaults = TheBucketDefaults();
+  const MutexLock lock(&defaults.mutex);
+  return defaults.endpoint;
 }
 
 void SetDefaultBucketEndpoint(std::string endpoint) {

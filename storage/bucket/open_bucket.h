@@ -3,6 +3,7 @@
 #define REPOTXN_STORAGE_BUCKET_OPEN_BUCKET_H_
 
 #include <memory>
+#include <string>
 
 #include "storage/bucket.h"
 
@@ -14,6 +15,9 @@ using S3Opener = absl::StatusOr<std::shared_ptr<Bucket>> (*)(absl::string_view l
 
 // Thread-safe.
 void SetS3Opener(S3Opener opener);
+
+// That of SetDefaultBucketEndpoint(), or empty. Thread-safe.
+std::string DefaultBucketEndpoint();
 
 }  // namespace repotxn::storage
 

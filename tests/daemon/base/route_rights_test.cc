@@ -259,6 +259,13 @@ std::vector<RouteCase> RouteCases() {
       {"backups/prune", kAdmin, kRefused, "POST /api/backups/prune", 409},
       {"backups/restore", kAdmin, kRefused, "POST /api/backups/restore", 409},
       {"backups/receive", kAdmin, kRefused, "POST /api/backups/receive?path=$/b x", 400},
+      // Nor has it a bucket.
+      {"bucket", kRead, kRefused, "GET /api/bucket?repository=$/a"},
+      {"bucket/upload", kAdmin, kRefused, "POST /api/bucket/upload", 409},
+      {"bucket/evict", kAdmin, kRefused, R"(POST /api/bucket/evict {"repository":"$/a"})", 409},
+      {"bucket/attach", kAdmin, kRefused, "POST /api/bucket/attach", 409},
+      {"bucket/claim", kAdmin, kRefused, "POST /api/bucket/claim", 409},
+      {"bucket/detach", kAdmin, kRefused, "POST /api/bucket/detach", 409},
       {"transactions/*", kPush, kRefused, "GET /api/transactions/" + std::string(32, '0'), 410},
       {"requests", kAdmin, kAllowed, "GET /api/requests?id=r&issued_at=" + now},
       // A server that is not part of a cluster answers 404 once the token is accepted.
@@ -305,7 +312,8 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
       EXPECT_EQ(route.runs_on_owner, test.route == "backups/receive") << test.request;
       continue;
     }
-    const std::set<std::string> local = {"scrub", "verify", "consumers/*", "repositories/-/export"};
+    const std::set<std::string> local = {"scrub", "verify", "consumers/*", "repositories/-/export",
+                                         "bucket/evict"};
     EXPECT_EQ(route.runs_on_owner,
               test.needs > Right::kRead && route.cluster == nullptr && !local.contains(test.route))
         << test.request;

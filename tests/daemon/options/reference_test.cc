@@ -206,6 +206,7 @@ std::map<std::string, Metric> ParseMetrics(absl::string_view text) {
 TEST_F(ReferenceTest, MetricsAreThoseOfTheServer) {
   std::string text = ScrapeMetrics();
   AppendClusterMetrics({}, &text);
+  AppendBucketMetrics({.state = txn::CacheStatus::State::kAttached}, &text);
   AppendEtcdMetrics({}, &text);
   AppendReadMetrics(0, 0, &text);
 

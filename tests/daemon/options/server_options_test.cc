@@ -21,6 +21,35 @@ class CommandLineTest : public ::testing::Test {
   }
 };
 
+TEST_F(CommandLineTest, TakesABucketFromTheConfiguration) {
+  const auto line = ParseCommandLine({"serve", "--config", "/c"}, [](const std::string&) {
+    return std::string("store = /s\nlisten = 127.0.0.1:0\nbucket = \"file:///s2/packs\"\n"
+                       "cache-size = 2 GiB\nbucket-settle = 0\nbucket-grace = 2d\n");
+  });
+  ASSERT_OK(line.status());
+  const txn::BucketCacheOptions& bucket = line->options.store_options.bucket;
+  EXPECT_EQ(bucket.url, "file:///s2/packs");
+  EXPECT_EQ(bucket.cache_bytes, int64_t{2} << 30);
+  EXPECT_EQ(bucket.settle_time, absl::ZeroDuration());
+  EXPECT_EQ(bucket.grace, absl::Hours(48));
+}
+
+TEST_F(CommandLineTest, RefusesBucketOptionsThatCannotWork) {
+  const auto refusal = [](std::vector<std::string> words) {
+    words.insert(words.begin(), {"serve", "--store=/s", "--listen=127.0.0.1:0"});
+    return std::string(Parse(words).status().message());
+  };
+  EXPECT_EQ(refusal({"--cache-size=0"}), "");
+  EXPECT_THAT(refusal({"--cache-size=1G"}), HasSubstr("needs --bucket"));
+  EXPECT_THAT(refusal({"--bucket=/packs"}), HasSubstr("expected s3://NAME/PREFIX"));
+  EXPECT_THAT(refusal({"--bucket=file://packs"}), HasSubstr("absolute path"));
+  EXPECT_THAT(refusal({"--bucket=file:///t/../s/packs"}), HasSubstr("inside the store"));
+  EXPECT_THAT(refusal({"--bucket=file:///packs", "--inventories=off"}), HasSubstr("--inventories"));
+  EXPECT_THAT(refusal({"--bucket=file:///packs", "--bucket-grace=7"}), HasSubstr("--bucket-grace"));
+  EXPECT_THAT(refusal({"--bucket=gs://user:secret@packs"}),
+              ::testing::AllOf(HasSubstr("not supported"), ::testing::Not(HasSubstr("secret"))));
+}
+
 TEST_F(CommandLineTest, TakesEveryOption) {
   const auto line = Parse({"serve", "--store", "/s", "--listen=[::1]:0", "--create-on-push",
                            "--token-file", "/t", "--max-body-bytes", "1000", "--request-timeout",
