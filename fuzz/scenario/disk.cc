@@ -33,6 +33,7 @@ absl::StatusOr<Disk> Disk::AfterCrash(const std::string& kind) const {
   }
   REPOTXN_ASSIGN_OR_RETURN(Disk disk, Make(has_git()));
   disk.metadata_ = metadata_->CrashClone(kept);
+  REPOTXN_RETURN_IF_ERROR(bucket_->CopyTo(disk.bucket_.get()));
   if (!has_git()) {
     disk.files_ = static_cast<testing::MemoryFileSystem&>(*files_).CrashClone(crash);
     return disk;

@@ -1,4 +1,4 @@
-// What a scenario's store persists: a file system and a metadata store.
+// What a scenario's store persists: a file system, a metadata store and a bucket.
 #ifndef REPOTXN_FUZZ_SCENARIO_DISK_H_
 #define REPOTXN_FUZZ_SCENARIO_DISK_H_
 
@@ -6,6 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "fuzz/scenario/bucket/scenario_bucket.h"
 #include "storage/file_system.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/support/temp_directory.h"
@@ -24,11 +25,13 @@ class Disk {
   bool has_git() const { return directory_ != nullptr; }
   storage::FileSystem& files() const { return *files_; }
   testing::MemoryMetadata& metadata() const { return *metadata_; }
+  ScenarioBucket& bucket() const { return *bucket_; }
 
  private:
   std::unique_ptr<testing::TempDirectory> directory_;
   std::unique_ptr<storage::FileSystem> files_;
   std::unique_ptr<testing::MemoryMetadata> metadata_;
+  std::unique_ptr<ScenarioBucket> bucket_ = std::make_unique<ScenarioBucket>();
 };
 
 }  // namespace repotxn::scenario

@@ -374,7 +374,8 @@ class Generator {
 Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_git).Generate(); }
 
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
-  return WithMix(Generator(seed, with_git).Mutate(std::move(scenario)), seed, with_git);
+  scenario = WithMix(Generator(seed, with_git).Mutate(std::move(scenario)), seed, with_git);
+  return seed % 17 < 4 ? WithBucket(std::move(scenario), seed, with_git) : scenario;
 }
 
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git) {

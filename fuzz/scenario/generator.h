@@ -12,7 +12,7 @@ namespace repotxn::scenario {
 Scenario Generate(uint64_t seed, bool with_git);
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
 // Adds what the seed picks from the functions below, from format_generator.h and from
-// store/store_generator.h. Mutate() ends with this.
+// store/store_generator.h, except a bucket. Mutate() ends with this, and sometimes adds a bucket.
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git);
 // Makes about two thirds of the commits asynchronous and the others blocking.
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);

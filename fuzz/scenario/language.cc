@@ -81,6 +81,8 @@ bool IsValid(Argument argument, const std::string& word) {
       return IsFullRef(word);
     case kRepackKind:
       return word == "expire";
+    case kOptionName:
+      return word == "bucket" || word == "small-cache";
     case kRefPrefix:
       return absl::StartsWith(word, "refs/");
     case kLimit:
@@ -209,13 +211,18 @@ const ArgumentInfo& InfoOf(Argument argument) {
        {"lose", "keep", "1", "2", "3", "4", "5", "6"}},
       {"files|reftable", nullptr, {"reftable", "files"}},
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
-      {"OPTION", nullptr, {"grace", "tight-memory", "reserve", "escalate", "sha256", "shallow"}},
+      {"OPTION",
+       "grace, tight-memory, reserve, escalate, sha256, shallow, bucket or small-cache",
+       {"grace", "tight-memory", "reserve", "escalate", "sha256", "shallow"}},
       {"CALLS",
        nullptr,
        {"any", "rename", "repositories", "log", "payload", "staging", "recovery"}},
       {"EIO|ENOSPC", nullptr, {"EIO", "ENOSPC"}},
       {"on|off", nullptr, {"on", "off"}},
       {"Tn", nullptr, {"T1", "T2", "T3", "T4"}},
+      {"requests|replies", nullptr, {"requests", "replies"}},
+      {"remove|overwrite", nullptr, {"remove", "overwrite"}},
+      {"disk|bucket", nullptr, {"disk", "bucket"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -328,6 +335,17 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kSetQuota, "set-quota", kWrite, {kRepository, kSwitch}},
       {kReserve, "reserve", kRead, {kRepository}},
       {kPin, "pin", kStore, {kRepository}, kGit},
+      {kUpload, "upload", kStore, {}},
+      {kEvictPacks, "evict-packs", kStore, {kRepository}},
+      {kBucketRound, "bucket-round", kStore, {}},
+      {kDetach, "detach", kStore, {}},
+      {kAttach, "attach", kStore, {}},
+      {kOutage, "outage", kDriver, {kLost, kLimit}},
+      {kDamage, "damage", kDriver, {kRepository, kHarm}},
+      {kHoldAll, "hold-all", kStore, {}},
+      {kBackup, "backup", kStore, {kRestoredTo}},
+      {kScrub, "scrub", kStore, {}},
+      {kVerify, "verify", kStore, {}, kGit},
   };
   return *all;
 }

@@ -125,6 +125,17 @@ enum class Verb : uint8_t {
   kSetQuota,
   kReserve,
   kPin,
+  kUpload,
+  kEvictPacks,
+  kBucketRound,
+  kDetach,
+  kAttach,
+  kOutage,
+  kDamage,
+  kHoldAll,
+  kBackup,
+  kScrub,
+  kVerify,
 };
 
 enum class VerbKind : uint8_t {
@@ -166,6 +177,9 @@ enum class Argument : uint8_t {
   kError,
   kSwitch,
   kSlot,
+  kLost,
+  kHarm,
+  kRestoredTo,
 };
 
 struct ArgumentInfo {

@@ -41,6 +41,7 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --options turns options on.
 --faults makes file-system calls fail.
 --mix lets each seed choose among all these additions, as libFuzzer's mutator does.
+--bucket adds uploads, evictions, deletions and outages, as the mutator does too.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
@@ -104,6 +105,7 @@ struct DrawOptions {
   bool is_mixed = false;
   bool with_networks = false;
   bool with_host_calls = false;
+  bool with_bucket = false;
 };
 
 Scenario Draw(uint64_t seed, const DrawOptions& options) {
@@ -117,6 +119,7 @@ Scenario Draw(uint64_t seed, const DrawOptions& options) {
   if (options.with_store_calls)
     scenario = WithStoreCalls(std::move(scenario), seed, options.with_git);
   if (options.with_options) scenario = WithOptions(std::move(scenario), seed, options.with_git);
+  if (options.with_bucket) scenario = WithBucket(std::move(scenario), seed, options.with_git);
   if (options.with_faults) scenario = WithFaults(std::move(scenario), seed);
   if (options.is_mixed) scenario = WithMix(std::move(scenario), seed, options.with_git);
   return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
@@ -154,7 +157,7 @@ int Main(std::vector<std::string> words) {
   const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
   const DrawOptions options{has("--git"),     has("--async"),    has("--formats"), has("--accept"),
                             has("--readers"), has("--store"),    has("--options"), has("--faults"),
-                            has("--mix"),     has("--networks"), has("--host")};
+                            has("--mix"),     has("--networks"), has("--host"),    has("--bucket")};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };

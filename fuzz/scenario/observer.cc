@@ -106,7 +106,8 @@ std::string NameInPath(absl::string_view path, const RepositoryNames& names) {
 }
 
 // A pack index holds its ids verbatim, so a substring search of the result finds them.
-absl::StatusOr<std::string> ReadIndexes(storage::FileSystem& fs, const StorePath& objects) {
+absl::StatusOr<std::string> ReadIndexes(storage::FileSystem& fs, const BucketObjects& bucket,
+                                        const StorePath& objects) {
   std::string indexes;
   const StorePath packs = objects / "pack";
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(packs));
@@ -121,33 +122,41 @@ absl::StatusOr<std::string> ReadIndexes(storage::FileSystem& fs, const StorePath
         pack->ends_with(index.substr(index.size() - 2 * hash, hash)))
       indexes += index;
   }
+  if (bucket.empty()) return indexes;
+  REPOTXN_ASSIGN_OR_RETURN(const StoredPacks stored, ReadStoredPacks(fs, bucket, objects));
+  for (const auto& [name, pack] : stored) {
+    if (!pack.is_on_disk) indexes += pack.index;
+  }
   return indexes;
 }
 
 // The indexes of the pools that an alternates file names, and of their pools.
-std::string ReadBorrowedIndexes(storage::FileSystem& fs, const StorePath& objects, int depth = 0) {
+std::string ReadBorrowedIndexes(storage::FileSystem& fs, const BucketObjects& bucket,
+                                const StorePath& objects, int depth = 0) {
   const std::string text = storage::ReadFile(fs, objects / "info/alternates").value_or("");
   const auto pools = objects::ParseAlternates(text, objects, "");
   std::string indexes;
   if (!pools.ok() || depth > 6) return indexes;
   for (const StorePath& pool : *pools) {
-    indexes += ReadIndexes(fs, pool).value_or("") + ReadBorrowedIndexes(fs, pool, depth + 1);
+    indexes += ReadIndexes(fs, bucket, pool).value_or("") +
+               ReadBorrowedIndexes(fs, bucket, pool, depth + 1);
   }
   return indexes;
 }
 
-absl::Status ReadObjectDirectory(storage::FileSystem& fs, const StorePath& objects,
-                                 const RepositoryNames& names, Rows* rows) {
+absl::Status ReadObjectDirectory(storage::FileSystem& fs, const BucketObjects& bucket,
+                                 const StorePath& objects, const RepositoryNames& names,
+                                 Rows* rows) {
   if (const auto alternates = storage::ReadFile(fs, objects / "info/alternates"); alternates.ok()) {
     (*rows)["pools"] = absl::StrJoin(
         absl::StrSplit(*alternates, '\n', absl::SkipEmpty()), " ",
         [&](std::string* out, absl::string_view line) { *out += NameInPath(line, names); });
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string own, ReadIndexes(fs, objects));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string own, ReadIndexes(fs, bucket, objects));
   const auto is_own = [&](const std::string& id) { return absl::StrContains(own, id); };
   // A fork may hold only the commit of a sample, and borrow its tree and blob.
   const auto is_seen = [&](const std::string& id) {
-    return is_own(id) || absl::StrContains(ReadBorrowedIndexes(fs, objects), id);
+    return is_own(id) || absl::StrContains(ReadBorrowedIndexes(fs, bucket, objects), id);
   };
   for (const SampleObject& sample : SampleObjects()) {
     if (is_own(sample.parts.back()) && absl::c_all_of(sample.parts, is_seen))
@@ -242,7 +251,8 @@ absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs, const StorePath
   return rows;
 }
 
-absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames& names) {
+absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const BucketObjects& bucket,
+                                  const RepositoryNames& names) {
   const StorePath top = StorePath::Literal("repositories");
   std::map<std::string, FileKind> tree;
   REPOTXN_RETURN_IF_ERROR(ListTree(fs, top, "", "@id", &tree));
@@ -255,14 +265,14 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames
       rows[absl::StrCat("path:", absl::StripSuffix(path, ".git"))] += NameInPath(target, names);
     }
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, fs.List(top / "@id"));
-  for (const storage::DirectoryEntry& bucket : buckets) {
-    const StorePath parent = top / "@id" / bucket.name;
+  REPOTXN_ASSIGN_OR_RETURN(const auto shards, fs.List(top / "@id"));
+  for (const storage::DirectoryEntry& shard : shards) {
+    const StorePath parent = top / "@id" / shard.name;
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(parent));
     for (const storage::DirectoryEntry& entry : entries) {
       const StorePath directory = parent / entry.name;
       REPOTXN_ASSIGN_OR_RETURN(Rows own, ReadBareRepository(fs, directory));
-      REPOTXN_RETURN_IF_ERROR(ReadObjectDirectory(fs, directory / "objects", names, &own));
+      REPOTXN_RETURN_IF_ERROR(ReadObjectDirectory(fs, bucket, directory / "objects", names, &own));
       own["repository"] = directory.text();
       const std::string name = NameInPath(entry.name, names);
       for (const auto& [key, value] : own) rows[absl::StrCat(name, ":", key)] = value;

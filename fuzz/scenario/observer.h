@@ -3,6 +3,7 @@
 #define REPOTXN_FUZZ_SCENARIO_OBSERVER_H_
 
 #include "absl/status/statusor.h"
+#include "fuzz/scenario/bucket/stored_packs.h"
 #include "fuzz/scenario/history.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "storage/file_system.h"
@@ -13,7 +14,8 @@ namespace repotxn::scenario {
 absl::StatusOr<Rows> ReadThroughApi(txn::Store& store, const RepositoryNames& names);
 
 // These parse Git's formats themselves, so that they share no mistakes with the library's readers.
-absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames& names);
+absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const BucketObjects& bucket,
+                                  const RepositoryNames& names);
 // The "file:", "format" and "ref:" rows of one bare repository.
 absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs,
                                         const storage::StorePath& directory);

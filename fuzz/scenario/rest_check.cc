@@ -3,7 +3,6 @@
 #include <climits>
 #include <filesystem>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
@@ -64,8 +63,12 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
                              store.Inventory(*txn::RepositoryPath::Parse(info.path)));
     REPOTXN_ASSIGN_OR_RETURN(const auto files,
                              fs.List(txn::layout::RepositoryDirectory(info.id) / "objects/pack"));
-    const auto is_pack = [](const auto& file) { return file.name.ends_with(".pack"); };
-    if (absl::c_count_if(files, is_pack) != summary.packs)
+    std::set<std::string> packs;
+    for (const storage::DirectoryEntry& file : files) {
+      if (file.name.ends_with(".pack") || file.name.ends_with(".evicted"))
+        packs.insert(file.name.substr(0, file.name.rfind('.')));
+    }
+    if (std::ssize(packs) != summary.packs)
       return absl::UnknownError(absl::StrCat("a removed pack of ", info.path, " is still on disk"));
   }
   return absl::OkStatus();

@@ -9,6 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
+#include "fuzz/scenario/bucket/pack_check.h"
 #include "fuzz/scenario/checker.h"
 #include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/observer.h"
@@ -18,11 +19,13 @@
 #include "fuzz/scenario/session.h"
 #include "fuzz/scenario/store/expunge.h"
 #include "fuzz/scenario/store/settings.h"
+#include "services/bucket_cache.h"
 #include "storage/base/check.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
 #include "tests/support/intact_store.h"
 #include "tests/support/seeded_random.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -49,6 +52,8 @@ txn::StoreOptions ScenarioOptions() {
   }
   options.idle_lease = kIdleLease;
   options.outcome_retention = kOutcomeRetention;
+  options.bucket.grace = options.bucket.settle_time = absl::ZeroDuration();
+  options.bucket.cache_bytes = settings.has_small_cache ? 1 : 0;
   return options;
 }
 
@@ -99,7 +104,9 @@ class Runner {
     txn::Environment environment{faults().Attach(&disk_.files(), has_faults_), &recorder_,
                                  &random_};
     environment.open_metadata = [this] { return disk_.metadata().Open(); };
-    auto store = txn::Store::Open(environment, ScenarioOptions());
+    txn::StoreOptions options = ScenarioOptions();
+    if (CurrentSettings().has_bucket) options.bucket.bucket = disk_.bucket().Connect(&faults());
+    auto store = txn::Store::Open(environment, options);
     if (faults().Excuses(store.status())) {
       recorder_.Explain(store.status());
       NoteUncleanEnd();
@@ -179,16 +186,19 @@ class Runner {
     } else if (step.verb == Verb::kExpunge && was_idle) {
       CheckExpunge(step);
     }
+    session_->readers().CheckPacks(line_);
   }
 
   // Nothing else has run during the step.
   void CheckExpunge(const Step& step) {
     const std::string& result = result_.results.at(step.line);
     if (result == "ok")
-      recorder_.Require(CheckNoFileHolds(disk_.files(), step.arguments[1]), "expunge", line_);
+      recorder_.Require(
+          CheckNoFileHolds(disk_.files(), AttachedObjects(*store_, disk_), step.arguments[1]),
+          "expunge", line_);
     if (result == "pending" && faults().count() == 0 && !session_->has_transactions() &&
-        session_->readers().in_use().empty() && !consumer_.may_exist() &&
-        recorder_.history().callbacks_owed == 0)
+        session_->readers().in_use().empty() && !session_->readers().holds_all() &&
+        !consumer_.may_exist() && recorder_.history().callbacks_owed == 0)
       recorder_.Report(
           {"wrong result of expunge", line_, "it waits, and nothing holds the object"});
   }
@@ -216,7 +226,11 @@ class Runner {
         break;
       case Verb::kFail:
       case Verb::kFailFrom:
+      case Verb::kOutage:
         faults().Add(step);
+        break;
+      case Verb::kDamage:
+        Damage(step);
         break;
       case Verb::kHeal:
         Heal();
@@ -233,6 +247,17 @@ class Runner {
       default:
         RestartStore(step);
     }
+  }
+
+  void Damage(const Step& step) {
+    // An eviction that has checked the copy already would remove the last good one.
+    scheduler_.FinishAll();
+    const auto name = recorder_.names().Resolve(step.arguments[0]);
+    if (!name) return;
+    const storage::StorePath objects =
+        txn::layout::RepositoryDirectory(recorder_.names().IdOf(*name)) / "objects";
+    recorder_.Require(disk_.bucket().Damage(disk_.files(), objects, step.arguments[1] == "remove"),
+                      "damage", line_);
   }
 
   void RestartStore(const Step& step) {
@@ -259,7 +284,12 @@ class Runner {
     ResolveUnknownOutcomes();
     consumer_.Resume(*store_, recorder_, !restart.crash_tick, line_);
     CheckHistory(restart);
-    ObserveApi();
+    // With Git a crash copies the directory, and a copy deletes nothing until it has claimed the
+    // bucket.
+    if (ObserveApi() && step.verb == Verb::kCrash && disk_.has_git() &&
+        CurrentSettings().has_bucket &&
+        store_->cache()->Status().state != txn::CacheStatus::State::kDetached)
+      recorder_.Require(store_->cache()->Claim(), "claiming the bucket", line_);
   }
 
   void Finish() {
@@ -303,9 +333,15 @@ class Runner {
           CheckComesToRest(*store_, disk_.files(), recorder_, session_->readers().in_use()),
           "coming to rest", 0);
     };
-    if (!session_->readers().in_use().empty()) check();
+    // A round clears the problems that an outage has left in the status.
+    const bool has_bucket = CurrentSettings().has_bucket;
+    if (has_bucket) recorder_.Require(store_->cache()->RunRound(), "coming to rest", 0);
+    if (!session_->readers().in_use().empty() && !session_->readers().holds_all()) check();
     session_->readers().Drop(0);
     check();
+    if (!has_bucket) return;
+    recorder_.Require(CheckBucketComesToRest(*store_, disk_, recorder_), "coming to rest", 0);
+    recorder_.Require(CheckPacksReturn(*store_, disk_), "the last download", 0);
   }
 
   void CheckHistory(const Restart& restart) {
@@ -323,6 +359,8 @@ class Runner {
     const uint64_t lsn = store_->committed_lsn().value();
     if (!Observe(false, lsn, ReadThroughApi(*store_, recorder_.names()))) return false;
     const Rows& rows = recorder_.history().observations.back().rows;
+    if (CurrentSettings().has_bucket)
+      recorder_.Require(CheckPacksOfState(*store_, disk_), "the pack check", line_);
     recorder_.Require(CheckInventoryCounts(*store_, rows), "the inventory check", line_);
     recorder_.Require(testing::CheckInventoriesAgree(*store_), "the inventory check", line_);
     return true;
@@ -332,7 +370,8 @@ class Runner {
   void Scrub() { recorder_.Require(testing::CheckScrubFindsNothing(*store_), "the scrub", line_); }
 
   bool ObserveDisk(uint64_t lsn) {
-    return Observe(true, lsn, ReadFromDisk(disk_.files(), recorder_.names()));
+    return Observe(true, lsn,
+                   ReadFromDisk(disk_.files(), disk_.bucket().objects(), recorder_.names()));
   }
 
   bool Observe(bool is_of_disk, uint64_t lsn, absl::StatusOr<Rows> rows) {

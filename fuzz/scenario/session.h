@@ -59,6 +59,10 @@ class Session {
   std::string PerformInSlot(int number, const Call& call);
   std::string PerformAlone(const Call& call);
   std::string PerformOnStore(const Call& call);
+  std::string PerformOnBucket(const Call& call);
+  std::string ReadWholeStore(const Call& call);
+  absl::Status Verify();
+  absl::Status BackUpAndRestore(const Call& call);
   std::string Begin(int number, const Call& call);
   std::string Stage(Slot& slot, const Call& call);
   std::string Accept(const Call& call);

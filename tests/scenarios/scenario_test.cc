@@ -182,6 +182,14 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithAccepts) {
   }
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithABucket) {
+  for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 10 == 1;
+    const Scenario scenario = WithBucket(Generate(seed, with_git), seed, with_git);
+    ExpectPasses(seed % 2 == 0 ? WithMix(scenario, seed, with_git) : scenario);
+  }
+}
+
 TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
   for (uint64_t seed = 0; seed < Seeds(150) && !HasFailure(); ++seed)
     ExpectSameInBothFormats(seed, false);
@@ -220,17 +228,15 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
       "CheckNotOutsideCluster", "ClaimConsumer", "JoinConsumer", "ReadBarrier", "ReleaseConsumer",
       "replica",
       // They need directories outside of the store, and have crash sweeps of their own.
-      "Adopt", "AdoptTree", "Unadopt", "backups", "imports",
+      "Adopt", "AdoptTree", "Unadopt", "imports",
       // They steer background threads or end waits, and a scenario has neither.
       "InterruptConsumer", "NoteFetched", "PauseHousekeeping", "SetHousekeepingPaused",
       "StopHousekeeping", "SuspectDamage",
       // They report, and change nothing.
-      "HousekeepingStatus", "PlanHousekeeping", "ScrubStatus", "Verify", "incarnation",
-      "lock_descriptor", "recovery_report",
+      "HousekeepingStatus", "PlanHousekeeping", "ScrubStatus", "incarnation", "lock_descriptor",
+      "recovery_report",
       // A repository of a scenario has an inventory from the start.
       "EstablishInventories",
-      // An open transaction has the same hold.
-      "KeepFiles",
       // PinSnapshot() has the same hold, and a directory in which to check it.
       "PinObjectsOf"};
   std::string driver = TextOf("tests/support/intact_store.h");

@@ -34,7 +34,8 @@ std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::str
     }
   }
   // After a fault, one of its repacks may have failed and still be committed later.
-  if (call.result != "ok" && recorder.faults().is_disturbed()) call.result = kFailed;
+  if (call.result != "ok" && (recorder.faults().is_disturbed() || recorder.faults().has_outage()))
+    call.result = kFailed;
   // It may have been moved or deleted during a pause.
   if (!absl::IsNotFound(report.status())) recorder.Require(report.status(), "expunge", call.line);
   recorder.Conclude(report.status(), &call);
@@ -42,11 +43,16 @@ std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::str
   return call.result;
 }
 
-absl::Status CheckNoFileHolds(storage::FileSystem& fs, const std::string& sample) {
+absl::Status CheckNoFileHolds(storage::FileSystem& fs, const BucketObjects& bucket,
+                              const std::string& sample) {
   // The object is the first in its pack, and a repack copies its compressed bytes.
   constexpr size_t kPackHeaderBytes = 12;
   const std::string start =
       FindSample(sample)->thin_pack.substr(kPackHeaderBytes, sample == "tag" ? 40 : 11);
+  for (const auto& [name, content] : bucket) {
+    if (absl::StrContains(content, start) || absl::StrContains(content, SecretOf(sample)))
+      return absl::UnknownError(absl::StrCat(name, " still has ", sample));
+  }
   storage::TreeWalk walk(fs, storage::StorePath(), {});
   while (walk.Next()) {
     if (walk.kind() != storage::FileKind::kRegular) continue;

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "fuzz/scenario/bucket/stored_packs.h"
 #include "fuzz/scenario/recorder.h"
 #include "txn/store.h"
 
@@ -12,8 +13,9 @@ namespace repotxn::scenario {
 // Expunges the blob of a sample commit, or the sample tag, from the repository at `path`.
 std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::string& path,
                            Call call);
-// Searches every file for the id and the packed bytes of what PerformExpunge() names.
-absl::Status CheckNoFileHolds(storage::FileSystem& fs, const std::string& sample);
+// Searches every file and object for the id and the packed bytes of what PerformExpunge() names.
+absl::Status CheckNoFileHolds(storage::FileSystem& fs, const BucketObjects& bucket,
+                              const std::string& sample);
 
 }  // namespace repotxn::scenario
 

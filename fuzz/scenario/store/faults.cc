@@ -8,6 +8,7 @@
 #include "fuzz/scenario/scheduler.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "txn/bucket_options.h"
 
 namespace repotxn::scenario {
 
@@ -22,7 +23,13 @@ storage::FileSystem* Faults::Attach(storage::FileSystem* base, bool can_fail) {
 }
 
 void Faults::Add(const Step& step) {
+  if (step.verb == Verb::kOutage) {
+    if (!has_outage()) calls_until_outage_ = std::stoi(step.arguments[1]);
+    loses_replies_ = step.arguments[0] == "replies";
+    return;
+  }
   REPOTXN_DCHECK(files_ != nullptr);
+  has_rules_ = true;
   const std::string& calls = step.arguments[0];
   testing::FaultRule rule;
   rule.occurrence = std::stoi(step.arguments[1]);
@@ -41,6 +48,13 @@ void Faults::Add(const Step& step) {
 
 void Faults::Clear() {
   if (files_ != nullptr) files_->ClearRules();
+  has_rules_ = false;
+  calls_until_outage_ = INT64_MAX;
+}
+
+absl::Status Faults::OnBucketCall(bool is_reply) {
+  if (is_reply != loses_replies_ || --calls_until_outage_ > 0) return absl::OkStatus();
+  return absl::UnavailableError("injected outage");
 }
 
 int64_t Faults::count() const {
@@ -50,7 +64,12 @@ int64_t Faults::count() const {
 }
 
 bool Faults::Excuses(const absl::Status& status) const {
+  if (has_outage() && absl::IsUnavailable(status) && txn::IsEvicted(status)) return true;
   return (absl::IsUnavailable(status) || absl::IsResourceExhausted(status)) && is_disturbed();
+}
+
+bool Faults::ExcusesUseOfBucket(const absl::Status& status) const {
+  return Excuses(status) || (has_outage() && absl::IsUnavailable(status));
 }
 
 bool Faults::MayStopTheStore() const {

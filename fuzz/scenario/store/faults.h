@@ -1,4 +1,4 @@
-// Makes file-system calls of the store fail, and knows which errors that explains.
+// Makes calls to the file system and the bucket fail, and knows which errors that explains.
 #ifndef REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
 #define REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
 
@@ -18,9 +18,11 @@ class Faults {
   // Without `can_fail` this is `base` itself, which is faster and has fewer pause points.
   storage::FileSystem* Attach(storage::FileSystem* base, bool can_fail);
 
-  // `step` is `fail` or `fail-from`.
+  // `step` is `fail`, `fail-from` or `outage`.
   void Add(const Step& step);
   void Clear();
+  // The result of a call to the bucket, before or after it has taken effect.
+  absl::Status OnBucketCall(bool is_reply);
   // A step has begun to close the store.
   void NoteClosing() { is_closing_ = true; }
   // The store has got over all faults so far.
@@ -28,11 +30,17 @@ class Faults {
 
   // The calls that have failed since the store was opened.
   int64_t count() const;
+  // Whether a call to the file system may fail from now on, or has.
+  bool can_fail() const { return has_rules_ || count() > recovered_from_; }
+  // Whether a call to the bucket has failed, as all will until Clear().
+  bool has_outage() const { return calls_until_outage_ <= 0; }
   bool is_closing() const { return is_closing_; }
   bool is_disturbed() const { return is_closing_ || count() > recovered_from_; }
   // Whether a disturbed store may fail a call with `status`. It may never give a wrong answer, or
-  // report damage.
+  // report damage. An outage explains only the error of an evicted pack.
   bool Excuses(const absl::Status& status) const;
+  // The same for a call that needs the bucket even if nothing is evicted.
+  bool ExcusesUseOfBucket(const absl::Status& status) const;
   // Whether a sync or a write to the log has failed. Nothing else may stop the store.
   bool MayStopTheStore() const;
 
@@ -41,6 +49,9 @@ class Faults {
   std::vector<testing::FaultRule> for_recovery_;
   int64_t recovered_from_ = 0;
   bool is_closing_ = false;
+  bool has_rules_ = false;
+  int64_t calls_until_outage_ = INT64_MAX;
+  bool loses_replies_ = false;
 };
 
 }  // namespace repotxn::scenario

@@ -5,6 +5,7 @@
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/row_view.h"
 #include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {
@@ -26,7 +27,11 @@ std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn see
     if (status.ok()) reader.hold = *files;
   }
   const Scheduler::NoPause no_pause;
-  if (status.ok()) status = NoteInUse(reader.id);
+  reader.verb = call.verb;
+  std::set<RepositoryId> chain;
+  if (status.ok()) status = NoteInUse(reader.id, &chain);
+  if (status.ok()) status = NotePacks(&reader);
+  std::erase_if(reader.packs, [&](const NamedPacks& named) { return !chain.contains(named.id); });
   // After a commit during a pause, nobody knows which repositories the reader has seen.
   if (store_.committed_lsn() != seen_at) return kSkipped;
   recorder_.Require(status, InfoOf(call.verb).name, call.line);
@@ -42,13 +47,48 @@ std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn see
   return "ok";
 }
 
-absl::Status Readers::NoteInUse(const RepositoryId& id) {
+std::string Readers::AddForAll(const Call& call) {
+  const auto files = store_.KeepFiles();
+  if (!recorder_.Require(files.status(), "hold-all", call.line))
+    return recorder_.WordFor(files.status());
+  const Scheduler::NoPause no_pause;
+  Reader reader{*files};
+  const absl::Status noted = NotePacks(&reader);
+  if (store_.committed_lsn() != **files || !recorder_.Require(noted, "hold-all", call.line))
+    return kSkipped;
+  holds_all_ = true;
+  readers_.push_back(std::move(reader));
+  return "ok";
+}
+
+absl::Status Readers::NotePacks(Reader* reader) {
+  // A pin lets merged packs go.
+  if (!CurrentSettings().has_bucket || reader->verb == Verb::kPin) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(reader->packs, ListNamedPacks(store_, disk_));
+  // A repository that is set aside may not have got its packs yet.
+  if (recorder_.faults().is_disturbed()) reader->packs.clear();
+  return absl::OkStatus();
+}
+
+void Readers::CheckPacks(int line) {
+  if (recorder_.faults().is_closing()) return;
+  for (const Reader& reader : readers_) {
+    for (const NamedPacks& named : reader.packs) {
+      if (purged_.contains(named.id)) continue;
+      recorder_.Require(CheckPacksExist(named, disk_, reader.verb != Verb::kHoldAll),
+                        "the pack check of a reader", line);
+    }
+  }
+}
+
+absl::Status Readers::NoteInUse(const RepositoryId& id, std::set<RepositoryId>* chain) {
+  chain->insert(id);
   in_use_.insert(id);
   txn::BeginOptions options;
   options.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin(options));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, txn->Alternates(id));
-  for (const RepositoryId& pool : pools) REPOTXN_RETURN_IF_ERROR(NoteInUse(pool));
+  for (const RepositoryId& pool : pools) REPOTXN_RETURN_IF_ERROR(NoteInUse(pool, chain));
   return absl::OkStatus();
 }
 
@@ -57,10 +97,16 @@ absl::Status Readers::CheckDirectory(const Reader& reader) {
                            ReadBareRepository(disk_.files(), reader.directory->path()));
   if (shown != reader.shown) return absl::DataLossError("it now shows " + ListResult(shown));
   if (purged_.contains(reader.id)) return absl::OkStatus();
+  std::shared_ptr<const void> packs;
+  if (CurrentSettings().has_bucket && reader.verb == Verb::kPin) {
+    REPOTXN_ASSIGN_OR_RETURN(packs, store_.KeepFilesById(reader.id));
+  }
   return WalkWithGit(reader.directory->absolute_path(), shown);
 }
 
 void Readers::Drop(int line) {
+  CheckPacks(line);
+  holds_all_ = false;
   in_use_.clear();
   for (const Reader& reader : std::exchange(readers_, {})) {
     // Closing ends the hold.

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "fuzz/scenario/bucket/pack_check.h"
 #include "fuzz/scenario/disk.h"
 #include "fuzz/scenario/recorder.h"
 #include "txn/store.h"
@@ -21,6 +22,10 @@ class Readers {
 
   // Performs `hold`, `read-snapshot` or `pin`. `path` was that of the repository at `seen_at`.
   std::string Add(const Call& call, const std::string& path, wal::Lsn seen_at);
+  // Performs `hold-all`, which keeps packs from deletion but not from eviction.
+  std::string AddForAll(const Call& call);
+  // With a bucket, the packs that each reader began with must still be there.
+  void CheckPacks(int line);
   // Each snapshot directory must still show what it did at first, with all its objects.
   void Drop(int line);
   // A purge on demand does not wait for readers.
@@ -28,6 +33,7 @@ class Readers {
 
   // The repositories that readers hold, and those that these may borrow from.
   const std::set<RepositoryId>& in_use() const { return in_use_; }
+  bool holds_all() const { return holds_all_; }
 
  private:
   struct Reader {
@@ -35,9 +41,12 @@ class Readers {
     const txn::SnapshotDirectory* directory = nullptr;
     RepositoryId id = {};
     Rows shown = {};
+    Verb verb = Verb::kHoldAll;
+    std::vector<NamedPacks> packs = {};
   };
 
-  absl::Status NoteInUse(const RepositoryId& id);
+  absl::Status NoteInUse(const RepositoryId& id, std::set<RepositoryId>* chain);
+  absl::Status NotePacks(Reader* reader);
   absl::Status CheckDirectory(const Reader& reader);
 
   txn::Store& store_;
@@ -45,6 +54,7 @@ class Readers {
   Recorder& recorder_;
   std::vector<Reader> readers_;
   std::set<RepositoryId> in_use_, purged_;
+  bool holds_all_ = false;
 };
 
 }  // namespace repotxn::scenario

@@ -46,6 +46,18 @@ std::string Session::PerformOnStore(const Call& call) {
     case Verb::kReadSnapshot:
     case Verb::kPin:
       return Hold(call);
+    case Verb::kHoldAll:
+      return readers_.AddForAll(call);
+    case Verb::kUpload:
+    case Verb::kEvictPacks:
+    case Verb::kBucketRound:
+    case Verb::kDetach:
+    case Verb::kAttach:
+      return PerformOnBucket(call);
+    case Verb::kBackup:
+    case Verb::kScrub:
+    case Verb::kVerify:
+      return ReadWholeStore(call);
     case Verb::kPurge:
       return PurgeNow(call);
     case Verb::kExpunge: {
@@ -90,8 +102,9 @@ std::string Session::Accept(const Call& call) {
       AcceptIntact(store_, recorder_.names().IdOf(name), *txn::RepositoryPath::Parse(*path), what);
   const uint64_t until_lsn = store_.committed_lsn().value();
   // The entry of a call that has failed may still be on its way.
-  const bool has_failed = recorder_.faults().Excuses(status);
+  const bool has_failed = recorder_.faults().ExcusesUseOfBucket(status);
   recorder_.history().acceptances.push_back({name, after_lsn, has_failed ? UINT64_MAX : until_lsn});
+  if (has_failed) return kFailed;
   // It may have been deleted during a pause.
   if (!absl::IsNotFound(status) || until_lsn == after_lsn)
     recorder_.Require(status, "accept", call.line);

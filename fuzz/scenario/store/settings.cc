@@ -16,6 +16,8 @@ ScopedSettings::ScopedSettings(const Scenario& scenario) {
       .has_reserve = HasOption(scenario, "reserve"),
       .escalates_early = HasOption(scenario, "escalate"),
       .is_shallow = HasOption(scenario, "shallow"),
+      .has_bucket = HasOption(scenario, "bucket") || HasOption(scenario, "small-cache"),
+      .has_small_cache = HasOption(scenario, "small-cache"),
       .format = HasOption(scenario, "sha256") ? ObjectFormat::kSha256 : ObjectFormat::kSha1};
   if (current_settings.escalates_early) early_escalation_.emplace("locks.escalate_early");
 }

@@ -17,6 +17,8 @@ struct Settings {
   bool escalates_early = false;
   // The commit c1 has a parent that exists nowhere, and every repository lists it in `shallow`.
   bool is_shallow = false;
+  bool has_bucket = false;
+  bool has_small_cache = false;
   ObjectFormat format = ObjectFormat::kSha1;
 };
 

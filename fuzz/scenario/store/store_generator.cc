@@ -1,6 +1,7 @@
 #include "fuzz/scenario/store/store_generator.h"
 
 #include <algorithm>
+#include <iterator>
 #include <random>
 #include <string>
 #include <utility>
@@ -156,6 +157,26 @@ class StepInserter {
     }
   }
 
+  void AddBucket(bool with_git) {
+    using enum Verb;
+    for (size_t n = 1 + Below(3); n > 0; --n) {
+      const size_t at = Anywhere();
+      const std::string letter = LetterNear(at);
+      Scenario story;
+      if (OneIn(2)) story.push_back({0, kPush, {letter, Sample(Argument::kObject), "full"}});
+      story.push_back({0, OneIn(4) ? kBucketRound : kUpload});
+      if (OneIn(3)) absl::c_move(BucketEpisode(letter, with_git), std::back_inserter(story));
+      story.push_back({0, kEvictPacks, {letter}});
+      for (size_t more = Below(3); more > 0; --more)
+        absl::c_move(BucketEpisode(letter, with_git), std::back_inserter(story));
+      Interleave(at, std::move(story));
+    }
+    if (absl::c_none_of(steps_, [](const Step& step) { return step.verb == kPush; }))
+      Insert(1, {0, kPush, {"A", "c2", "full"}});
+    if (!HasOption(steps_, "bucket"))
+      Insert(0, {0, kOption, {OneIn(4) ? "small-cache" : "bucket"}});
+  }
+
   Scenario Finish() {
     int line = 0;
     for (Step& step : steps_) step.line = ++line;
@@ -227,6 +248,54 @@ class StepInserter {
                  Sample(Argument::kError)}});
     if (OneIn(2)) Insert(After(at + 1), OneIn(4) ? Crash() : Step{0, kHeal});
     return true;
+  }
+
+  // Keeps the order of `story`. Its steps take many locks, so their pauses may come late.
+  void Interleave(size_t at, Scenario story) {
+    using enum PausePoint;
+    for (Step& step : story) {
+      if (InfoOf(step.verb).can_pause() && OneIn(5)) {
+        step.pause.point =
+            Pick<PausePoint>({kAny, kDisk, kDisk, kLeaf, kLatch, kPartition, kPublish});
+        const bool is_frequent = step.pause.point == kAny || step.pause.point >= kLeaf;
+        step.pause.count = static_cast<int>(1 + Below(is_frequent ? size_t{16} << Below(5) : 4));
+      }
+      Insert(at, std::move(step));
+      at += OneIn(4) ? 2 + Below(2) : 1;
+    }
+  }
+
+  Scenario BucketEpisode(const std::string& letter, bool with_git) {
+    using enum Verb;
+    const std::string object = Sample(Argument::kObject);
+    const Step evict{0, kEvictPacks, {letter}}, round{0, kBucketRound}, checkpoint{0, kCheckpoint};
+    const Step push{0, kPush, {letter, object, "full"}}, use{0, kHasObject, {letter, object}};
+    const Step rewrite = with_git && OneIn(2) ? Step{0, kRepack, {letter, "prune"}}
+                                              : Step{0, kMerge, {letter, "all"}};
+    const Step reader =
+        OneIn(2) ? Step{0, kHoldAll}
+                 : Step{0, with_git ? Pick<Verb>({kPin, kReadSnapshot}) : kHold, {letter}};
+    const Step survey = OneIn(3) ? Step{0, kBackup, {Sample(Argument::kRestoredTo)}}
+                                 : Step{0, with_git && OneIn(2) ? kVerify : kScrub};
+    const Step outage{0, kOutage, {Sample(Argument::kLost), absl::StrCat(1 + Below(4))}};
+    Scenario steps = Pick<Scenario>(
+        {{use, evict},
+         {use, Crash()},
+         {Crash()},
+         {reader, evict},
+         {survey, OneIn(2) ? evict : use},
+         {push, rewrite, round, checkpoint, round},
+         {reader, push, rewrite, round, checkpoint, round, evict},
+         {push, rewrite, round, push, checkpoint, round, evict},
+         {{0, kSetRef, {letter, "refs/tags/v", object}}, evict, {0, kBackground}},
+         {{0, kDelete, {letter}}, {0, kClock, {"2h"}}, {0, kBackground}, round, checkpoint, round},
+         {outage, push, round, {0, kHeal}},
+         {outage},
+         {{0, kDamage, {letter, Sample(Argument::kHarm)}}, evict, round},
+         {{0, kDetach}, OneIn(3) ? Crash() : evict, {0, kAttach}, round},
+         {with_git ? Step{0, kExpunge, {letter, object}} : Step{0, kEvict}}});
+    std::erase_if(steps, [this](const Step&) { return OneIn(8); });
+    return steps;
   }
 
   void AddPurge(size_t at, const std::string& letter) {
@@ -307,6 +376,12 @@ Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git) {
   if (scenario.empty()) return scenario;
   StepInserter inserter(std::move(scenario), seed ^ 0x484f5354);
   inserter.AddHostCalls(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x4255434b4554);
+  inserter.AddBucket(with_git);
   return inserter.Finish();
 }
 

@@ -19,6 +19,8 @@ Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git);
 // Founds a fork network, and adds calls on its members and its pool.
 Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git);
+// Turns the bucket on, and adds uploads, evictions, deletions and what may get in their way.
+Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git);
 
 }  // namespace repotxn::scenario
 

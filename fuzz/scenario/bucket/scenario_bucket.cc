@@ -1,0 +1,57 @@
+#include "fuzz/scenario/bucket/scenario_bucket.h"
+
+#include "storage/status_macros.h"
+
+namespace repotxn::scenario {
+
+std::shared_ptr<storage::Bucket> ScenarioBucket::Connect(Faults* faults) {
+  const auto hook = [this, faults](bool is_reply) {
+    return [this, faults, is_reply](auto, auto) {
+      return is_own_call_ ? absl::OkStatus() : faults->OnBucketCall(is_reply);
+    };
+  };
+  if (faults != nullptr) {
+    memory_->SetHook(hook(false));
+    memory_->SetAfterHook(hook(true));
+  }
+  return memory_;
+}
+
+absl::Status ScenarioBucket::CopyTo(ScenarioBucket* copy) {
+  const BucketObjects all = objects();
+  const auto add = [&](const storage::BucketObject& object) {
+    copy->next_time_ = object.modified;
+    copy->memory_->Overwrite(object.name, all.at(object.name));
+    return absl::OkStatus();
+  };
+  is_own_call_ = true;
+  absl::Status listed = memory_->List("", add, {});
+  is_own_call_ = false;
+  copy->next_time_ = next_time_;
+  copy->facts_ = facts_;
+  return listed;
+}
+
+absl::Status ScenarioBucket::Damage(storage::FileSystem& fs, const storage::StorePath& directory,
+                                    bool removes) {
+  BucketObjects all = objects();
+  const auto packs = ReadStoredPacks(fs, all, directory);
+  if (absl::IsNotFound(packs.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(packs.status());
+  // A crash may undo a download, after which the damaged copy would be the only one.
+  absl::Status status = fs.SyncDirectory(directory / "pack");
+  is_own_call_ = true;
+  for (const auto& [name, pack] : *packs) {
+    if (!pack.is_on_disk) continue;
+    for (const std::string& object : pack.copies) {
+      facts_.was_damaged = true;
+      all.at(object).back() ^= 1;
+      memory_->Overwrite(object, all.at(object));
+      if (removes) status.Update(memory_->Delete(object, {}));
+    }
+  }
+  is_own_call_ = false;
+  return status;
+}
+
+}  // namespace repotxn::scenario
