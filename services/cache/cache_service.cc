@@ -9,6 +9,7 @@
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/marker_sync.h"
 
 namespace repotxn::txn::cache {
 
@@ -278,8 +279,9 @@ absl::StatusOr<PackHold> CacheService::BringBack(const RepositoryId& id,
   REPOTXN_ASSIGN_OR_RETURN(PackHold hold, Hold({id}, {PackUse::kUpkeep, {.cancellation = cancel}}));
   REPOTXN_ASSIGN_OR_RETURN(const LocalBundles local, records_.files().ListBundles(id));
   for (const auto& [stem, each] : local) {
-    if (each.has_marker && !each.is_evicted)
-      REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(records_.files().Unmark(id, stem)));
+    if (!each.has_marker || each.is_evicted) continue;
+    const absl::Status status = records_.files().Unmark(id, stem);
+    REPOTXN_RETURN_IF_ERROR(IsFailedMarkerSync(status) ? materializer_->NoteSync(status) : status);
   }
   return hold;
 }

@@ -9,6 +9,7 @@
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/state/marker_sync.h"
 
 namespace repotxn::txn::cache {
 namespace {
@@ -86,8 +87,8 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
     if (recorded == nullptr || recorded->object != bundle.object || local.bytes == 0) continue;
     // After a crash the pack itself may be gone already.
     bundle.modified = local.info.size > 0 ? local.info.modified : records_->root().clock()->Now();
-    REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(
-        records_->files().Mark(id, bundle, &confirmed.local.at(stem).info)));
+    const absl::Status marked = records_->files().Mark(id, bundle, &confirmed.local.at(stem).info);
+    REPOTXN_RETURN_IF_ERROR(IsFailedMarkerSync(marked) ? materializer_->NoteSync(marked) : marked);
     REPOTXN_RETURN_IF_ERROR(records_->files().Evict(id, bundle));
     if (IsPackStem(stem)) state->ClosePack(stem.substr(stem.rfind('/') + 1));
     freed += local.bytes;

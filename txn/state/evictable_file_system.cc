@@ -14,6 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/state/leftovers.h"
+#include "txn/state/marker_sync.h"
 #include "txn/state/pack_gate.h"
 
 namespace repotxn::txn {
@@ -229,7 +230,7 @@ absl::Status EvictableFileSystem::Mark(const RepositoryId& id, const Bundle& bun
     REPOTXN_RETURN_IF_ERROR(disk_->Rename(temporary, marker));
   }
   // An equal marker may be from a process that died before this sync.
-  return disk_->SyncDirectory(marker.Parent());
+  return AsMarkerSync(disk_->SyncDirectory(marker.Parent()));
 }
 
 absl::Status EvictableFileSystem::Evict(const RepositoryId& id, const Bundle& bundle) {
@@ -262,10 +263,10 @@ absl::Status EvictableFileSystem::Install(const RepositoryId& id, const Bundle& 
 absl::Status EvictableFileSystem::Unmark(const RepositoryId& id, absl::string_view stem) {
   const StorePath marker = MarkerPath(id, stem);
   // Install() has left it to the marker to stand in for names that a crash loses.
-  REPOTXN_RETURN_IF_ERROR(UnlessNotFound(disk_->SyncDirectory(marker.Parent())));
+  REPOTXN_RETURN_IF_ERROR(UnlessNotFound(AsMarkerSync(disk_->SyncDirectory(marker.Parent()))));
   ++StripeOf(id).swaps;
   REPOTXN_RETURN_IF_ERROR(UnlessNotFound(disk_->Remove(marker)));
-  return UnlessNotFound(disk_->SyncDirectory(marker.Parent()));
+  return UnlessNotFound(AsMarkerSync(disk_->SyncDirectory(marker.Parent())));
 }
 
 }  // namespace repotxn::txn
