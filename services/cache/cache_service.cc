@@ -130,10 +130,10 @@ absl::Status CacheService::TendDisk(const storage::CancellationToken& cancel) {
                             : hold.status());
   }
   status.Update(evictor_.MakeRoom(0, cancel));
-  const bool is_overfull = evictor_.IsOverfull();
+  const bool has_work_left = evictor_.IsOverfull() && table_->CanShrink();
   const storage::MutexLock lock(&mutex_);
   // A repository that has failed is left alone for some rounds.
-  if (!status.ok() || !is_overfull) eviction_failure_ = status;
+  if (!status.ok() || !has_work_left) eviction_failure_ = status;
   return status;
 }
 
