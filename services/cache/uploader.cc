@@ -42,6 +42,8 @@ absl::Status Uploader::Sync(const Attachment& attachment, const RepositoryId& id
       status.Update(bundle.status());
       break;
     }
+    // A repository that is set aside may have got only some files of a new pack.
+    if (const auto state = records_->state().FindState(id)) REPOTXN_RETURN_IF_ERROR(state->fault());
     // No snapshot is held during an upload, so a commit may have removed or replaced the files.
     REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
     if (now.Awaits(stem) && IsSameFile(now.local.at(stem).info, local.info))
