@@ -222,6 +222,8 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(ContentRoutesAgreeWithGit git_rules/content)
   repotxn_e2e(TlsWorksDirectlyAndThroughNginx network)
   repotxn_e2e(BucketKeysStayInTheServer buckets/keys)
+  repotxn_e2e(BucketVerbsWorkOnServerAndStore buckets/verbs)
+  repotxn_e2e(ClusterWaitsForItsBucketOrSaysWhy buckets/cluster_waits)
   repotxn_e2e(LongCommandsCanBeInterrupted long_commands)
   repotxn_e2e(StatusPageAndAbortsWork page/status_page)
   repotxn_e2e(ConcurrentClientsOnBranches branches --rounds 3)
@@ -258,10 +260,12 @@ if(TARGET repotxnd AND TARGET repotxn)
   # These mostly wait for timeouts, so two of them can run at once.
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
     EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush
-    EndToEnd.UnattendedStoreComesToRest EndToEnd.ClusterIsSetUpMovedAndRejoined PROPERTIES PROCESSORS 1)
+    EndToEnd.UnattendedStoreComesToRest EndToEnd.ClusterIsSetUpMovedAndRejoined
+    EndToEnd.ClusterWaitsForItsBucketOrSaysWhy PROPERTIES PROCESSORS 1)
   # These run one command at a time.
   set_tests_properties(EndToEnd.RandomHistoriesAgreeWithGit EndToEnd.OddObjectsAreJudgedAsByGit
-    EndToEnd.GitIsToldWhyAPushIsRefused EndToEnd.ContentRoutesAgreeWithGit PROPERTIES PROCESSORS 1)
+    EndToEnd.GitIsToldWhyAPushIsRefused EndToEnd.ContentRoutesAgreeWithGit
+    EndToEnd.BucketVerbsWorkOnServerAndStore PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
     COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e

@@ -4,6 +4,7 @@
 #include <cstddef>
 
 #include "absl/time/clock.h"
+#include "services/bucket_cache.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -28,6 +29,12 @@ bool DamageHints::IsSuspect(const txn::RepositoryPath& path) {
     const auto found = broken_at_.find(path.text());
     if (found == broken_at_.end() || absl::Now() - found->second > kSuspicionMax) return false;
     broken_at = found->second;
+  }
+  // That fetch broke while it waited for the bucket, and a download checks every byte anyway.
+  if (!store_->cache()->IsCached(path).value_or(true)) {
+    const storage::MutexLock lock(&mutex_);
+    broken_at_.erase(path.text());
+    return false;
   }
   const absl::StatusOr<txn::RepositoryScrub> scrub = store_->ScrubStatus(path);
   if (!scrub.ok() || scrub->verified_at.value_or(absl::InfinitePast()) > broken_at) return false;

@@ -24,7 +24,7 @@ class DamageHints {
   // A fetch failed after its response had begun. Does not block.
   void NoteBrokenFetch(const txn::RepositoryPath& path) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether a fetch broke within the last minute, and no scrub has cleared the repository since.
-  // If so, it requests that scrub.
+  // If so, it requests that scrub. An evicted repository is not suspect.
   bool IsSuspect(const txn::RepositoryPath& path) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the scrubber knows of damage in the repository or its fork network.
   bool IsDamaged(const txn::RepositoryPath& path);

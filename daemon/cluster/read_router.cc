@@ -10,6 +10,7 @@
 #include "admin/base/position.h"
 #include "daemon/base/metrics.h"
 #include "protocol/options.h"
+#include "services/bucket_cache.h"
 #include "services/replica.h"
 #include "storage/status_macros.h"
 
@@ -159,12 +160,16 @@ bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
       if (reader != members.self() && absl::c_linear_search(alive, reader)) peers.push_back(reader);
     }
   }
+  // The peer may have to download packs before it can begin. A dead one is noticed by its silence.
+  const bool may_download = store_->cache()->is_in_use() &&
+                            (read.route.kind == RequestKind::kFetch || read.route.is_content);
+  const absl::Time start_by = may_download ? request.deadline : read.deadline;
   const RequestNotes notes = read.out.notes();
   std::unique_ptr<HeldResponse> answer;
   for (const wal::NodeName& peer : peers) {
     if (absl::Now() >= read.deadline) break;
     auto held = std::make_unique<HeldResponse>(&read.out, IsUploadAdvertisement(read.route));
-    if (!forwarder_->Send(peer, request, read.body.NewReader(), *held, read.deadline).ok()) {
+    if (!forwarder_->Send(peer, request, read.body.NewReader(), *held, start_by).ok()) {
       continue;
     }
     const HeldResponse::Failure failure = held->failure();

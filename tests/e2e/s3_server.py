@@ -146,8 +146,11 @@ class S3Server(S3Client):
             pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{self.ports[part + '.port.grpc']}.sock").unlink(missing_ok=True)
 
     def make_bucket(self, bucket):
-        """Waits until the bucket takes writes promptly."""
         super().make_bucket(bucket)
+        self.await_writes(bucket)
+
+    def await_writes(self, bucket):
+        """Waits until the bucket takes writes promptly."""
         # SeaweedFS 4.18 takes one write and then stalls until it is 15 seconds old. See its pull request 9092.
         for _ in range(2):
             self.wait_for(lambda: self.put(bucket, "probe", bytes(4096)))
