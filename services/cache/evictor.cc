@@ -80,6 +80,14 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
   if (state->packs_changed() > snapshot.lsn() || !state->fault().ok() ||
       state->RefFormatChangedAfter(state->materialized_lsn()))
     return absl::AbortedError("the repository is being written");
+  // A hold from before a link does not name the pool, and a conversion of refs has no hold at all.
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, records_->state().BorrowersOf(id, snapshot.lsn()));
+  for (const RepositoryId& borrower : borrowers) {
+    const bool is_held = table_->IsHeld(borrower);
+    const auto open = records_->state().FindState(borrower);
+    if (is_held || (open != nullptr && open->RefFormatChangedAfter(open->materialized_lsn())))
+      return absl::AbortedError("a repository that borrows from it is in use");
+  }
   int64_t freed = 0;
   for (auto [stem, bundle] : confirmed.uploaded) {
     const Bundle* const recorded = now.Uploaded(stem);

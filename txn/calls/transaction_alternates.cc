@@ -59,6 +59,8 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
   }
   alternates.push_back(pool);
   REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(member, alternates));
+  // The member's readers follow the link at once, although they have passed the gate without the pool.
+  if (borrower->live != nullptr) REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {pool}));
   auto previous = std::exchange(borrower->alternates, alternates);
   const size_t needed = borrower->needed_objects.size();
   if (absl::Status checked = CheckShallowLink(*state_, changes_.get(), borrower, pool); !checked.ok()) {

@@ -108,8 +108,14 @@ void TransactionCommitter::PrepareToDetach(StagedChanges* changes, Cleanup clean
   // Publication expects the repositories to be open.
   absl::InlinedVector<std::shared_ptr<RepositoryState>, 1> open;
   for (const auto& [id, repository] : changes->repositories) open.push_back(repository.live);
-  commit->settle = [this, cleanup = std::move(cleanup),
-                    open = std::move(open)](const CommitResult& result) {
+  // An eviction cannot see that the entry needs the packs until it is published.
+  std::vector<PackHold> packs;
+  if (changes->memo != nullptr) {
+    for (const auto& [id, hold] : changes->memo->pack_holds) packs.push_back(hold);
+  }
+  commit->settle = [this, cleanup = std::move(cleanup), packs = std::move(packs),
+                    open = std::move(open)](const CommitResult& result) mutable {
+    packs.clear();
     CleanUp(cleanup, result);
     outcomes_->live()->Leave(cleanup.id, result.outcome == CommitOutcome::kUnknown);
   };

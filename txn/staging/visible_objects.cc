@@ -105,7 +105,8 @@ absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes
   REPOTXN_ASSIGN_OR_RETURN(const PackHold hold,
                            committed.gate()->Hold(wanted, {changes.pack_use, changes.limit}));
   for (const RepositoryId& id : wanted) holds.emplace(id, hold);
-  return absl::OkStatus();
+  // A pool may have been linked and evicted just before the hold began.
+  return HoldPacksOf(committed, changes, ids);
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(

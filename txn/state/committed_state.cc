@@ -365,16 +365,22 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(cons
 absl::StatusOr<PackHold> CommittedState::HoldPacks(absl::Span<const RepositoryId> ids,
                                                    const PackRequest& request) {
   if (gate() == nullptr) return nullptr;
-  std::vector<RepositoryId> all;
-  absl::Status failure;
-  const wal::Lsn at = registry_->Enter();
-  for (const RepositoryId& id : ids)
-    std::ranges::copy(ChainOf(id, at, &failure), std::back_inserter(all));
-  registry_->Leave(at);
-  REPOTXN_RETURN_IF_ERROR(failure);
-  std::ranges::sort(all);
-  all.erase(std::unique(all.begin(), all.end()), all.end());
-  return gate()->Hold(all, request);
+  PackHold hold;
+  // A pool may have been linked and evicted just before the hold began.
+  for (std::vector<RepositoryId> held;;) {
+    std::vector<RepositoryId> all;
+    absl::Status failure;
+    const wal::Lsn at = registry_->Enter();
+    for (const RepositoryId& id : ids)
+      std::ranges::copy(ChainOf(id, at, &failure), std::back_inserter(all));
+    registry_->Leave(at);
+    REPOTXN_RETURN_IF_ERROR(failure);
+    std::ranges::sort(all);
+    all.erase(std::unique(all.begin(), all.end()), all.end());
+    if (std::ranges::includes(held, all)) return hold;
+    REPOTXN_ASSIGN_OR_RETURN(hold, gate()->Hold(all, request));
+    held = std::move(all);
+  }
 }
 
 int64_t CommittedState::DropReplacedVersions() {
