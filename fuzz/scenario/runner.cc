@@ -19,11 +19,13 @@
 #include "fuzz/scenario/session.h"
 #include "fuzz/scenario/store/expunge.h"
 #include "fuzz/scenario/store/settings.h"
+#include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/base/check.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
 #include "tests/support/intact_store.h"
+#include "tests/support/memory_file_system.h"
 #include "tests/support/seeded_random.h"
 #include "txn/format/layout.h"
 
@@ -333,9 +335,17 @@ class Runner {
           CheckComesToRest(*store_, disk_.files(), recorder_, session_->readers().in_use()),
           "coming to rest", 0);
     };
+    // The store is rightly unhealthy until a backup succeeds again.
+    if (!store_->backups()->Status().last_error.empty()) {
+      testing::MemoryFileSystem directory;
+      recorder_.Require(store_->backups()->Create(&directory, {}).status(), "backup", 0);
+    }
     // A round clears the problems that an outage has left in the status.
     const bool has_bucket = CurrentSettings().has_bucket;
-    if (has_bucket) recorder_.Require(store_->cache()->RunRound(), "coming to rest", 0);
+    if (has_bucket) {
+      recorder_.Advance(absl::Minutes(1));
+      recorder_.Require(store_->cache()->RunRound(), "coming to rest", 0);
+    }
     if (!session_->readers().in_use().empty() && !session_->readers().holds_all()) check();
     session_->readers().Drop(0);
     check();

@@ -97,7 +97,12 @@ absl::Status CheckBucketComesToRest(txn::Store& store, const Disk& disk, Recorde
     REPOTXN_RETURN_IF_ERROR(store.RunBackgroundWork());
     REPOTXN_RETURN_IF_ERROR(store.cache()->RunRound());
   }
-  return FindGarbage(store, disk);
+  REPOTXN_RETURN_IF_ERROR(FindGarbage(store, disk));
+  REPOTXN_RETURN_IF_ERROR(store.cache()->RunRound());
+  const BucketObjects at_rest = disk.bucket().objects();
+  REPOTXN_RETURN_IF_ERROR(store.cache()->RunRound());
+  return disk.bucket().objects() == at_rest ? absl::OkStatus()
+                                            : absl::UnknownError("each round changes the bucket");
 }
 
 absl::Status CheckPacksReturn(txn::Store& store, const Disk& disk) {

@@ -277,6 +277,9 @@ class StepInserter {
                  : Step{0, with_git ? Pick<Verb>({kPin, kReadSnapshot}) : kHold, {letter}};
     const Step survey = OneIn(3) ? Step{0, kBackup, {Sample(Argument::kRestoredTo)}}
                                  : Step{0, with_git && OneIn(2) ? kVerify : kScrub};
+    // It may be paused while it streams a pack that is then removed.
+    const Step slow_backup{
+        0, kBackup, {"disk"}, {PausePoint::kDisk, static_cast<int>(70 + Below(80))}};
     const Step outage{0, kOutage, {Sample(Argument::kLost), absl::StrCat(1 + Below(4))}};
     Scenario steps = Pick<Scenario>(
         {{use, evict},
@@ -285,12 +288,21 @@ class StepInserter {
          {reader, evict},
          {survey, OneIn(2) ? evict : use},
          {push, rewrite, round, checkpoint, round},
-         {reader, push, rewrite, round, checkpoint, round, evict},
+         {OneIn(2) ? reader : slow_backup, push, rewrite, round, checkpoint, round, evict},
          {push, rewrite, round, push, checkpoint, round, evict},
          {{0, kSetRef, {letter, "refs/tags/v", object}}, evict, {0, kBackground}},
          {{0, kDelete, {letter}}, {0, kClock, {"2h"}}, {0, kBackground}, round, checkpoint, round},
          {outage, push, round, {0, kHeal}},
          {outage},
+         {{0, kSetRef, {letter, "refs/heads/a", "c1"}},
+          checkpoint,
+          {0, kMigrate, {letter, Sample(Argument::kFormat)}},
+          {0, kEvictPacks, {"A"}},
+          {0, kMaterialize}},
+         {{0, kCreate, {"G", "l"}},
+          {0, kHasObject, {"G", object}, {PausePoint::kAny, static_cast<int>(1 + Below(64))}},
+          {0, kLink, {"G", letter}},
+          evict},
          {{0, kDamage, {letter, Sample(Argument::kHarm)}}, evict, round},
          {{0, kDetach}, OneIn(3) ? Crash() : evict, {0, kAttach}, round},
          {with_git ? Step{0, kExpunge, {letter, object}} : Step{0, kEvict}}});
