@@ -12,6 +12,16 @@
 #include "txn/state/marker_sync.h"
 
 namespace repotxn::txn::cache {
+namespace {
+
+// Makes the next hold look at the disk.
+void DoubtIsWhole(CacheTable& table, const RepositoryId& id) {
+  table.Hold({id}, std::nullopt);
+  table.SetWhole(id, false);
+  table.Release({id});
+}
+
+}  // namespace
 
 CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                            CommitPipeline* pipeline, Checkpointer* checkpointer,
@@ -273,9 +283,7 @@ absl::Status CacheService::Detach(const CacheControl& control) {
 absl::StatusOr<PackHold> CacheService::BringBack(const RepositoryId& id,
                                                  const storage::CancellationToken& cancel) {
   // A file that was lost beside its marker has to be noticed before the marker goes.
-  table_->Hold({id}, std::nullopt);
-  table_->SetWhole(id, false);
-  table_->Release({id});
+  DoubtIsWhole(*table_, id);
   REPOTXN_ASSIGN_OR_RETURN(PackHold hold, Hold({id}, {PackUse::kUpkeep, {.cancellation = cancel}}));
   REPOTXN_ASSIGN_OR_RETURN(const LocalBundles local, records_.files().ListBundles(id));
   for (const auto& [stem, each] : local) {
@@ -319,6 +327,9 @@ absl::StatusOr<PackGate::Checked> CacheService::CheckCopies(const RepositoryId& 
 
 std::vector<std::string> CacheService::Restore(const RepositoryId& id,
                                                const std::vector<FileDamage>& damage) {
+  // A downloaded file that was lost looks evicted, and the next use has to download it again.
+  DoubtIsWhole(*table_, id);
+  if (damage.empty()) return {};
   // Another node may have the files, and must not wait for the bucket's retries.
   if (peers_.is_cluster() && !bucket_.outage().ok()) return {};
   return downloader_.Restore(id, damage, closing_.get_token());

@@ -85,7 +85,8 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   if (absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage, result->has_run_git);
 
   PackGate* const gate = inspector_->state()->gate();
-  if (gate != nullptr && options.rebuilds_indexes && !damage.empty() &&
+  // Also without damage, because a file that was lost beside its marker passes the scan.
+  if (gate != nullptr && options.rebuilds_indexes &&
       note_repaired(gate->Restore(id, damage), " from the bucket")) {
     REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->Scan(id, depth, count));
   }
