@@ -57,6 +57,9 @@ absl::Status Evictor::KeepConfirmed(const RepositoryId& id, Holdings* holdings,
                                     : VerifyObject(*bucket_, bundle, cancel);
     if (status.ok()) holdings->uploaded.emplace(stem, bundle);
     if (absl::IsDataLoss(status)) {
+      // No snapshot is held, so the pack may have been removed and its object deleted meanwhile.
+      REPOTXN_ASSIGN_OR_RETURN(const Bundles now, records_->ReadUploaded(id));
+      if (!now.contains(stem) || now.at(stem).object != bundle.object) continue;
       REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
       hooks_.suspect(id);
       first_failure.Update(absl::UnavailableError(absl::StrCat(
