@@ -73,31 +73,38 @@ class Balancer(Process):
         return found
 
 
-def add_certificates(cluster, env):
-    def create(name, *options):
-        e2e.run(["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                 "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *options],
-                env, cwd=cluster.directory)
+def create_certificate(cluster, env, name, *options):
+    e2e.run(["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+             "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *options],
+            env, cwd=cluster.directory)
 
-    create("authority")
+
+def add_certificate(cluster, node, env):
+    create_certificate(cluster, env, node.name, "-CA", "authority.pem", "-CAkey", "authority.key",
+                       "-addext", f"subjectAltName=DNS:{node.name}", "-addext", "basicConstraints=CA:FALSE")
+    own = f"{cluster.directory}/{node.name}"
+    with open(f"{own}.json", encoding="ascii") as file:
+        config = json.load(file)
+    config["certificates"] = {"ca": f"{cluster.directory}/authority.pem", "certificate": f"{own}.pem",
+                              "key": f"{own}.key"}
+    with open(f"{own}.json", "w", encoding="ascii") as file:
+        json.dump(config, file, indent=1)
+
+
+def add_certificates(cluster, env):
+    create_certificate(cluster, env, "authority")
     for node in cluster.nodes:
-        create(node.name, "-CA", "authority.pem", "-CAkey", "authority.key",
-               "-addext", f"subjectAltName=DNS:{node.name}", "-addext", "basicConstraints=CA:FALSE")
-        own = f"{cluster.directory}/{node.name}"
-        with open(f"{own}.json", encoding="ascii") as file:
-            config = json.load(file)
-        config["certificates"] = {"ca": f"{cluster.directory}/authority.pem", "certificate": f"{own}.pem",
-                                  "key": f"{own}.key"}
-        with open(f"{own}.json", "w", encoding="ascii") as file:
-            json.dump(config, file, indent=1)
+        add_certificate(cluster, node, env)
 
 
 @contextlib.contextmanager
-def deployment(binary_dir, base, env, lease_seconds, route=None):
+def deployment(binary_dir, base, env, lease_seconds, route=None, flags=()):
     """Yields the running (cluster, balancer). The stores are base/cluster/store-NAME."""
     cluster = LocalCluster(binary_dir, f"{base}/cluster", lease=f"{lease_seconds}s", route=route)
     balancer = Balancer(f"{base}/nginx", cluster.nodes)
     add_certificates(cluster, env)
+    for node in cluster.nodes:
+        node.command += flags
     try:
         cluster.start()
         balancer.start()

@@ -26,6 +26,7 @@ class Effect:
     allows_local_reads: bool = False
     allowance: float = 0               # seconds that pushes may take to resume beyond the usual limit
     is_over: object = None             # of a fault that the cluster itself must end, a function
+    excuses_pushes: object = None      # a function that tells whether pushes may have to wait for the end of the fault
 
 
 def mount(*words):
@@ -69,6 +70,21 @@ class Faults:
     def __init__(self, cluster, links, workload, lease, rng):
         self.cluster, self.links, self.workload, self.lease, self.random = cluster, links, workload, lease, rng
         self.down = set()      # nodes that are meant not to run
+
+    # A subclass that adds to the deployment overrides these four.
+
+    def prepared(self):
+        return contextlib.nullcontext()
+
+    def is_over(self):
+        """Whether what is outside the cluster's members has recovered."""
+        return True
+
+    def await_coverage(self):
+        """Called after the last fault, while the clients still run."""
+
+    def finish(self):
+        """Called before the nodes are stopped and compared."""
 
     def peers(self, node):
         return [other.name for other in self.cluster.nodes if other is not node]
@@ -229,7 +245,8 @@ class Faults:
         self.workload.may_housekeep = False
         directory, damaged = pathlib.Path(node.store, "repositories", f"{MAIN}.git/objects/pack"), None
         while not damaged:
-            with contextlib.suppress(FileNotFoundError):
+            # An evicted repository has no packs until its next use.
+            with contextlib.suppress(FileNotFoundError, ValueError):
                 path = max(directory.glob("pack-*.pack"), key=lambda path: path.stat().st_size)
                 damaged = flip_bit(path)
 

@@ -41,6 +41,9 @@ class Workload:
         self.lost_races = 0
         self.housekeeping = collections.Counter()
         self.may_housekeep = True
+        self.large_bytes = LARGE_BYTES
+        # (class, number of clients, seconds between commands)
+        self.groups = [(Writer, 6, 0.5), (Reader, 16, 0.4), (Lister, 32, 0.5), (Housekeeper, 2, 4)]
         self.numbers, self.origin = itertools.count(1), time.monotonic()
 
     def now(self):
@@ -107,8 +110,7 @@ class Workload:
         """Runs the clients around a block, then waits for their last commands."""
         self.create_repositories()
         stop, errors = threading.Event(), []
-        groups = ((Prober, 48, probe_seconds), (Writer, 6, 0.5), (Reader, 16, 0.4), (Lister, 32, 0.5),
-                  (Housekeeper, 2, 4))
+        groups = ((Prober, 48, probe_seconds), *self.groups)
         threads = [threading.Thread(target=launch, args=([kind(self, n) for n in range(count)], seconds, stop, errors))
                    for kind, count, seconds in groups]
         for thread in threads:
@@ -254,7 +256,7 @@ class Writer(Client):
             self.push({self.random.choice(sorted(self.tips)): None})
 
     def large(self):
-        oid = self.commit(more=self.random.randbytes(self.random.randint(*LARGE_BYTES)))
+        oid = self.commit(more=self.random.randbytes(self.random.randint(*self.workload.large_bytes)))
         self.workload.push(self.random, LARGE, {f"refs/heads/{self.name}": oid}, force=True)
 
     def create(self):
