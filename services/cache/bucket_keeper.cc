@@ -65,7 +65,7 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
   }
   absl::Status of_one;  // Guarded by the mutex.
   const auto caller = std::this_thread::get_id();
-  REPOTXN_RETURN_IF_ERROR(ForEachInParallel(
+  const absl::Status all_tried = ForEachInParallel(
       ids.size(), root.options().background_thread ? kUploadsAtOnce : 1,
       [&](size_t i) -> absl::Status {
         REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = control.cancellation}.Check());
@@ -93,7 +93,8 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
         of_one.Update({status.code(), text});
         failed_uploads_[ids[i]] = {std::move(text), root.clock()->Monotonic() + pause};
         return absl::OkStatus();
-      }));
+      });
+  REPOTXN_RETURN_IF_ERROR(all_tried);
   return is_paced ? absl::OkStatus() : of_one;
 }
 

@@ -51,7 +51,7 @@ absl::Status ReadChecked(
   size_t file = 0;
   int64_t done = 0;
   storage::Sha256Stream digest;
-  REPOTXN_RETURN_IF_ERROR(source(bundle, [&](absl::string_view bytes) -> absl::Status {
+  const absl::Status read = source(bundle, [&](absl::string_view bytes) -> absl::Status {
     for (; file < bundle.files.size(); ++file) {
       const InventoryItem& content = bundle.files[file].content;
       const absl::string_view piece = bytes.substr(0, static_cast<size_t>(content.size - done));
@@ -66,7 +66,8 @@ absl::Status ReadChecked(
         return differs();
     }
     return bytes.empty() ? absl::OkStatus() : differs();
-  }));
+  });
+  REPOTXN_RETURN_IF_ERROR(read);
   return file == bundle.files.size() ? absl::OkStatus() : differs();
 }
 

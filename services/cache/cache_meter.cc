@@ -24,6 +24,7 @@ Usage UsageOf(const Holdings& holdings, absl::Duration settle_time) {
     if (!holdings.Awaits(stem)) continue;
     usage.backlog += local.bytes;
     // The entry that logs an inventory has the repository measured again.
+    usage.is_stuck = !holdings.inventory;
     if (holdings.inventory) usage.due = std::min(usage.due, local.info.modified + settle_time);
   }
   // A push through another node is no use of this node's copy.

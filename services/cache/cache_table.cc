@@ -25,7 +25,7 @@ void CacheTable::Change(const RepositoryId& id, absl::FunctionRef<void(Entry&)> 
   };
   move(victims_, rank(before), rank(entry));
   move(due_, before.usage.due, entry.usage.due);
-  if (entry.holds == 0 && !entry.is_evicting && entry.usage.bytes == 0 &&
+  if (entry.holds == 0 && !entry.is_evicting && entry.usage.bytes == 0 && !entry.usage.is_stuck &&
       entry.usage.due == absl::InfiniteFuture() && !(entry.used && unmeasured_.contains(id))) {
     REPOTXN_DCHECK(entry.usage.backlog == 0 && entry.usage.evictable == 0);
     entries_.erase(id);
@@ -107,9 +107,7 @@ std::vector<RepositoryId> CacheTable::Due(absl::Time time) const {
 std::optional<RepositoryId> CacheTable::FindStuck() const {
   const storage::MutexLock lock(&mutex_);
   for (const auto& [id, entry] : entries_) {
-    if (entry.usage.backlog > 0 && entry.usage.due == absl::InfiniteFuture() &&
-        !unmeasured_.contains(id))
-      return id;
+    if (entry.usage.is_stuck) return id;
   }
   return std::nullopt;
 }

@@ -28,6 +28,8 @@ struct Usage {
   absl::Time written = absl::InfinitePast();
   // When the owner has something to upload or to retire.
   absl::Time due = absl::InfiniteFuture();
+  // It has something to upload, but no inventory to check that against.
+  bool is_stuck = false;
 };
 
 class CacheTable {
@@ -47,8 +49,6 @@ class CacheTable {
   void SetUsage(const RepositoryId& id, const Usage& usage);
   // Those that are due by `time`, the earliest first.
   std::vector<RepositoryId> Due(absl::Time time) const;
-
-  // One that has a backlog, and no time at which it is due.
   std::optional<RepositoryId> FindStuck() const;
 
   // Whether there is something to upload or to evict.

@@ -88,15 +88,18 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
   REPOTXN_RETURN_IF_ERROR(claim_->CheckSoleUse(attachment, cancel));
   std::vector<std::string> keys(unused.size());
   const size_t threads = records_->root().options().background_thread ? kDeletionsAtOnce : 1;
-  REPOTXN_RETURN_IF_ERROR(ForEachInParallel(unused.size(), threads, [&](size_t i) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const auto key, KeyOfRecord(unused[i]));
-    REPOTXN_ASSIGN_OR_RETURN(const Retired retired, DecodeRetired(unused[i].value));
-    keys[i] = RetiredKey(key.first, key.second);
-    if (REPOTXN_NEVER(!absl::StartsWith(key.second, attachment.prefix()))) return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(bucket_->Delete(key.second, cancel));
-    deleted_bytes_ += retired.bytes;
-    return absl::OkStatus();
-  }));
+  const absl::Status deleted =
+      ForEachInParallel(unused.size(), threads, [&](size_t i) -> absl::Status {
+        REPOTXN_ASSIGN_OR_RETURN(const auto key, KeyOfRecord(unused[i]));
+        REPOTXN_ASSIGN_OR_RETURN(const Retired retired, DecodeRetired(unused[i].value));
+        keys[i] = RetiredKey(key.first, key.second);
+        if (REPOTXN_NEVER(!absl::StartsWith(key.second, attachment.prefix())))
+          return absl::OkStatus();
+        REPOTXN_RETURN_IF_ERROR(bucket_->Delete(key.second, cancel));
+        deleted_bytes_ += retired.bytes;
+        return absl::OkStatus();
+      });
+  REPOTXN_RETURN_IF_ERROR(deleted);
   REPOTXN_RETURN_IF_ERROR(records_->Commit([&keys](wal::Lsn, RecordEdit* edit) {
     for (const std::string& key : keys) edit->Delete(key);
     return absl::OkStatus();
@@ -147,7 +150,7 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
       deletes ? claim_->Ensure(BucketClaim::Want::kSession, cancel) : records_->ReadAttached());
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
   std::optional<RepositoryId> previous;
-  REPOTXN_RETURN_IF_ERROR(records_->VisitPages(
+  const absl::Status visited = records_->VisitPages(
       RowOfBucketKey(kUploadedKeys), [&](const std::vector<Row>& rows) -> absl::Status {
         for (const Row& row : rows) {
           REPOTXN_ASSIGN_OR_RETURN(const auto key, KeyOfRecord(row));
@@ -169,7 +172,8 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
           }
         }
         return absl::OkStatus();
-      }));
+      });
+  REPOTXN_RETURN_IF_ERROR(visited);
   return records_->VisitPages(
       RowOfBucketKey(kRetiredKeys), [&](const std::vector<Row>& rows) -> absl::Status {
         std::vector<Row> found;

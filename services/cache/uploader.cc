@@ -75,41 +75,44 @@ absl::Status Uploader::Replace(const Attachment& attachment, const RepositoryId&
 absl::Status Uploader::Record(const Attachment& attachment, const RepositoryId& id,
                               const std::vector<Upload>& uploads) {
   const absl::Time now = records_->root().clock()->Now();
-  REPOTXN_RETURN_IF_ERROR(records_->Commit([&](wal::Lsn at, RecordEdit* edit) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const Attachment current, records_->ReadAttached(at));
-    // The sweep of a later session may have taken these objects for garbage.
-    if (current.sessions.back() != attachment.sessions.back() &&
-        !REPOTXN_PLANT("cache.late_upload"))
-      return absl::AbortedError("another node has taken over the bucket meanwhile");
-    // The inventory and the disk may be ahead of the snapshot, but then the entry has a conflict.
-    REPOTXN_ASSIGN_OR_RETURN(Holdings holdings, records_->ReadHoldings(id, at));
-    const auto state = records_->state().FindState(id);
-    if (state != nullptr && !uploads.empty()) REPOTXN_RETURN_IF_ERROR(state->fault());
-    edit->RelyOnKeys(UploadedKey(id, ""));
-    for (const auto& [stem, bundle] : holdings.uploaded) {
-      if (holdings.Names(bundle) && !REPOTXN_PLANT("cache.retire_live")) continue;
-      if (holdings.exists) edit->RelyOn(id, bundle);
-      edit->Delete(UploadedKey(id, stem));
-      edit->Retire(id, bundle, now);
-    }
-    for (const Upload& upload : uploads) {
-      const std::string stem = upload.bundle.stem();
-      const Bundle* const old = holdings.Uploaded(stem);
-      const bool is_wanted =
-          upload.replaces.empty()
-              ? holdings.Awaits(stem) && holdings.Names(upload.bundle) &&
-                    (IsPackStem(stem) || IsSameFile(holdings.local.at(stem).info, upload.seen))
-              : old != nullptr && old->object == upload.replaces;
-      if (!is_wanted) {
-        edit->Retire(id, upload.bundle, now);
-        continue;
-      }
-      if (old != nullptr) edit->Retire(id, *old, now);
-      edit->RelyOn(id, upload.bundle);
-      edit->Put(UploadedKey(id, stem), Encode(upload.bundle));
-    }
-    return absl::OkStatus();
-  }));
+  const absl::Status committed =
+      records_->Commit([&](wal::Lsn at, RecordEdit* edit) -> absl::Status {
+        REPOTXN_ASSIGN_OR_RETURN(const Attachment current, records_->ReadAttached(at));
+        // The sweep of a later session may have taken these objects for garbage.
+        if (current.sessions.back() != attachment.sessions.back() &&
+            !REPOTXN_PLANT("cache.late_upload"))
+          return absl::AbortedError("another node has taken over the bucket meanwhile");
+        // The inventory and the disk may be ahead of the snapshot, but then the entry has a
+        // conflict.
+        REPOTXN_ASSIGN_OR_RETURN(Holdings holdings, records_->ReadHoldings(id, at));
+        const auto state = records_->state().FindState(id);
+        if (state != nullptr && !uploads.empty()) REPOTXN_RETURN_IF_ERROR(state->fault());
+        edit->RelyOnKeys(UploadedKey(id, ""));
+        for (const auto& [stem, bundle] : holdings.uploaded) {
+          if (holdings.Names(bundle) && !REPOTXN_PLANT("cache.retire_live")) continue;
+          if (holdings.exists) edit->RelyOn(id, bundle);
+          edit->Delete(UploadedKey(id, stem));
+          edit->Retire(id, bundle, now);
+        }
+        for (const Upload& upload : uploads) {
+          const std::string stem = upload.bundle.stem();
+          const Bundle* const old = holdings.Uploaded(stem);
+          const bool is_wanted =
+              upload.replaces.empty()
+                  ? holdings.Awaits(stem) && holdings.Names(upload.bundle) &&
+                        (IsPackStem(stem) || IsSameFile(holdings.local.at(stem).info, upload.seen))
+                  : old != nullptr && old->object == upload.replaces;
+          if (!is_wanted) {
+            edit->Retire(id, upload.bundle, now);
+            continue;
+          }
+          if (old != nullptr) edit->Retire(id, *old, now);
+          edit->RelyOn(id, upload.bundle);
+          edit->Put(UploadedKey(id, stem), Encode(upload.bundle));
+        }
+        return absl::OkStatus();
+      });
+  REPOTXN_RETURN_IF_ERROR(committed);
   for (const Upload& upload : uploads) uploaded_bytes_ += upload.bundle.bytes();
   return meter_->Measure(id);
 }
