@@ -228,6 +228,9 @@ class Runner {
         break;
       case Verb::kFail:
       case Verb::kFailFrom:
+        // Such a step would report the fault as damage.
+        if (session_->is_reading_whole_store()) scheduler_.FinishAll();
+        [[fallthrough]];
       case Verb::kOutage:
         faults().Add(step);
         break;

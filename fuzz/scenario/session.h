@@ -37,6 +37,9 @@ class Session {
   // Returns the result of the step. Steps of one slot must not overlap.
   std::string Perform(const Step& step);
 
+  // Whether a backup, a scrub or a verification is under way.
+  bool is_reading_whole_store() const { return whole_reads_ > 0; }
+
   // No step may be under way during the following.
   void AbortTransactions() { slots_.clear(); }
   bool has_transactions() const { return !slots_.empty(); }
@@ -88,6 +91,7 @@ class Session {
   Consumer& consumer_;
   std::map<int, Slot> slots_;
   Readers readers_;
+  int whole_reads_ = 0;
   int64_t closed_tick_ = INT64_MAX;  // when a `close` step returned
 };
 

@@ -53,7 +53,10 @@ absl::StatusOr<std::vector<NamedPacks>> ListNamedPacks(txn::Store& store, const 
       if (summary.lsn > at) continue;
       NamedPacks& named = all.emplace_back(NamedPacks{info.id, info.path, summary.packs});
       REPOTXN_ASSIGN_OR_RETURN(const StoredPacks packs, StoredPacksOf(disk, info.id));
-      for (const auto& [name, pack] : packs) named.among.insert(name);
+      for (const auto& [name, pack] : packs) {
+        named.among.insert(name);
+        if (!pack.is_on_disk && !pack.index.empty()) named.evicted.insert(name);
+      }
     }
   }
   return all;
@@ -61,6 +64,10 @@ absl::StatusOr<std::vector<NamedPacks>> ListNamedPacks(txn::Store& store, const 
 
 absl::Status CheckPacksExist(const NamedPacks& named, const Disk& disk, bool on_disk) {
   REPOTXN_ASSIGN_OR_RETURN(const StoredPacks packs, StoredPacksOf(disk, named.id));
+  for (const auto& [name, pack] : packs) {
+    if (named.evicted.contains(name) && pack.copies.empty() && !disk.bucket().facts().was_damaged)
+      return absl::DataLossError(absl::StrCat(name, " of ", named.path, " has left the bucket"));
+  }
   const int64_t found = absl::c_count_if(packs, [&](const auto& pack) {
     return named.among.contains(pack.first) && !pack.second.index.empty() &&
            (pack.second.is_on_disk || !on_disk);

@@ -20,6 +20,8 @@ struct NamedPacks {
   std::string path;
   int64_t count = 0;
   std::set<std::string> among = {};
+  // A reader may be streaming these, so their copies must stay even after a download.
+  std::set<std::string> evicted = {};
 };
 
 // Those of each live repository and each network's pool, at the newest state.

@@ -55,9 +55,11 @@ std::string Session::PerformOnBucket(const Call& call) {
 std::string Session::ReadWholeStore(const Call& call) {
   // They take a file that cannot be read for a damaged one, which is their job.
   if (recorder_.faults().can_fail()) return kSkipped;
+  ++whole_reads_;
   const absl::Status status = call.verb == Verb::kScrub    ? testing::CheckScrubFindsNothing(store_)
                               : call.verb == Verb::kVerify ? Verify()
                                                            : BackUpAndRestore(call);
+  --whole_reads_;
   recorder_.Explain(status);
   if (recorder_.faults().ExcusesUseOfBucket(status)) return kFailed;
   recorder_.Require(status, InfoOf(call.verb).name, call.line);

@@ -7,6 +7,7 @@
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::scenario {
 
@@ -74,7 +75,11 @@ void Readers::CheckPacks(int line) {
   if (recorder_.faults().is_closing()) return;
   for (const Reader& reader : readers_) {
     for (const NamedPacks& named : reader.packs) {
-      if (purged_.contains(named.id)) continue;
+      // The purge of a network's last member takes the pool with it.
+      const bool is_purged_pool =
+          !purged_.empty() && IsNetwork(recorder_.names().NameOf(named.id)) &&
+          !disk_.files().Stat(txn::layout::RepositoryDirectory(named.id)).ok();
+      if (purged_.contains(named.id) || is_purged_pool) continue;
       recorder_.Require(CheckPacksExist(named, disk_, reader.verb != Verb::kHoldAll),
                         "the pack check of a reader", line);
     }
