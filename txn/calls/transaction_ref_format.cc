@@ -19,6 +19,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/ref_storage_check.h"
+#include "txn/format/layout.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
@@ -63,6 +64,19 @@ absl::Status CheckRefsAreSound(EntryApplier& applier, RepositoryState* live, wal
   if (damage.empty()) return absl::OkStatus();
   return absl::DataLossError(
       absl::StrCat("cannot change the ref format: ", absl::StrJoin(damage, "; ")));
+}
+
+// A crash may undo a download, and recovery cannot fetch the packs again for a conversion.
+absl::Status SyncDownloads(CommittedState& state, EntryApplier& applier,
+                           const StagedChanges& changes) {
+  if (changes.memo == nullptr) return absl::OkStatus();
+  for (const auto& [id, hold] : changes.memo->pack_holds) {
+    const absl::Status synced =
+        state.file_system()->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack");
+    if (!absl::IsNotFound(synced))
+      REPOTXN_RETURN_IF_ERROR(applier.materializer()->NoteSync(synced));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -127,6 +141,7 @@ absl::Status Transaction::SetRefFormat(const RepositoryId& id, RefFormat format)
     REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(*applier_, live, changes_->snapshot_lsn));
     // The conversion peels tags.
     REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
+    REPOTXN_RETURN_IF_ERROR(SyncDownloads(*state_, *applier_, *changes_));
   }
   absl::StatusOr<FileValue> config = ReadFile(id, "config");
   if (absl::IsNotFound(config.status())) {
