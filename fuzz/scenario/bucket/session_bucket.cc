@@ -61,7 +61,9 @@ std::string Session::ReadWholeStore(const Call& call) {
                                                            : BackUpAndRestore(call);
   --whole_reads_;
   recorder_.Explain(status);
-  if (recorder_.faults().ExcusesUseOfBucket(status)) return kFailed;
+  if (recorder_.faults().ExcusesUseOfBucket(status) ||
+      (absl::IsCancelled(status) && recorder_.faults().is_closing()))
+    return kFailed;
   recorder_.Require(status, InfoOf(call.verb).name, call.line);
   return WordOf(status);
 }
