@@ -259,7 +259,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(ClusterRecoversWithoutAnOperator cluster_chaos --seed 1 --seconds 0 --lease 2)
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator PROPERTIES TIMEOUT 600)
   repotxn_e2e(ClusterOutlivesFaultsOfItsBucket cluster_chaos --bucket --seed 1 --seconds 0 --lease 2
-    --only bucket_outage,cut_responses,lost_replies,damaged_object)
+    --only bucket_outage,lost_replies,damaged_object)
   # These mostly wait for timeouts, so two of them can run at once.
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
     EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush

@@ -260,9 +260,9 @@ std::vector<RouteCase> RouteCases() {
       {"backups/restore", kAdmin, kRefused, "POST /api/backups/restore", 409},
       {"backups/receive", kAdmin, kRefused, "POST /api/backups/receive?path=$/b x", 400},
       // Nor has it a bucket.
-      {"bucket", kRead, kRefused, "GET /api/bucket?repository=$/a"},
+      {"bucket", kRead, kRefused, "GET /api/bucket"},
       {"bucket/upload", kAdmin, kRefused, "POST /api/bucket/upload", 409},
-      {"bucket/evict", kAdmin, kRefused, R"(POST /api/bucket/evict {"repository":"$/a"})", 409},
+      {"bucket/evict", kAdmin, kRefused, R"(POST /api/bucket/evict {"repository":"$/none"})", 404},
       {"bucket/attach", kAdmin, kRefused, "POST /api/bucket/attach", 409},
       {"bucket/claim", kAdmin, kRefused, "POST /api/bucket/claim", 409},
       {"bucket/detach", kAdmin, kRefused, "POST /api/bucket/detach", 409},
