@@ -5,6 +5,7 @@
 #include "objects/format/pack_file.h"
 #include "protocol/fetch/delta_encoder.h"
 #include "protocol/fetch/fetch_request.h"
+#include "protocol/fetch/gated_fetch.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::ObjectFormat;
@@ -23,6 +24,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       }
     }
   }
+  const std::string advertised = protocol::WithSidebandAll(input);
+  if (protocol::WithSidebandAll(advertised) != advertised) std::abort();
   const absl::string_view base = input.substr(0, size / 2);
   const absl::string_view target = input.substr(size / 2);
   const auto applied =

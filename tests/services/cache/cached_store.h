@@ -1,0 +1,99 @@
+// Steps that the tests of the cache share. They need no Git, and so also work in memory.
+#ifndef REPOTXN_TESTS_SERVICES_CACHE_CACHED_STORE_H_
+#define REPOTXN_TESTS_SERVICES_CACHE_CACHED_STORE_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "services/bucket_cache.h"
+#include "storage/status_macros.h"
+#include "tests/support/memory_bucket.h"
+#include "tests/txn/world.h"
+#include "txn/repository_objects.h"
+
+namespace repotxn::testing {
+
+using BucketCall = MemoryBucket::Call;
+
+// Nothing waits to settle, and there is no grace period.
+inline txn::StoreOptions WithBucket(txn::StoreOptions options,
+                                    std::shared_ptr<storage::Bucket> bucket,
+                                    int64_t cache_bytes = 0) {
+  options.bucket = {.bucket = std::move(bucket),
+                    .cache_bytes = cache_bytes,
+                    .settle_time = absl::ZeroDuration(),
+                    .grace = absl::ZeroDuration()};
+  return options;
+}
+
+// Adds a pack with the blob `text`, to which refs/tags/<text> points. Creates the repository.
+inline RepositoryId AddTaggedBlob(txn::Store& store, const std::string& path,
+                                  const std::string& text) {
+  RepositoryId id;
+  const auto add = [&](txn::Transaction& txn) -> absl::Status {
+    const auto existing = txn.OpenRepository(Path(path));
+    REPOTXN_ASSIGN_OR_RETURN(id, existing.ok() ? existing : txn.CreateRepository(Path(path), {}));
+    REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const objects, txn.Objects(id));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId blob, objects->WriteBlob(text));
+    return txn.UpdateRef(id,
+                         {.name = Ref("refs/tags/" + text), .value = refs::RefValue::Object(blob)});
+  };
+  EXPECT_OK(store.Run({}, add).status);
+  return id;
+}
+
+inline absl::Status ReadTaggedBlob(txn::Transaction& txn, const std::string& path,
+                                   const std::string& text) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn.OpenRepository(Path(path)));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const objects, txn.Objects(id));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId blob, objects->Resolve(text));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, objects->ReadBlob(blob));
+  return content == text ? absl::OkStatus() : absl::InternalError("wrong content: " + content);
+}
+
+inline absl::Status ReadTaggedBlob(txn::Store& store, const std::string& path,
+                                   const std::string& text) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store.Begin({}));
+  return ReadTaggedBlob(*txn, path, text);
+}
+
+inline void MergeAllPacks(txn::Store& store, const RepositoryId& id) {
+  EXPECT_OK(
+      store
+          .Run({},
+               [&](txn::Transaction& txn) { return txn.MergePacks(id, {.all = true}).status(); })
+          .status);
+}
+
+inline void UploadAndEvict(txn::Store& store, const std::string& path) {
+  EXPECT_OK(store.cache()->Upload({}));
+  EXPECT_OK(store.cache()->Evict(Path(path)));
+  EXPECT_FALSE(store.cache()->IsCached(Path(path)).value());
+}
+
+// The names of the objects that are no claims.
+inline std::vector<std::string> BundlesIn(const MemoryBucket& bucket) {
+  std::vector<std::string> names;
+  for (const auto& [name, bytes] : bucket.objects()) {
+    if (!absl::StrContains(name, "/claims/")) names.push_back(name);
+  }
+  return names;
+}
+
+inline void FlipLastByte(MemoryBucket& bucket, absl::string_view name) {
+  std::string bytes = bucket.objects().at(std::string(name));
+  bytes.back() ^= 1;
+  bucket.Overwrite(name, bytes);
+}
+
+inline absl::Status BucketIsDown(BucketCall /*call*/, absl::string_view /*name*/) {
+  return absl::UnavailableError("connection refused");
+}
+
+}  // namespace repotxn::testing
+
+#endif  // REPOTXN_TESTS_SERVICES_CACHE_CACHED_STORE_H_

@@ -1,0 +1,166 @@
+#include <memory>
+#include <string>
+
+#include "storage/base/check.h"
+#include "tests/services/cache/cached_store.h"
+#include "tests/txn/replicas.h"
+
+namespace repotxn::testing {
+namespace {
+
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+
+class ClusterCacheTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    for (size_t node = 0; node < 3; ++node) ASSERT_OK(nodes_.Open(node, options_));
+    ASSERT_OK(nodes_.replica(0).Found(nodes_.names()));
+    ASSERT_OK(nodes_.replica(0).TakeOver());
+    id_ = AddTaggedBlob(store(0), "a", "one");
+    AddTaggedBlob(store(0), "a", "two");
+    ASSERT_OK(cache(0).Upload({}));
+    ASSERT_OK(nodes_.FollowAll());
+  }
+
+  txn::Store& store(size_t node) { return nodes_.world(node).store(); }
+  txn::BucketCache& cache(size_t node) { return *store(node).cache(); }
+  void Evict(size_t node) { EXPECT_GT(cache(node).Evict(Path("a")).value(), 0); }
+  void Collect(size_t owner, std::initializer_list<size_t> following) {
+    EXPECT_OK(cache(owner).RunRound());
+    for (const size_t node : following) {
+      EXPECT_OK(nodes_.Follow(node));
+      EXPECT_OK(store(node).Checkpoint());
+    }
+    EXPECT_OK(cache(owner).RunRound());
+  }
+
+  absl::Status ReadOnANodeThatLagsBehindAMerge() {
+    Evict(2);
+    MergeAllPacks(store(0), id_);
+    Collect(0, {0, 1});
+    return ReadTaggedBlob(store(2), "a", "one");
+  }
+
+  // While node 0 reads an upload back, node 1 takes the log, sweeps the bucket, and gives it back.
+  absl::Status UploadAcrossASweep() {
+    AddTaggedBlob(store(0), "b", "one");
+    bucket_->SetAfterHook([this](BucketCall call, absl::string_view) {
+      if (call != BucketCall::kGet) return absl::OkStatus();
+      bucket_->SetAfterHook(nullptr);
+      EXPECT_OK(nodes_.replica(0).HandOver(nodes_.names()[1]));
+      nodes_.Crash(1);
+      txn::StoreOptions patient = options_;
+      patient.bucket.settle_time = absl::Hours(1);
+      EXPECT_OK(nodes_.Open(1, patient));
+      EXPECT_OK(nodes_.replica(1).TakeOver());
+      nodes_.world(1).clock().Advance(absl::Minutes(1));
+      Collect(1, {0, 1, 2});
+      EXPECT_THAT(BundlesIn(*bucket_), SizeIs(2));
+      return nodes_.replica(0).TakeOver();
+    });
+    return cache(0).Upload({}).status();
+  }
+
+  const std::shared_ptr<MemoryBucket> bucket_ = std::make_shared<MemoryBucket>();
+  const txn::StoreOptions options_ = WithBucket(World::Options(), bucket_);
+  Replicas nodes_{3};
+  RepositoryId id_;
+};
+
+TEST_F(ClusterCacheTest, NodesWithDifferentCachesAgreeAndDownloadNothing) {
+  Evict(1);
+  for (size_t node = 0; node < 3; ++node) {
+    const txn::ScrubReport report = store(node).Scrub({}).value();
+    EXPECT_THAT(report.damaged, IsEmpty());
+    EXPECT_EQ(report.files_repaired, 0);
+  }
+  EXPECT_FALSE(nodes_.replica(0).Compare(nodes_.names()).value().difference);
+  EXPECT_EQ(cache(1).Status().cached_bytes, 0);
+}
+
+TEST_F(ClusterCacheTest, KeepsWhatALaggingNodeNames) {
+  EXPECT_OK(ReadOnANodeThatLagsBehindAMerge());
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(3));
+  Collect(0, {2});
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+}
+
+TEST_F(ClusterCacheTest, ALaggingNodeIsMissedWhenItIsNotAsked) {
+  const PlantedBug bug("cache.delete_unasked");
+  // The other nodes have not unlinked the packs yet.
+  EXPECT_OK(ReadOnANodeThatLagsBehindAMerge());
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+}
+
+TEST_F(ClusterCacheTest, DoesNotRecordALateUpload) {
+  EXPECT_THAT(UploadAcrossASweep(), StatusIs(absl::StatusCode::kAborted));
+  UploadAndEvict(store(0), "b");
+  EXPECT_OK(ReadTaggedBlob(store(0), "b", "one"));
+}
+
+TEST_F(ClusterCacheTest, ALateUploadIsMissedWhenSessionsAreIgnored) {
+  const PlantedBug bug("cache.late_upload");
+  EXPECT_OK(UploadAcrossASweep());
+}
+
+TEST_F(ClusterCacheTest, AFormerOwnerSweepsNothing) {
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  AddTaggedBlob(store(1), "b", "one");
+  UploadAndEvict(store(1), "b");
+  nodes_.world(0).clock().Advance(absl::Hours(48));
+  EXPECT_FALSE(cache(0).RunRound().ok());
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(3));
+  EXPECT_OK(cache(1).RunRound());
+}
+
+TEST_F(ClusterCacheTest, TakesALostObjectFromAnyDisk) {
+  Evict(0);
+  Evict(1);
+  for (const std::string& name : BundlesIn(*bucket_)) ASSERT_OK(bucket_->Delete(name, {}));
+  EXPECT_OK(ReadTaggedBlob(store(1), "a", "one"));
+  // The reader has told the owner.
+  ASSERT_OK(cache(0).RunRound());
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(2));
+  EXPECT_EQ(cache(0).Status().cached_bytes, 0);
+  ASSERT_OK(nodes_.FollowAll());
+  Evict(1);
+  Evict(2);
+  EXPECT_OK(ReadTaggedBlob(store(0), "a", "two"));
+}
+
+TEST_F(ClusterCacheTest, ACopyTakesNoUploadedPack) {
+  Evict(1);
+  AddTaggedBlob(store(0), "a", "three");
+  ASSERT_OK(nodes_.FollowAll());
+  for (const size_t source : {size_t{0}, size_t{1}}) {
+    const size_t node = nodes_.Grow();
+    // The second copy repairs a directory, and so compares it file by file.
+    for (int copy = 0; copy < 2; ++copy) {
+      bucket_->SetHook(BucketIsDown);
+      ASSERT_OK(nodes_.Copy(node, source));
+      bucket_->SetHook(nullptr);
+      ASSERT_OK(nodes_.Open(node, options_));
+      ASSERT_OK(nodes_.Follow(node));
+      EXPECT_EQ(cache(node).Status().cached_bytes, cache(0).Status().backlog_bytes);
+      for (const char* text : {"one", "three"}) EXPECT_OK(ReadTaggedBlob(store(node), "a", text));
+      Evict(node);
+      ASSERT_OK(store(node).Checkpoint());
+      nodes_.Crash(node);
+    }
+  }
+}
+
+TEST_F(ClusterCacheTest, DetachesOnlyWhenEveryNodeHasEverything) {
+  for (size_t node = 0; node < 3; ++node) Evict(node);
+  nodes_.Crash(2);
+  EXPECT_THAT(cache(0).Detach({}), StatusIs(absl::StatusCode::kUnavailable));
+  ASSERT_OK(nodes_.Open(2, options_));
+  ASSERT_OK(cache(0).Detach({}));
+  bucket_->SetHook(BucketIsDown);
+  for (size_t node = 0; node < 3; ++node) EXPECT_OK(ReadTaggedBlob(store(node), "a", "one"));
+}
+
+}  // namespace
+
+}  // namespace repotxn::testing
