@@ -20,7 +20,8 @@ absl::Status CheckScratchHasRoom(const std::string& directory, int64_t bytes) {
   const int64_t needed = bytes + bytes / 4;
   if (free_bytes >= needed) return absl::OkStatus();
   return absl::ResourceExhaustedError(absl::StrCat("the scratch directory ", directory, " has ",
-                                                   free_bytes, " bytes free; expected ", needed));
+                                                   free_bytes, " bytes free; expected ", needed,
+                                                   "; name a larger one with --scratch"));
 }
 
 absl::StatusOr<RestoreReport> RestoreToScratch(const std::string& directory,

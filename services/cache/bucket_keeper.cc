@@ -16,6 +16,7 @@ namespace {
 constexpr size_t kUploadsAtOnce = 4;
 // A round of the background begins no upload after this time, so that other work gets a turn.
 constexpr absl::Duration kUploadRoundMax = absl::Seconds(30);
+constexpr absl::Duration kUploadRoundBeforeRepairMax = absl::Seconds(1);
 constexpr absl::Duration kFailedUploadPause = absl::Minutes(1);
 constexpr size_t kCacheProblemsListedMax = 10;
 
@@ -46,6 +47,11 @@ void BucketKeeper::Suspect(const RepositoryId& id) {
   suspects_.insert(id);
 }
 
+void BucketKeeper::SetLossSink(LossSink sink) {
+  const storage::MutexLock lock(&mutex_);
+  note_loss_ = std::move(sink);
+}
+
 absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
                                      const CacheControl& control) {
   const StoreRoot& root = records_->root();
@@ -70,9 +76,11 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
       [&](size_t i) -> absl::Status {
         REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = control.cancellation}.Check());
         if (is_paced) {
-          const bool is_over = root.clock()->Monotonic() - begun > kUploadRoundMax;
+          const absl::Duration spent = root.clock()->Monotonic() - begun;
           const storage::MutexLock lock(&mutex_);
-          if (is_over || awaiting_turn_ > 0) return absl::OkStatus();
+          if (spent > (suspects_.empty() ? kUploadRoundMax : kUploadRoundBeforeRepairMax) ||
+              awaiting_turn_ > 0)
+            return absl::OkStatus();
         }
         if (std::this_thread::get_id() == caller)
           storage::ReportProgress(control.progress, {"uploading repositories",
@@ -114,13 +122,13 @@ absl::Status BucketKeeper::Collect(const storage::CancellationToken& cancel) {
 absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationToken& cancel) {
   const BucketCacheOptions& options = records_->options();
   std::set<RepositoryId> suspects;
+  LossSink note_loss;
   absl::Status status = InTurn(cancel, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, claim_.IsWanted());
     if (!is_wanted || !records_->refusal().ok()) {
       const storage::MutexLock lock(&mutex_);
       upload_failure_ = deletion_failure_ = absl::OkStatus();
       failed_uploads_.clear();
-      losses_.clear();
       return absl::OkStatus();
     }
     // Other nodes cannot ask for uploads, so the backlog is kept well below the size of a cache.
@@ -139,14 +147,15 @@ absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationTo
     const storage::MutexLock lock(&mutex_);
     upload_failure_ = uploaded;
     if (collected) uploaded.Update(deletion_failure_ = *collected);
-    if (upload_failure_.ok()) suspects.swap(suspects_);
+    note_loss = note_loss_;
+    if (upload_failure_.ok() && note_loss) suspects.swap(suspects_);
     return uploaded;
   });
   for (const RepositoryId& id : suspects) {
-    const absl::Status checked =
-        CheckCopies(id, PackGate::Check::kRepair, nullptr, cancel).status();
+    const auto checked = CheckCopies(id, PackGate::Check::kRepair, nullptr, cancel);
     if (!checked.ok()) Suspect(id);
-    status.Update(checked);
+    if (checked.ok() && !checked->damage.empty()) note_loss(id, checked->damage);
+    status.Update(checked.status());
   }
   return status;
 }
@@ -246,6 +255,7 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
   REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_->ReadUploaded(id));
   std::map<std::string, storage::BucketObject> listed;
   if (!reads && !uploaded.empty()) {
+    REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
     REPOTXN_ASSIGN_OR_RETURN(listed, bucket_->ListOf(*attachment, id, cancel));
   }
   for (const auto& [stem, bundle] : uploaded) {
@@ -261,13 +271,7 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
     if (finding) checked.damage.push_back(*finding);
     if (!finding) ++checked.repaired;
   }
-  if (check < PackGate::Check::kRepair) return checked;
-  const std::string name = records_->NameOf(id);
-  const storage::MutexLock lock(&mutex_);
-  losses_.erase(id);
-  if (!checked.damage.empty() && check == PackGate::Check::kRepair)
-    losses_[id] = absl::StrCat(name, " has lost ", checked.damage.front().file, ": ",
-                               checked.damage.front().problem);
+  if (!reads && !checked.damage.empty()) peers_->Suspect(id);
   return checked;
 }
 
@@ -288,19 +292,11 @@ void BucketKeeper::AddTo(CacheStatus* status) const {
     if (status->problems.size() < kCacheProblemsListedMax)
       status->problems.push_back(std::move(text));
   };
-  std::map<RepositoryId, std::string> losses;
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (!upload_failure_.ok())
-      add(absl::StrCat("nothing is uploaded: ", upload_failure_.message()));
-    if (!deletion_failure_.ok())
-      add(absl::StrCat("nothing is deleted from the bucket: ", deletion_failure_.message()));
-    for (const auto& [id, failure] : failed_uploads_) add(failure.text);
-    losses = losses_;
-  }
-  for (const auto& [id, text] : losses) {
-    if (records_->Open(id).value_or(nullptr) != nullptr) add(text);
-  }
+  const storage::MutexLock lock(&mutex_);
+  if (!upload_failure_.ok()) add(absl::StrCat("nothing is uploaded: ", upload_failure_.message()));
+  if (!deletion_failure_.ok())
+    add(absl::StrCat("nothing is deleted from the bucket: ", deletion_failure_.message()));
+  for (const auto& [id, failure] : failed_uploads_) add(failure.text);
 }
 
 }  // namespace repotxn::txn::cache

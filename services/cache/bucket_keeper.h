@@ -45,6 +45,9 @@ class BucketKeeper {
   void Hurry() { is_hurried_.store(true); }
   // The next round checks and repairs the repository's objects.
   void Suspect(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Gets what a round could not repair. Suspects wait until it is set.
+  using LossSink = std::function<void(const RepositoryId&, std::vector<FileDamage>)>;
+  void SetLossSink(LossSink sink) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // As the methods of BucketCache, PackGate and Collector.
   absl::StatusOr<int64_t> Upload(const CacheControl& control);
@@ -95,7 +98,7 @@ class BucketKeeper {
   int awaiting_turn_ ABSL_GUARDED_BY(mutex_) = 0;
   std::set<RepositoryId> suspects_ ABSL_GUARDED_BY(mutex_);
   std::map<RepositoryId, Failure> failed_uploads_ ABSL_GUARDED_BY(mutex_);
-  std::map<RepositoryId, std::string> losses_ ABSL_GUARDED_BY(mutex_);
+  LossSink note_loss_ ABSL_GUARDED_BY(mutex_);
   absl::Status upload_failure_ ABSL_GUARDED_BY(mutex_), deletion_failure_ ABSL_GUARDED_BY(mutex_);
 };
 

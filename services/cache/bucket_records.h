@@ -90,6 +90,10 @@ class BucketRecords {
   CommittedState& state() const { return *state_; }
   EvictableFileSystem& files() const { return *root_->evictable(); }
   const BucketCacheOptions& options() const { return root_->options().bucket; }
+  // Whether uploads, evictions and deletions run in the background.
+  bool has_rounds() const {
+    return root().options().background_thread && options().interval > absl::ZeroDuration();
+  }
 
  private:
   StoreRoot* const root_;

@@ -10,6 +10,7 @@
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/worker.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 
@@ -82,8 +83,10 @@ void CachePeers::Suspect(const RepositoryId& id) {
   const auto record = replica_ != nullptr ? replica_->log()->record() : std::nullopt;
   if (!record || record->owner.IsNone() || record->owner == replica_->log()->self())
     return hooks_.suspect(id);
-  IgnoreBecause(Ask(record->owner, kSuspectMethod, id.bytes(), {}).status(),
-                "the next use or scrub finds the damage again");
+  // After a failure, the next use or scrub finds the damage again.
+  if (const auto told = Ask(record->owner, kSuspectMethod, id.bytes(), {}); !told.ok())
+    storage::LogWarning(absl::StrCat("cannot tell the owner of a bad object in the bucket: ",
+                                     told.status().message()));
 }
 
 absl::StatusOr<bool> CachePeers::IsUnusedHere(absl::string_view row) {

@@ -1,5 +1,6 @@
 #include "services/cache/cache_service.h"
 
+#include <algorithm>
 #include <functional>
 #include <optional>
 
@@ -87,9 +88,7 @@ void CacheService::StartIfInUse() {
   if (!is_in_use() || has_started_.exchange(true)) return;
   records_.state().set_gate(this);
   materializer_->copy_views()->set_gate(this);
-  if (!records_.root().options().background_thread ||
-      records_.options().interval == absl::ZeroDuration())
-    return;
+  if (!records_.has_rounds()) return;
   disk_worker_.Start([this] {
     RunLoop(disk_worker_, [this] {
       if (!meter_.has_passed()) disk_worker_.Wake();
@@ -173,11 +172,12 @@ CacheStatus CacheService::Status() {
     status.state = State::kAttaching;
   }
   bucket_.AddTo(&status);
+  // The options may name another bucket than the one that has the prefix.
+  if (!status.prefix.empty()) status.url = (*attachment)->url;
   if (status.state == State::kDetached) status.problems.clear();
   keeper_.AddTo(&status);
   // A store that runs no rounds has not measured anything.
-  if (!records_.root().options().background_thread ||
-      records_.options().interval == absl::ZeroDuration()) {
+  if (!records_.has_rounds()) {
     if (const absl::Status measured = meter_.MeasureAll(closing_.get_token()); !measured.ok())
       status.problems.emplace_back(measured.message());
   }
@@ -294,8 +294,25 @@ absl::StatusOr<PackHold> CacheService::BringBack(const RepositoryId& id,
   return hold;
 }
 
+absl::Status CacheService::CheckAllWouldFit(const storage::CancellationToken& cancel) {
+  int64_t needed = 0;
+  const auto add = [&](const RepositoryId& id) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(LocalBundles local, records_.files().ListBundles(id));
+    REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_.ReadUploaded(id));
+    for (const auto& [stem, bundle] : uploaded)
+      needed += local[stem].is_evicted ? bundle.bytes() : 0;
+    return storage::WaitLimit{.cancellation = cancel}.Check();
+  };
+  REPOTXN_RETURN_IF_ERROR(records_.VisitRepositories(add));
+  const int64_t room = std::max<int64_t>(evictor_.FreeBytes(), 0);
+  if (needed <= room) return absl::OkStatus();
+  return absl::UnavailableError(
+      absl::StrCat("the evicted packs need ", needed, " bytes, and the disk has room for ", room));
+}
+
 absl::Status CacheService::BringAllBack(const CacheControl& control) {
   return Enter(control.cancellation, [&](const storage::CancellationToken& cancel) {
+    REPOTXN_RETURN_IF_ERROR(CheckAllWouldFit(cancel));
     storage::Progress progress{"downloading repositories"};
     return records_.VisitRepositories([&](const RepositoryId& id) {
       REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
@@ -348,9 +365,7 @@ absl::Status CacheService::Search(BucketSearch* search, bool deletes,
 }
 
 bool CacheService::IsMakingRoom() {
-  const bool has_rounds = records_.root().options().background_thread &&
-                          records_.options().interval > absl::ZeroDuration();
-  if (!has_rounds || !evictor_.IsOverfull() || !bucket_.outage().ok() ||
+  if (!records_.has_rounds() || !evictor_.IsOverfull() || !bucket_.outage().ok() ||
       !keeper_.are_uploads_working() || !records_.ReadAttached().ok())
     return false;
   disk_worker_.Wake();

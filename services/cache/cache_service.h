@@ -29,6 +29,7 @@ class CacheService final : public BucketCache, public PackGate {
 
   // Call it once the store is open, and then now and again.
   void StartIfInUse();
+  void SetLossSink(BucketKeeper::LossSink sink) { keeper_.SetLossSink(std::move(sink)); }
   // Cancels all work, and waits for its end.
   void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
   // Called for each entry before it becomes visible.
@@ -70,6 +71,7 @@ class CacheService final : public BucketCache, public PackGate {
   absl::StatusOr<PackHold> BringBack(const RepositoryId& id,
                                      const storage::CancellationToken& cancel);
   absl::Status BringAllBack(const CacheControl& control);
+  absl::Status CheckAllWouldFit(const storage::CancellationToken& cancel);
   void RunLoop(storage::Worker& worker, absl::FunctionRef<absl::Status()> round);
 
   Materializer* const materializer_;

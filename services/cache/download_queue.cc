@@ -6,6 +6,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::cache {
@@ -54,10 +55,7 @@ absl::StatusOr<PackHold> DownloadQueue::Hold(absl::Span<const RepositoryId> ids,
     if (was_cached != nullptr) *was_cached = false;
     if (request.use == PackUse::kIfCached)
       return MarkEvicted(absl::UnavailableError("its packs are evicted"));
-    // The background notices the end of an outage, so requests need not wait for their own retries.
-    const bool is_probed =
-        root.options().background_thread && records_->options().interval > absl::ZeroDuration();
-    if (const absl::Status outage = bucket_->outage(); is_probed && !outage.ok())
+    if (const absl::Status outage = bucket_->probed_outage(); !outage.ok())
       return Explain(id, outage);
     jobs.push_back(Join(id));
   }
@@ -110,6 +108,9 @@ void DownloadQueue::Run(Job& job) {
   if (status.ok()) status = downloader_->Download(job.id, &job.progress, closing_);
   table_->SetWhole(job.id, status.ok());
   if (!status.ok()) status = Explain(job.id, status);
+  // Git does not show the reason to its user. An outage has its own line.
+  if (!status.ok() && !closing_.stop_requested() && bucket_->outage().ok())
+    storage::LogWarning(status.message());
   const storage::MutexLock lock(&mutex_);
   // In one step, or a caller could join a job whose repository has been evicted again.
   job.result = status;

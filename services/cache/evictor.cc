@@ -1,5 +1,6 @@
 #include "services/cache/evictor.h"
 
+#include <algorithm>
 #include <limits>
 #include <optional>
 
@@ -19,6 +20,7 @@ constexpr absl::Duration kRoomPoll = absl::Milliseconds(100);
 // How long a download waits for others to end, before it exceeds the cache size, or gives up.
 constexpr absl::Duration kCacheRoomPatience = absl::Seconds(2);
 constexpr absl::Duration kDiskRoomPatience = absl::Seconds(30);
+constexpr int64_t kLastFreeBytes = 4 << 20;
 constexpr int64_t kNoCacheLimit = std::numeric_limits<int64_t>::max();
 
 }  // namespace
@@ -136,10 +138,11 @@ absl::StatusOr<int64_t> Evictor::Evict(const RepositoryId& id,
   return freed;
 }
 
-int64_t Evictor::FreeBytes() {
+int64_t Evictor::FreeBytes(bool is_last_resort) {
   const StoreOptions& options = records_->root().options();
-  return records_->files().FreeBytes().value_or(kNoCacheLimit) - options.segment_bytes -
-         options.reserve_bytes;
+  const int64_t headroom = options.segment_bytes + options.reserve_bytes;
+  return records_->files().FreeBytes().value_or(kNoCacheLimit) -
+         (is_last_resort ? std::min(headroom / 8, kLastFreeBytes) : headroom);
 }
 
 bool Evictor::Fits(int64_t bytes) {
@@ -180,10 +183,12 @@ absl::Status Evictor::Reserve(int64_t bytes, const storage::CancellationToken& c
         absl::StrCat("the disk has no room for ", bytes,
                      " bytes of packs, and nothing more can be evicted now"));
   };
-  // Emptying the cache would not help.
-  if (meter_->has_passed() &&
-      bytes - table_->totals().bytes - table_->totals().reserved > FreeBytes())
-    return no_room();
+  const auto exceeds_empty_disk = [&](bool is_last_resort) {
+    const CacheTable::Totals totals = table_->totals();
+    return meter_->has_passed() &&
+           bytes - totals.bytes - totals.reserved > FreeBytes(is_last_resort);
+  };
+  if (exceeds_empty_disk(/*is_last_resort=*/true)) return no_room();
   while (true) {
     // An error of one repository must not keep another from its packs.
     absl::Status made = meter_->has_passed() && Fits(bytes) ? absl::OkStatus() : meter_->Advance();
@@ -195,7 +200,9 @@ absl::Status Evictor::Reserve(int64_t bytes, const storage::CancellationToken& c
     const absl::Duration waited =
         may_wait ? storage::MonotonicNow() - begun : absl::InfiniteDuration();
     const bool may_exceed = bytes > limit || waited >= kCacheRoomPatience;
-    if (table_->Reserve(bytes, may_exceed ? kNoCacheLimit : limit, FreeBytes()))
+    // A push may use the log's headroom, and what it has stored must be able to come back.
+    const bool is_last_resort = waited >= kDiskRoomPatience || exceeds_empty_disk(false);
+    if (table_->Reserve(bytes, may_exceed ? kNoCacheLimit : limit, FreeBytes(is_last_resort)))
       return absl::OkStatus();
     if (waited >= kDiskRoomPatience) return no_room();
     table_->AwaitChange(kRoomPoll);

@@ -49,6 +49,8 @@ class Evictor {
   // Makes room and reserves it; undo that with CacheTable::Unreserve(). It exceeds the cache size
   // if all else is in use or not uploaded. kUnavailable if the disk has no room.
   absl::Status Reserve(int64_t bytes, const storage::CancellationToken& cancel);
+  // Without the headroom of the log and the metadata store. A last resort may use most of that.
+  int64_t FreeBytes(bool is_last_resort = false);
   bool IsOverfull() { return !Fits(0); }
   // The object is read before its files are evicted, whatever the listing says.
   void Doubt(const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -56,8 +58,6 @@ class Evictor {
   int64_t evicted_bytes() const { return evicted_bytes_.load(); }
 
  private:
-  // Without what the log and the metadata store need.
-  int64_t FreeBytes();
   bool Fits(int64_t bytes);
   // Keeps those bundles in `holdings->uploaded` that are here, and of which the bucket has a copy.
   // Returns why others had to be left out.

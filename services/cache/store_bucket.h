@@ -25,6 +25,10 @@ class StoreBucket final : public storage::Bucket {
   bool is_configured() const;
   // The failure of the last read, if that says that no read works.
   absl::Status outage() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same if the background will notice its end, so that callers need not retry. Otherwise OK.
+  absl::Status probed_outage() const {
+    return records_->has_rounds() ? outage() : absl::OkStatus();
+  }
   // The sessions that have claims.
   absl::StatusOr<std::set<std::string>> ListClaims(const Attachment& attachment,
                                                    const storage::CancellationToken& cancel);

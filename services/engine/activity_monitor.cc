@@ -109,7 +109,7 @@ ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, Outcome
       outcomes_(outcomes),
       pipeline_(pipeline),
       committer_(pipeline->committer()),
-      disk_(root->file_system(), root->clock()),
+      disk_(root->evictable()->disk(), root->clock()),
       sampled_at_(root->clock()->Monotonic()) {}
 
 void ActivityMonitor::RunRound() {

@@ -275,6 +275,7 @@ void Store::Impl::Start(const Replication* replication) {
                                                      id, {.tasks = {HousekeepingTask::kIndexes}}));
     return results.front().status;
   });
+  cache_->SetLossSink(std::bind_front(&Scrubber::NoteLossInBucket, &scrub_->scrubber()));
   expunger_ = std::make_unique<ExpungeService>(
       expunge::StoreParts{.root = &root_,
                           .state = state_.get(),

@@ -174,6 +174,14 @@ absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
   return metadata_->Sync();
 }
 
+void Scrubber::NoteLossInBucket(const RepositoryId& id, std::vector<FileDamage> damage) {
+  for (const FileDamage& known : StatusOf(id).damage) {
+    if (!IsFindingOfBucket(known) && !IsFindingOfGit(known)) damage.push_back(known);
+  }
+  RecordDamage(id, std::move(damage), /*has_run_git=*/false);
+  Sync();
+}
+
 bool Scrubber::HasFinding(const RepositoryId& id, bool (*is_of_kind)(const FileDamage&)) {
   const storage::MutexLock lock(&mutex_);
   const auto known = Damage().find(id);

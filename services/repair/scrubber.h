@@ -47,6 +47,8 @@ class Scrubber {
   absl::StatusOr<Result> ScrubRepository(const RepositoryId& id, const Options& options);
   // Lists the repositories as damaged until a scrub has passed `git fsck`. Durable on return.
   absl::Status Doubt(const std::set<RepositoryId>& ids);
+  // Lists what the bucket has lost as damage, until a scrub finds it intact.
+  void NoteLossInBucket(const RepositoryId& id, std::vector<FileDamage> damage);
   // `write` runs the housekeeping task that replaces commit-graphs and multi-pack indexes.
   using DerivedWriter = std::function<absl::Status(const RepositoryId&)>;
   void SetDerivedWriter(DerivedWriter write);

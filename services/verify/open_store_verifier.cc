@@ -54,7 +54,7 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
   REPOTXN_RETURN_IF_ERROR(CheckRunning());
   VerifyReport report = findings_.ToReport();
   if (const auto evicted = report.examined.find("evicted"); evicted != report.examined.end()) {
-    report.notes.push_back({"bucket", absl::StrCat(evicted->second, " evicted repositories"),
+    report.notes.push_back({"bucket", absl::StrCat(evicted->second, " evicted"),
                             "their packs were not read; verify one by name to download it, or "
                             "scrub to read the bucket"});
   }

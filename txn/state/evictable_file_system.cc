@@ -62,6 +62,7 @@ std::optional<EvictableFileSystem::Place> EvictableFileSystem::PlaceOf(
 
 template <typename Use>
 auto EvictableFileSystem::UseFile(const StorePath& path, Use use) -> decltype(use()) {
+  const uint64_t unmarkings = unmarkings_.load();
   auto result = use();
   if (!absl::IsNotFound(result.status())) return result;
   const std::optional<Place> place = PlaceOf(path);
@@ -69,7 +70,7 @@ auto EvictableFileSystem::UseFile(const StorePath& path, Use use) -> decltype(us
   REPOTXN_ASSIGN_OR_RETURN(const bool has_marker,
                            storage::Exists(*disk_, MarkerPath(place->id, place->stem)));
   // The file may have returned, and its marker may have gone, since the first attempt.
-  result = use();
+  if (has_marker || unmarkings != unmarkings_.load()) result = use();
   if (!has_marker || !absl::IsNotFound(result.status())) return result;
   return MarkEvicted(absl::UnavailableError(absl::StrCat(path.text(), " is only in the bucket")));
 }
@@ -165,6 +166,7 @@ absl::Status EvictableFileSystem::Rename(const StorePath& from, const StorePath&
   const storage::MutexLock lock(&StripeOf(place->id).mutex);
   REPOTXN_RETURN_IF_ERROR(disk_->Rename(from, to));
   ++StripeOf(place->id).swaps;
+  ++unmarkings_;
   return UnlessNotFound(disk_->Remove(MarkerPath(place->id, place->stem)));
 }
 
@@ -265,6 +267,7 @@ absl::Status EvictableFileSystem::Unmark(const RepositoryId& id, absl::string_vi
   // Install() has left it to the marker to stand in for names that a crash loses.
   REPOTXN_RETURN_IF_ERROR(UnlessNotFound(AsMarkerSync(disk_->SyncDirectory(marker.Parent()))));
   ++StripeOf(id).swaps;
+  ++unmarkings_;
   REPOTXN_RETURN_IF_ERROR(UnlessNotFound(disk_->Remove(marker)));
   return UnlessNotFound(AsMarkerSync(disk_->SyncDirectory(marker.Parent())));
 }

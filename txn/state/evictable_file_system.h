@@ -52,6 +52,8 @@ class EvictableFileSystem final : public storage::FileSystem {
   // Until then it only forwards, which is right for a store that has never had a bucket.
   void Enable() { is_enabled_.store(true); }
   bool is_enabled() const { return is_enabled_.load(std::memory_order_relaxed); }
+  // Shows what takes space: the markers, and no evicted file.
+  storage::FileSystem* disk() const { return disk_; }
 
   // Leaves out small derived files. Empty if the repository has no directory.
   absl::StatusOr<LocalBundles> ListBundles(const RepositoryId& id);
@@ -146,6 +148,8 @@ class EvictableFileSystem final : public storage::FileSystem {
   storage::FileSystem* const disk_;
   std::atomic<bool> is_enabled_;
   std::atomic<uint64_t> temporaries_{0};
+  // Rises before a marker goes whose file may be there.
+  std::atomic<uint64_t> unmarkings_{0};
   std::array<Stripe, 64> stripes_;
 };
 

@@ -72,6 +72,7 @@ class PackGate {
   virtual absl::StatusOr<Checked> CheckCopies(const RepositoryId& id, Check check,
                                               const Pacer& pacer) = 0;
   // Replaces damaged files of this node with the bucket's, and returns those that it could.
+  // Even without `damage`, it makes the next hold look for files that were lost beside a marker.
   virtual std::vector<std::string> Restore(const RepositoryId& id,
                                            const std::vector<FileDamage>& damage) = 0;
   // Makes a directory complete and free of markers, so that it can leave the store.

@@ -302,6 +302,26 @@ TEST_F(BucketCacheTest, TellsAWrongBucketFromALostObject) {
   EXPECT_THAT(store().Scrub({})->damaged, IsEmpty());
 }
 
+TEST_F(BucketCacheTest, RemembersALossThatAReaderHasMet) {
+  UploadAndEvict(store(), "a");
+  FlipLastByte(*bucket_, BundlesIn(*bucket_)[0]);
+  EXPECT_THAT(ReadTaggedBlob(store(), "a", "one"), StatusIs(absl::StatusCode::kDataLoss));
+  ASSERT_OK(cache().RunRound());
+  Reopen();
+  EXPECT_THAT(store().ScrubStatus().damaged, SizeIs(1));
+  FlipLastByte(*bucket_, BundlesIn(*bucket_)[0]);
+  ASSERT_OK(store().Scrub({}));
+  EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
+}
+
+TEST_F(BucketCacheTest, AReaderMayUseTheHeadroomOfTheLogButADetachmentMayNot) {
+  UploadAndEvict(store(), "a");
+  world_.fs().SetFreeBytes(options_.segment_bytes + options_.reserve_bytes);
+  EXPECT_THAT(cache().Detach({}).ToString(), HasSubstr("the evicted packs need"));
+  EXPECT_EQ(cache().Status().downloaded_bytes, 0);
+  EXPECT_OK(ReadTaggedBlob(store(), "a", "one"));
+}
+
 TEST_F(BucketCacheTest, AnImageOfTheDiskDeletesNothingThatTheStoreNeeds) {
   EXPECT_OK(ReadAfterACopyHasMerged());
   EXPECT_THAT(copy_failure_.ToString(), HasSubstr("another copy"));

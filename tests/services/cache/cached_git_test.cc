@@ -151,9 +151,12 @@ TEST_P(CachedGitTest, TheLossOfAnObjectCanBeAccepted) {
   std::erase(later, first);
   ASSERT_OK(bucket_->Delete(later.at(0), {}));
   EXPECT_THAT(store().Verify({})->findings, SizeIs(1));
+  ASSERT_OK(cache().RunRound());
+  EXPECT_THAT(store().ScrubStatus().damaged, SizeIs(1));
   txn::VerifyOptions accept;
   accept.accept_objects = true;
   EXPECT_THAT(store().Verify(accept)->findings, IsEmpty());
+  EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
   EXPECT_TRUE(Exists(2));
   EXPECT_FALSE(Exists(4));
 }
