@@ -23,7 +23,7 @@ from http_servers import RepotxnSite
 from repository_bench import MAIN, History, parse_options
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/e2e"))
-from s3_server import REGION, FaultProxy, S3Server  # type: ignore[import-not-found]  # noqa: E402
+from s3_server import REGION, FaultProxy, S3Server  # type: ignore[import]  # noqa: E402
 
 BUCKET = "packs"
 Row = dict[str, object]
@@ -139,12 +139,12 @@ class Benchmark:
             ("first git clone of an evicted repository", 3, lambda: self._git_clone(node, "big")),
             ("the same without the client's work", self._rounds, lambda: node.fetch("big", tip))]
         for question, rounds, clone in clones:
-            times = []
+            times: list[list[float]] = []
             for _ in range(rounds):
                 node.evict("big")
                 download = partial(self._download, keys, self._directory / f"download{time.monotonic_ns()}")
-                times.append([milliseconds(action) for action in (download, clone, clone)])
-            downloaded, first, cached = map(statistics.median, zip(*times))
+                times.append([milliseconds(download), milliseconds(clone), milliseconds(clone)])
+            downloaded, first, cached = (statistics.median([each[step] for each in times]) for step in range(3))
             print(f"curl took {downloaded:.0f} ms, and a cached clone {cached:.0f} ms")
             yield row(question, first, "ms", "curl, then a cached clone", downloaded + cached, rounds)
 
