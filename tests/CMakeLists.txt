@@ -105,6 +105,13 @@ if(TARGET storage_tests)
   set_tests_properties(S3.SeaweedFsKeepsTheContract PROPERTIES LABELS s3 TIMEOUT 300 SKIP_RETURN_CODE 77
     ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endif()
+# It replaces a function of the C library, so it is a program of its own.
+if(NOT REPOTXN_SANITIZE)
+  add_executable(replaced_syscall storage/os/replaced_syscall.cc)
+  target_link_libraries(replaced_syscall PRIVATE repotxn_storage GTest::gmock_main repotxn_flags ${CMAKE_DL_LIBS})
+  add_test(NAME ReplacedSyscallTest.DoesNotRunBesideTheSpawnerThread COMMAND replaced_syscall)
+  set_tests_properties(ReplacedSyscallTest.DoesNotRunBesideTheSpawnerThread PROPERTIES LABELS storage TIMEOUT 300)
+endif()
 # For tests/support/current_git.h.
 if(TARGET refs_tests)
   target_link_libraries(refs_tests PRIVATE repotxn_objects)

@@ -165,21 +165,50 @@ extern "C" int __clone(int (*)(void*), void*, int, void*, ...);
 
 // --- In the supervisor: bare system calls only. ---
 
+// Makes a system call without the C library, whose syscall() a preloaded library may replace. Such
+// code would run in the supervisor and the spawner thread at once, with the same thread-local
+// storage, and could overflow the supervisor's stack into the heap. A failure is negative.
+REPOTXN_BESIDE_CHILD long KernelCall(long number, long first = 0, long second = 0, long third = 0,
+                                     long fourth = 0) {
+#if defined(__x86_64__)
+  register long r10 asm("r10") = fourth;
+  register long r8 asm("r8") = 0;
+  asm volatile("syscall"
+               : "+a"(number)
+               : "D"(first), "S"(second), "d"(third), "r"(r10), "r"(r8)
+               : "rcx", "r11", "memory");
+  return number;
+#elif defined(__aarch64__)
+  register long x8 asm("x8") = number;
+  register long x0 asm("x0") = first;
+  register long x1 asm("x1") = second;
+  register long x2 asm("x2") = third;
+  register long x3 asm("x3") = fourth;
+  register long x4 asm("x4") = 0;
+  asm volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
+  return x0;
+#else
+  return syscall(number, first, second, third, fourth, 0L);
+#endif
+}
+
+REPOTXN_BESIDE_CHILD long WordOf(const void* pointer) { return reinterpret_cast<long>(pointer); }
+
 // Its errno is that of the spawner thread, which sleeps while `is_starting` is set. After that, no
 // call may fail, and `start` and its request are gone.
 REPOTXN_BESIDE_CHILD int Supervise(void* argument) {
   auto* const start = static_cast<ChildStart*>(argument);
   SpawnRequest* const request = start->request;
   Supervisor* const self = request->supervisor;
-  if (syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0) return 0;
-  if (syscall(SYS_getppid) != start->parent) return 0;
+  if (KernelCall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL) != 0) return 0;
+  if (KernelCall(SYS_getppid) != start->parent) return 0;
   // Under the host's name, ps would show it as a second instance of the host.
-  syscall(SYS_prctl, PR_SET_NAME, "git-supervisor", 0, 0, 0);
+  KernelCall(SYS_prctl, PR_SET_NAME, WordOf("git-supervisor"));
   // All zeros are SIG_DFL without flags, in the kernel's structure of every architecture.
   static constexpr uint64_t kDefaultAction[8] = {};
-  syscall(SYS_rt_sigaction, SIGCHLD, kDefaultAction, nullptr, NSIG / 8);
+  KernelCall(SYS_rt_sigaction, SIGCHLD, WordOf(kDefaultAction), 0, NSIG / 8);
 
-  start->parent = static_cast<pid_t>(syscall(SYS_getpid));
+  start->parent = static_cast<pid_t>(KernelCall(SYS_getpid));
   const int pid = StartChild(RunChild, start->stack_top, CLONE_VM | CLONE_VFORK | SIGCHLD, start);
   if (pid < 0) {
     request->error = errno;
@@ -188,10 +217,10 @@ REPOTXN_BESIDE_CHILD int Supervise(void* argument) {
   }
   request->pid = pid;
   __atomic_store_n(&self->is_starting, 0, __ATOMIC_RELEASE);
-  syscall(SYS_futex, &self->is_starting, FUTEX_WAKE, 1, nullptr, nullptr, 0);
+  KernelCall(SYS_futex, WordOf(&self->is_starting), FUTEX_WAKE, 1);
 
   siginfo_t info;
-  if (syscall(SYS_waitid, P_PID, pid, &info, WEXITED, nullptr) != 0) return 0;
+  if (KernelCall(SYS_waitid, P_PID, pid, WordOf(&info), WEXITED) != 0) return 0;
   self->end_kind = info.si_code;
   self->end_status = info.si_status;
   return 0;
@@ -211,7 +240,7 @@ REPOTXN_BESIDE_CHILD bool StartSupervisor(ChildStart* start) {
     return false;
   }
   while (__atomic_load_n(&supervisor->is_starting, __ATOMIC_ACQUIRE) != 0) {
-    syscall(SYS_futex, &supervisor->is_starting, FUTEX_WAIT, 1, nullptr, nullptr, 0);
+    KernelCall(SYS_futex, WordOf(&supervisor->is_starting), FUTEX_WAIT, 1);
   }
   return true;
 }

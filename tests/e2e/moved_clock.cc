@@ -98,7 +98,10 @@ int pthread_cond_timedwait(pthread_cond_t* condition, pthread_mutex_t* mutex, co
 
 // Abseil waits by this call.
 long syscall(long number, ...) noexcept {  // NOLINT(google-runtime-int)
-  static auto* const real = Real(&syscall, "syscall");
+  // A second thread would wait for a static's initializer by calling this function, without end.
+  static std::atomic<decltype(&syscall)> found{nullptr};
+  if (found.load() == nullptr) found.store(Real(&syscall, "syscall"));
+  auto* const real = found.load();
   va_list list;
   va_start(list, number);
   long words[6];  // NOLINT(google-runtime-int)

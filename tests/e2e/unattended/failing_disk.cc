@@ -93,7 +93,10 @@ extern "C" {
 
 // The C library has no function for openat2.
 long syscall(long number, ...) noexcept {  // NOLINT(cert-dcl50-cpp)
-  static auto* const real = Real(&syscall, "syscall");
+  // A second thread would wait for a static's initializer by calling this function, without end.
+  static std::atomic<decltype(&syscall)> found{nullptr};
+  if (found.load() == nullptr) found.store(Real(&syscall, "syscall"));
+  auto* const real = found.load();
   va_list list;
   va_start(list, number);
   long words[6];
