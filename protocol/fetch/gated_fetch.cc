@@ -6,6 +6,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "protocol/wire/pack_wait.h"
 #include "services/bucket_cache.h"
@@ -42,6 +43,37 @@ std::string EditAllPackets(absl::string_view bytes, absl::FunctionRef<void(std::
   return status.ok() && decoder.empty() ? edited : std::string(bytes);
 }
 
+// Whether a request of version 0 or 1 is answered with NAK and side bands, whatever the objects.
+bool IsBandedClone(absl::string_view command, bool* is_quiet) {
+  bool has_bands = false, is_done = false, has_more = false;
+  EditAllPackets(command, [&](const std::string& payload) {
+    const absl::string_view line = absl::StripSuffix(payload, "\n");
+    is_done = line == "done";
+    has_more |= !is_done && !absl::StartsWith(line, "want ") && !absl::StartsWith(line, "filter ");
+    if (!absl::StartsWith(line, "want ")) return;
+    for (const absl::string_view word : absl::StrSplit(line, ' ')) {
+      has_bands |= word == "side-band" || word == "side-band-64k";
+      *is_quiet |= word == "no-progress";
+    }
+  });
+  return has_bands && is_done && !has_more;
+}
+
+// Writes NAK before anything else.
+class AfterNak final : public Stream {
+ public:
+  AfterNak(Stream& out, bool* has_written) : out_(out), has_written_(has_written) {}
+
+  absl::StatusOr<size_t> Read(absl::Span<char> buffer) override { return out_.Read(buffer); }
+  absl::Status Write(absl::string_view bytes) override {
+    return out_.Write(absl::StrCat(std::exchange(*has_written_, true) ? "" : "0008NAK\n", bytes));
+  }
+
+ private:
+  Stream& out_;
+  bool* const has_written_;
+};
+
 }  // namespace
 
 std::string WithSidebandAll(absl::string_view capabilities) {
@@ -57,6 +89,12 @@ std::string WithSidebandAll(absl::string_view capabilities) {
 absl::Status GatedFetch::Open(txn::Store& store, const Request& request, std::string* command) {
   if (!store.cache()->is_in_use()) return absl::OkStatus();
   bool is_quiet = false;
+  if (request.version != Version::kV2 && IsBandedClone(*command, &is_quiet)) {
+    AfterNak bands(out_, &drops_nak_);
+    REPOTXN_ASSIGN_OR_RETURN(packs_, AwaitPacks(store, request, &bands, is_quiet));
+    has_bands_ = drops_nak_;
+    return absl::OkStatus();
+  }
   if (request.version == Version::kV2 && absl::StrContains(*command, "sideband-all")) {
     bool has_uris = false;
     std::string plain = EditAllPackets(*command, [&](std::string& payload) {
@@ -80,19 +118,22 @@ void GatedFetch::SetResponseLength(size_t bytes) {
 }
 
 absl::Status GatedFetch::Write(absl::string_view bytes) {
-  if (!adds_band_) return out_.Write(bytes);
+  if (!adds_band_ && !drops_nak_) return out_.Write(bytes);
   response_.Feed(bytes);
   std::string banded;
   REPOTXN_RETURN_IF_ERROR(EditPackets(response_, &banded, [this](std::string& line) {
-    adds_band_ = absl::StripSuffix(line, "\n") != "packfile";
+    const bool is_first_of_clone = std::exchange(drops_nak_, false);
+    adds_band_ = !is_first_of_clone && absl::StripSuffix(line, "\n") != "packfile";
     if (line.starts_with("ERR ")) {
       line.replace(0, 4, 1, static_cast<char>(Band::kFatal));
+    } else if (is_first_of_clone) {
+      if (absl::StripSuffix(line, "\n") == "NAK") line.clear();
     } else {
       line.insert(0, 1, static_cast<char>(Band::kData));
     }
     return adds_band_;
   }));
-  if (!adds_band_) banded += response_.TakeRest();
+  if (!adds_band_ && !drops_nak_) banded += response_.TakeRest();
   return banded.empty() ? absl::OkStatus() : out_.Write(banded);
 }
 

@@ -4,6 +4,10 @@
 // evicted repository offers Git's capability sideband-all. This class takes that argument out of
 // the command, and adds the side band to the response, so that nothing behind it has to know.
 //
+// Versions 0 and 1 lack that capability. But a clone is always answered with NAK and then side
+// bands, so this class sends the NAK early and drops the real one. The answer to any other of their
+// requests depends on the objects.
+//
 // Thread-compatible. `out` must outlive it.
 #ifndef REPOTXN_PROTOCOL_FETCH_GATED_FETCH_H_
 #define REPOTXN_PROTOCOL_FETCH_GATED_FETCH_H_
@@ -40,6 +44,7 @@ class GatedFetch final : public Stream {
   std::shared_ptr<const void> packs_;
   bool has_bands_ = false;
   bool adds_band_ = false;  // Until the pack begins.
+  bool drops_nak_ = false;
   PktDecoder response_;
 };
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "services/bucket_cache.h"
 #include "tests/protocol/session/protocol_fixture.h"
@@ -115,19 +116,31 @@ TEST_F(EvictedFetchTest, ShowsProgressWhileTheDownloadRuns) {
     StringStream inner;
     testing::Notification written;
   };
-  for (const bool is_push : {false, true}) {
-    WatchedStream stream(is_push ? PushBytes("other") : CloneRequest());
+  const auto serve = [&](Request request, Version version, std::string input) {
+    WatchedStream stream(std::move(input));
     std::atomic<int> gets{0};
     bucket_->SetHook([&](Call, absl::string_view) {
       if (++gets == 2) stream.written.WaitForNotification();
       return absl::OkStatus();
     });
-    EXPECT_OK(Stateless(is_push ? push_ : fetch_, stream).status);
+    request.version = version;
+    const Result result = Server(store_.get(), options_).ServeStateless(request, stream);
     bucket_->SetHook(nullptr);
+    EXPECT_EQ(result.status.ok(), !absl::StrContains(stream.inner.output(), "not our ref"));
     EXPECT_THAT(stream.inner.output(), HasSubstr("\2Fetching packs from object storage: 100%"));
-    EXPECT_THAT(stream.inner.output(), HasSubstr(is_push ? "ok refs/heads/other" : "\1packfile\n"));
     Evict();
-  }
+    return std::string(stream.inner.output());
+  };
+  const auto old_clone = [&](const std::string& want) {
+    const std::string request = Packet("want " + want + " side-band-64k\n") + "0000";
+    const std::string output = serve(fetch_, Version::kV0, request + Packet("done\n"));
+    EXPECT_EQ(output.rfind("0008NAK\n"), 0);
+    return output;
+  };
+  EXPECT_THAT(serve(fetch_, Version::kV2, CloneRequest()), HasSubstr("\1packfile\n"));
+  EXPECT_THAT(old_clone(Head("work")), HasSubstr("\1PACK"));
+  EXPECT_THAT(old_clone(std::string(40, '1')), HasSubstr("\3upload-pack: not our ref"));
+  EXPECT_THAT(serve(push_, Version::kV2, PushBytes("other")), HasSubstr("ok refs/heads/other"));
 }
 
 }  // namespace
