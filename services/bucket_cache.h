@@ -90,8 +90,8 @@ class BucketCache {
   // On the owner: attaches the bucket of the options now, even if it was detached.
   virtual absl::Status Attach() = 0;
   // On the owner: declares that no other copy of this store needs the bucket. A store that was
-  // copied or moved deletes nothing until then. If the declaration is wrong, the other copy loses
-  // data.
+  // copied or moved deletes nothing until then, and one that has crashed nothing for 15 minutes. If
+  // the declaration is wrong, the other copy loses data.
   virtual absl::Status Claim() = 0;
   // On the owner: brings all packs back to every node, and stops using the bucket. Its objects
   // stay. They are needed until a call has succeeded. kUnavailable also if a node is down or lacks

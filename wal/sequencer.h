@@ -98,6 +98,10 @@ class Sequencer {
   virtual absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) = 0;
   // Takes it away at once.
   virtual absl::Status Withdraw(const std::string& key) = 0;
+
+  // Tells these rows from a copy of them elsewhere. Once a proposal has been applied, it is the same on every node. It does no
+  // I/O. With the default, a copy of the cluster is not recognized as such by its bucket.
+  virtual std::string Location() const { return ""; }
 };
 
 }  // namespace repotxn::wal

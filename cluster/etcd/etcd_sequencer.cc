@@ -143,6 +143,11 @@ absl::Status EtcdSequencer::CheckAccess(const std::string& key, absl::Duration t
 absl::Duration EtcdSequencer::latency() const { return client_->latency(); }
 EtcdIdentity* EtcdSequencer::identity() { return client_->identity(); }
 
+std::string EtcdSequencer::Location() const {
+  const EtcdIdentity& ids = *client_->identity();
+  return absl::StrCat(absl::Hex(ids.bound() != 0 ? ids.bound() : ids.seen()), " ", prefix_.text());
+}
+
 absl::Status EtcdSequencer::Explain(const absl::Status& status) const {
   if (!absl::IsPermissionDenied(status)) return status;
   if (!absl::StrContains(status.message(), "permission denied")) return absl::UnavailableError(status.message());

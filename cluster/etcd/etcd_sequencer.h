@@ -59,6 +59,8 @@ class EtcdSequencer final : public wal::Sequencer {
                            absl::Duration timeout) override;
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) override;
   absl::Status Withdraw(const std::string& key) override;
+  // The cluster id and the prefix.
+  std::string Location() const override;
   // Whether etcd answers the renewals of announced rows.
   const EtcdContact& contact() const;
 

@@ -27,7 +27,7 @@ absl::Duration SessionLength(const BucketCacheOptions& options) {
 
 absl::StatusOr<std::string> BucketClaim::Home() {
   // The sequencer lets only one directory be each member.
-  if (is_cluster_) return "cluster";
+  if (sequencer_ != nullptr) return storage::Sha256("cluster " + sequencer_->Location());
   const auto path = records_->files().AbsolutePath(storage::StorePath());
   if (absl::IsUnimplemented(path.status())) return "memory";
   REPOTXN_RETURN_IF_ERROR(path.status());
@@ -82,6 +82,7 @@ absl::StatusOr<Attachment> BucketClaim::Attach(const std::optional<Attachment>& 
   storage::LogInfo(absl::StrCat("attached the bucket ", attachment.url));
   session_ = attachment.sessions.back();
   has_claim_ = true;
+  REPOTXN_RETURN_IF_ERROR(probation_.Waive());
   return attachment;
 }
 
@@ -109,7 +110,27 @@ absl::StatusOr<Attachment> BucketClaim::Renew(const Attachment& before, Want wan
   REPOTXN_RETURN_IF_ERROR(records_->ReplaceAttachment(before, after));
   session_ = after.sessions.back();
   has_claim_ = false;
+  if (strangers_ == Strangers::kSeen) strangers_ = Strangers::kAnswered;
+  // Without a home the generation is new, and nobody else has used it.
+  if (want == Want::kSoleUse || before.home.empty()) {
+    strangers_ = Strangers::kNone;
+    REPOTXN_RETURN_IF_ERROR(probation_.Waive());
+  }
   return after;
+}
+
+absl::Status BucketClaim::PlaceClaim(const Attachment& attachment,
+                                     const storage::CancellationToken& cancel) {
+  // The log comes first, so that this store never meets a claim of its own that it does not know.
+  REPOTXN_DCHECK(attachment.sessions.back() == session_);
+  REPOTXN_RETURN_IF_ERROR(storage::PutBytes(*bucket_, attachment.claims() + session_, "", cancel));
+  REPOTXN_ASSIGN_OR_RETURN(const auto claims, bucket_->ListClaims(attachment, cancel));
+  for (const std::string& session : attachment.sessions) {
+    if (session != session_ && claims.contains(session))
+      REPOTXN_RETURN_IF_ERROR(bucket_->Delete(attachment.claims() + session, cancel));
+  }
+  has_claim_ = true;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Attachment> BucketClaim::Ensure(Want want,
@@ -124,19 +145,12 @@ absl::StatusOr<Attachment> BucketClaim::Ensure(Want want,
   const absl::Duration age =
       absl::AbsDuration(records_->root().clock()->Now() - attachment->renewed_at);
   if (want != Want::kSession || attachment->sessions.back() != session_ ||
-      attachment->state != Attachment::State::kAttached ||
+      attachment->state != Attachment::State::kAttached || strangers_ == Strangers::kSeen ||
       age >= SessionLength(records_->options())) {
     REPOTXN_ASSIGN_OR_RETURN(attachment, Renew(*attachment, want, cancel));
   }
-  if (has_claim_) return *attachment;
-  // The log comes first, so that this store never meets a claim of its own that it does not know.
-  REPOTXN_RETURN_IF_ERROR(storage::PutBytes(*bucket_, attachment->claims() + session_, "", cancel));
-  REPOTXN_ASSIGN_OR_RETURN(const auto claims, bucket_->ListClaims(*attachment, cancel));
-  for (const std::string& session : attachment->sessions) {
-    if (session != session_ && claims.contains(session))
-      REPOTXN_RETURN_IF_ERROR(bucket_->Delete(attachment->claims() + session, cancel));
-  }
-  has_claim_ = true;
+  if (!has_claim_) REPOTXN_RETURN_IF_ERROR(PlaceClaim(*attachment, cancel));
+  REPOTXN_RETURN_IF_ERROR(probation_.NoteClaim());
   return *attachment;
 }
 
@@ -146,6 +160,8 @@ absl::Status BucketClaim::CheckSoleUse(const Attachment& attachment,
   REPOTXN_ASSIGN_OR_RETURN(auto claims, bucket_->ListClaims(attachment, cancel));
   if (claims.empty()) REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
   for (const std::string& session : attachment.sessions) claims.erase(session);
+  if (claims.empty()) strangers_ = Strangers::kNone;
+  if (!claims.empty() && strangers_ == Strangers::kNone) strangers_ = Strangers::kSeen;
   if ((home == attachment.home && claims.empty()) || REPOTXN_PLANT("cache.ignore_claims"))
     return absl::OkStatus();
   return absl::FailedPreconditionError(

@@ -7,9 +7,10 @@
 //
 // A store that was restored from a backup has a generation of its own. A plain copy of a directory
 // has the same one, and would delete what the other still needs. Two checks stop that. The copy is
-// not at the recorded *home*, unless it is an image of the whole machine or a cluster. And once
-// both have run, each finds a claim that its own log does not know. Then neither deletes until an
-// operator chooses.
+// not at the recorded *home*, which is a directory or a cluster's place in the sequencer, unless it
+// is an image of whole machines. And once both run, each finds a claim that its own log does not
+// know. Then neither deletes until an operator chooses. services/cache/probation.h gives them the
+// time for that.
 //
 // Thread-compatible. The arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_
@@ -20,14 +21,23 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "services/cache/probation.h"
 #include "services/cache/store_bucket.h"
+#include "wal/sequencer.h"
 
 namespace repotxn::txn::cache {
 
 class BucketClaim {
  public:
-  BucketClaim(BucketRecords* records, StoreBucket* bucket, bool is_cluster)
-      : records_(records), bucket_(bucket), is_cluster_(is_cluster) {}
+  struct Origin {
+    const wal::Sequencer* sequencer = nullptr;  // Null on a single node.
+    bool was_closed_cleanly = false;
+  };
+  BucketClaim(BucketRecords* records, StoreBucket* bucket, const Origin& origin)
+      : records_(records),
+        bucket_(bucket),
+        sequencer_(origin.sequencer),
+        probation_(records, origin.was_closed_cleanly) {}
 
   enum class Want : uint8_t {
     kSession,  // Keeps the present one until it is due.
@@ -42,6 +52,8 @@ class BucketClaim {
   absl::StatusOr<Attachment> Ensure(Want want, const storage::CancellationToken& cancel);
   // kFailedPrecondition if another copy of the store may use the same objects.
   absl::Status CheckSoleUse(const Attachment& attachment, const storage::CancellationToken& cancel);
+  // How long nothing may be deleted yet.
+  absl::Duration probation() const { return probation_.left(); }
   // Removes the records of a bucket that is detached.
   absl::Status DropRecords();
 
@@ -51,10 +63,17 @@ class BucketClaim {
                                     const storage::CancellationToken& cancel);
   absl::StatusOr<Attachment> Renew(const Attachment& before, Want want,
                                    const storage::CancellationToken& cancel);
+  // Writes the claim of the session, and deletes the earlier ones.
+  absl::Status PlaceClaim(const Attachment& attachment, const storage::CancellationToken& cancel);
+
+  // One new claim answers all strangers, or two copies would answer each other without end.
+  enum class Strangers : uint8_t { kNone, kSeen, kAnswered };
 
   BucketRecords* const records_;
   StoreBucket* const bucket_;
-  const bool is_cluster_;
+  const wal::Sequencer* const sequencer_;
+  Probation probation_;
+  Strangers strangers_ = Strangers::kNone;
   std::string session_;  // The last that this object has logged.
   bool has_claim_ = false;
 };

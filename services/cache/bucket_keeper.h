@@ -25,7 +25,7 @@ class BucketKeeper {
  public:
   // `before_upload` is called for each repository that has something to upload.
   BucketKeeper(BucketRecords* records, StoreBucket* bucket, CacheTable* table, CacheMeter* meter,
-               Evictor* evictor, CachePeers* peers,
+               Evictor* evictor, CachePeers* peers, const BucketClaim::Origin& origin,
                std::function<void(const RepositoryId&)> before_upload)
       : records_(records),
         bucket_(bucket),
@@ -34,7 +34,7 @@ class BucketKeeper {
         evictor_(evictor),
         peers_(peers),
         before_upload_(std::move(before_upload)),
-        claim_(records, bucket, peers->is_cluster()),
+        claim_(records, bucket, origin),
         uploader_(records, bucket, meter, peers),
         collector_(records, bucket, &claim_, &uploader_, peers) {}
 

@@ -26,11 +26,12 @@ void DoubtIsWhole(CacheTable& table, const RepositoryId& id) {
 
 CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                            CommitPipeline* pipeline, Checkpointer* checkpointer,
-                           RefPacker* ref_packer, Replica* replica, wal::PeerLink* link)
+                           RefPacker* ref_packer, Replica* replica, const Replication* replication,
+                           bool was_closed_cleanly)
     : materializer_(materializer),
       records_(root, state, pipeline),
       tags_(&records_, ref_packer),
-      peers_(&records_, checkpointer, replica, link,
+      peers_(&records_, checkpointer, replica, replication != nullptr ? replication->link : nullptr,
              {.suspect = [this](const RepositoryId& id) { keeper_.Suspect(id); },
               .fill = std::bind_front(&CacheService::BringAllBack, this)}),
       evictor_(&records_, &bucket_, table_.get(), &meter_, checkpointer, materializer,
@@ -42,6 +43,7 @@ CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer*
                       bucket_worker_.Wake();
                     }}),
       keeper_(&records_, &bucket_, table_.get(), &meter_, &evictor_, &peers_,
+              {replication != nullptr ? replication->sequencer : nullptr, was_closed_cleanly},
               std::bind_front(&TagPacker::Pack, &tags_)) {
   peers_.Start();
 }

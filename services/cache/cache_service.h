@@ -1,7 +1,8 @@
 // Constructs the parts of the cache, runs their threads, and answers for them. In a store that has
 // no bucket it does nothing until the format level shows that another node has attached one.
 //
-// Thread-safe. The arguments must outlive it. `replica` and `link` are null on a single node.
+// Thread-safe. The arguments must outlive it. `replica` and `replication` are null on a single
+// node.
 #ifndef REPOTXN_SERVICES_CACHE_CACHE_SERVICE_H_
 #define REPOTXN_SERVICES_CACHE_CACHE_SERVICE_H_
 
@@ -24,7 +25,7 @@ class CacheService final : public BucketCache, public PackGate {
  public:
   CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                CommitPipeline* pipeline, Checkpointer* checkpointer, RefPacker* ref_packer,
-               Replica* replica, wal::PeerLink* link);
+               Replica* replica, const Replication* replication, bool was_closed_cleanly);
   ~CacheService() override { Stop(); }
 
   // Call it once the store is open, and then now and again.

@@ -85,7 +85,14 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
                                                    const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> unused, peers_->Unused(rows));
   if (unused.empty()) return rows;
+  // The time is read first, so that the claims are listed after the probation has ended.
+  const absl::Duration probation = claim_->probation();
   REPOTXN_RETURN_IF_ERROR(claim_->CheckSoleUse(attachment, cancel));
+  if (probation > absl::ZeroDuration())
+    return absl::FailedPreconditionError(absl::StrCat(
+        "after a crash nothing is deleted for another ",
+        absl::FormatDuration(absl::Ceil(probation, absl::Seconds(1))),
+        ", in case this is an image of a store that still runs; if it is not, run `bucket claim`"));
   std::vector<std::string> keys(unused.size());
   const size_t threads = records_->root().options().background_thread ? kDeletionsAtOnce : 1;
   const absl::Status deleted =
@@ -112,6 +119,7 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
 
 absl::Status Collector::DeleteDue(const Attachment& attachment,
                                   const storage::CancellationToken& cancel) {
+  if (claim_->probation() > absl::ZeroDuration()) return absl::OkStatus();
   const absl::Time cutoff = records_->root().clock()->Now() - records_->options().grace;
   return records_->VisitPages(
       RowOfBucketKey(kRetiredKeys), [&](const std::vector<Row>& rows) -> absl::Status {

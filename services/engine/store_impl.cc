@@ -234,8 +234,7 @@ void Store::Impl::Start(const Replication* replication) {
   root_.MarkOpen();
   cache_ = std::make_unique<cache::CacheService>(
       &root_, state_.get(), applier_->materializer(), pipeline_.get(), checkpointer_.get(),
-      &maintenance_->ref_packer, replica_.get(),
-      replication != nullptr ? replication->link : nullptr);
+      &maintenance_->ref_packer, replica_.get(), replication, recovery_report_.was_clean);
   cache_->StartIfInUse();
   backups_->Start();
   if (const absl::Status removed = RemoveCopyHolds(feed_->table()); !removed.ok()) {

@@ -18,8 +18,9 @@ namespace repotxn::txn {
 namespace {
 
 bool IsRowOfThisNode(absl::string_view key) {
-  for (const absl::string_view prefix : {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix,
-                                         kSharedPrefix, kLocalBackupPrefix, kOwedPathPrefix}) {
+  for (const absl::string_view prefix :
+       {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix, kSharedPrefix, kLocalBackupPrefix,
+        kOwedPathPrefix, kProbationKey}) {
     if (absl::StartsWith(key, prefix)) return true;
   }
   return key == kPositionsKey;

@@ -61,6 +61,7 @@ class MemoryEngine::Connection final : public wal::Sequencer {
     return engine_->Announce(number_, key, value, time_to_live);
   }
   absl::Status Withdraw(const std::string& key) override { return engine_->Withdraw(number_, key); }
+  std::string Location() const override { return std::to_string(engine_->location_.load()); }
 
  private:
   MemoryEngine* const engine_;

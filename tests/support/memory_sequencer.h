@@ -17,6 +17,7 @@
 #define REPOTXN_TESTS_SUPPORT_MEMORY_SEQUENCER_H_
 
 #include <cstddef>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -92,11 +93,16 @@ class MemoryEngine {
   std::shared_ptr<const Backup> TakeBackup() ABSL_LOCKS_EXCLUDED(mutex_);
   void Restore(const Backup& backup) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // From now on the rows pass for a copy in another engine.
+  void Move() { ++location_; }
+
   // What is there now.
   Rows rows() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   class Connection;
+
+  std::atomic<int> location_{0};
 
   struct Node {
     bool is_cut_off = false;

@@ -23,6 +23,7 @@
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
 //   m/forgotten               how far outcomes have been forgotten
+//   m/probation               empty value: this node has crashed, and deletes nothing from the bucket yet (services/cache/probation.h)
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_CATALOGUE_H_
@@ -70,6 +71,7 @@ struct OutcomeRow {
 inline constexpr absl::string_view kPositionsKey = "m/positions";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
 inline constexpr absl::string_view kOwedPathPrefix = "m/owed/";
+inline constexpr absl::string_view kProbationKey = "m/probation";
 inline constexpr absl::string_view kSharedPrefix = "m/shared/";
 
 std::string RepositoryKey(const RepositoryId& id);

@@ -169,6 +169,23 @@ TEST_F(EtcdSequencerTest, APrefixMovesEveryKeyAndHidesItsNeighbours) {
   EXPECT_THAT(plain->Read(all, kPatience), IsOkAndHolds(ElementsAre(SequencerRow{row.key, "other"})));
 }
 
+TEST_F(EtcdSequencerTest, TheLocationIsThatOfTheClusterAndThePrefix) {
+  const auto connect = [](const std::string& prefix) {
+    auto sequencer = EtcdSequencer::Create({.endpoints = cluster_->endpoints(), .prefix = prefix}).value();
+    EXPECT_OK(sequencer->Propose({{}, {{"/repotxn/located", "1", ""}}, {}}, kPatience));
+    return sequencer;
+  };
+  const auto sequencer = connect("/here/");
+  const std::string location = sequencer->Location();
+
+  EXPECT_EQ(connect("/here/")->Location(), location);
+  EXPECT_NE(connect("/there/")->Location(), location);
+  sequencer->identity()->Bind(sequencer->identity()->seen());
+  EXPECT_EQ(sequencer->Location(), location);
+  sequencer->identity()->Bind(sequencer->identity()->seen() + 1);
+  EXPECT_NE(sequencer->Location(), location);
+}
+
 TEST_F(EtcdSequencerTest, ADenseLogSurvivesTheDeathOfTheLeader) {
   const size_t leader = cluster_->Leader();
 

@@ -61,6 +61,29 @@ class BucketCacheTest : public ::testing::Test {
     return ReadTaggedBlob(store(), "a", "one");
   }
 
+  // The image is taken within a session, so its log knows the store's claim. Its clock runs ahead,
+  // which makes its packs due as early as an expunge would.
+  absl::Status ReadAfterAnImageHasRestarted() {
+    options_.bucket.grace = absl::Hours(24);
+    Reopen();
+    UploadAndEvict(store(), "a");
+    World image(2);
+    image.owned_fs() = world_.fs().CrashClone({CrashSurvival::kNothing});
+    EXPECT_OK(image.Open(options_));
+    MergeAllPacks(image.store(), id_);
+    EXPECT_OK(Collect(image.store()));
+    EXPECT_OK(image.store().Close());
+    image.Drop();
+    image.clock().Advance(absl::Hours(25));
+    EXPECT_OK(image.Open(options_));
+    EXPECT_OK(Collect(image.store()));
+
+    EXPECT_THAT(Collect(store()).ToString(), HasSubstr("another copy"));
+    image.clock().Advance(absl::Minutes(16));
+    EXPECT_THAT(Collect(image.store()).ToString(), HasSubstr("another copy"));
+    return ReadTaggedBlob(store(), "a", "one");
+  }
+
   absl::Status UploadToABucketThatDamages() {
     EXPECT_OK(cache().Attach());
     bucket_->SetAfterHook([this](BucketCall call, absl::string_view name) {
@@ -335,6 +358,44 @@ TEST_F(BucketCacheTest, AnImageOfTheDiskDeletesNothingThatTheStoreNeeds) {
 TEST_F(BucketCacheTest, ACopyIsMissedWhenClaimsAreIgnored) {
   const PlantedBug bug("cache.ignore_claims");
   EXPECT_THAT(ReadAfterACopyHasMerged(), StatusIs(absl::StatusCode::kDataLoss));
+}
+
+TEST_F(BucketCacheTest, AnImageOfARunningStoreWaitsForItsAnswer) {
+  EXPECT_OK(ReadAfterAnImageHasRestarted());
+}
+
+TEST_F(BucketCacheTest, AnImageIsMissedWhenThereIsNoProbation) {
+  const PlantedBug bug("cache.no_probation");
+  EXPECT_THAT(ReadAfterAnImageHasRestarted(), StatusIs(absl::StatusCode::kDataLoss));
+}
+
+TEST_F(BucketCacheTest, DeletesAgainAQuarterOfAnHourAfterACrashOrAtOnceAfterAClaim) {
+  options_.bucket.grace = absl::Hours(1);
+  Reopen();
+  for (const bool claims : {false, true}) {
+    AddTaggedBlob(store(), "a", claims ? "four" : "three");
+    ASSERT_OK(cache().Upload({}));
+    MergeAllPacks(store(), id_);
+    ASSERT_OK(Collect(store()));
+    const size_t before = BundlesIn(*bucket_).size();
+    ASSERT_GT(before, 1);
+    world_.CrashAndKeep({CrashSurvival::kNothing});
+    world_.clock().Advance(absl::Hours(2));
+    ASSERT_OK(world_.Open(options_));
+    ASSERT_OK(Collect(store()));
+    world_.clock().Advance(absl::Minutes(14));
+    ASSERT_OK(Collect(store()));
+    EXPECT_THAT(BundlesIn(*bucket_), SizeIs(before));
+    EXPECT_THAT(cache().Status().problems, IsEmpty());
+
+    if (claims) {
+      ASSERT_OK(cache().Claim());
+    } else {
+      world_.clock().Advance(absl::Minutes(1));
+    }
+    ASSERT_OK(Collect(store()));
+    EXPECT_THAT(bucket_->objects(), SizeIs(2));
+  }
 }
 
 TEST_F(BucketCacheTest, ABackupStreamsEvictedPacksOnceAndNeedsNoBucket) {

@@ -114,6 +114,22 @@ TEST_F(ClusterCacheTest, AFormerOwnerSweepsNothing) {
   EXPECT_OK(cache(1).RunRound());
 }
 
+TEST_F(ClusterCacheTest, ACopyInAnotherSequencerDeletesNothingUntilItClaimsTheBucket) {
+  MergeAllPacks(store(0), id_);
+  nodes_.engine().Move();
+  ASSERT_OK(nodes_.FollowAll());
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  EXPECT_THAT(cache(1).RunRound().ToString(), ::testing::HasSubstr("copied or moved"));
+  ASSERT_OK(nodes_.FollowAll());
+  for (size_t node = 0; node < 3; ++node) ASSERT_OK(store(node).Checkpoint());
+  EXPECT_FALSE(cache(1).RunRound().ok());
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(3));
+
+  ASSERT_OK(cache(1).Claim());
+  Collect(1, {0, 1, 2});
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+}
+
 TEST_F(ClusterCacheTest, TakesALostObjectFromAnyDisk) {
   Evict(0);
   Evict(1);
