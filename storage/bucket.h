@@ -88,7 +88,8 @@ struct BucketOptions {
   absl::Duration patience = absl::Seconds(10);
 };
 
-// Whether `text` has the form SCHEME://..., and is thus not meant as a path.
+// Whether `text` has the form SCHEME://..., and is thus not meant as a path. That includes near
+// misses such as s3:/NAME, which OpenBucket() refuses. A path like them needs "./" in front.
 bool IsBucketUrl(absl::string_view text);
 
 // Opens file:///DIRECTORY, or s3://NAME/PREFIX after EnableS3(). Sends no request.

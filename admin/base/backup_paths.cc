@@ -125,7 +125,9 @@ absl::StatusOr<std::string> BackupPaths::ResolveOnDisk(const std::string& name,
   return objects::WithDetail(
       absl::InvalidArgumentError(absl::StrCat(
           "the ", field, " directory must be on a disk, ",
-          has_bucket ? "but the server's --backup-directory is a bucket" : "not in a bucket")),
+          has_bucket ? "but the server's --backup-directory is a bucket; run the command without "
+                       "--server, and name the bucket"
+                     : "not in a bucket")),
       "field", field);
 }
 

@@ -162,12 +162,25 @@ absl::Status BucketClaim::CheckSoleUse(const Attachment& attachment,
   for (const std::string& session : attachment.sessions) claims.erase(session);
   if (claims.empty()) strangers_ = Strangers::kNone;
   if (!claims.empty() && strangers_ == Strangers::kNone) strangers_ = Strangers::kSeen;
-  if ((home == attachment.home && claims.empty()) || REPOTXN_PLANT("cache.ignore_claims"))
+  const bool is_at_home = attachment.home.empty() || home == attachment.home;
+  if ((is_at_home && claims.empty()) || REPOTXN_PLANT("cache.ignore_claims"))
     return absl::OkStatus();
   return absl::FailedPreconditionError(
-      absl::StrCat(home != attachment.home ? "this store was copied or moved"
-                                           : "another copy of this store has used the bucket",
+      absl::StrCat(!is_at_home ? "this store was copied or moved"
+                               : "another copy of this store has used the bucket",
                    "; once no other copy needs the bucket, run `bucket claim`"));
+}
+
+absl::Status BucketClaim::CheckMayDelete(const Attachment& attachment,
+                                         const storage::CancellationToken& cancel) {
+  // The time is read first, so that the claims are listed after the probation has ended.
+  const absl::Duration left = probation_.left();
+  REPOTXN_RETURN_IF_ERROR(CheckSoleUse(attachment, cancel));
+  if (left == absl::ZeroDuration()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "after a crash nothing is deleted for another ",
+      absl::FormatDuration(absl::Ceil(left, absl::Seconds(1))),
+      ", in case this is an image of a store that still runs; if it is not, run `bucket claim`"));
 }
 
 }  // namespace repotxn::txn::cache

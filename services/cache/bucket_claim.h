@@ -52,8 +52,10 @@ class BucketClaim {
   absl::StatusOr<Attachment> Ensure(Want want, const storage::CancellationToken& cancel);
   // kFailedPrecondition if another copy of the store may use the same objects.
   absl::Status CheckSoleUse(const Attachment& attachment, const storage::CancellationToken& cancel);
-  // How long nothing may be deleted yet.
-  absl::Duration probation() const { return probation_.left(); }
+  // The same, and also during a probation.
+  absl::Status CheckMayDelete(const Attachment& attachment,
+                              const storage::CancellationToken& cancel);
+  bool is_on_probation() const { return probation_.left() > absl::ZeroDuration(); }
   // Removes the records of a bucket that is detached.
   absl::Status DropRecords();
 

@@ -143,6 +143,9 @@ absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationTo
         (!is_paced || now >= collect_at_)) {
       collect_at_ = now + std::min(options.grace / 4, absl::Minutes(1));
       collected = Collect(cancel);
+      // The status must not go on showing an outage that has ended.
+      if (absl::IsUnavailable(*collected))
+        collect_at_ = std::min(collect_at_, now + 5 * options.interval);
     }
     const storage::MutexLock lock(&mutex_);
     upload_failure_ = uploaded;

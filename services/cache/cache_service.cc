@@ -308,8 +308,9 @@ absl::Status CacheService::CheckAllWouldFit(const storage::CancellationToken& ca
   REPOTXN_RETURN_IF_ERROR(records_.VisitRepositories(add));
   const int64_t room = std::max<int64_t>(evictor_.FreeBytes(), 0);
   if (needed <= room) return absl::OkStatus();
-  return absl::UnavailableError(
-      absl::StrCat("the evicted packs need ", needed, " bytes, and the disk has room for ", room));
+  return absl::UnavailableError(absl::StrCat("the evicted packs need ", needed,
+                                             " bytes, and the disk has room for ", room,
+                                             " beside what the log needs"));
 }
 
 absl::Status CacheService::BringAllBack(const CacheControl& control) {

@@ -85,14 +85,7 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
                                                    const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> unused, peers_->Unused(rows));
   if (unused.empty()) return rows;
-  // The time is read first, so that the claims are listed after the probation has ended.
-  const absl::Duration probation = claim_->probation();
-  REPOTXN_RETURN_IF_ERROR(claim_->CheckSoleUse(attachment, cancel));
-  if (probation > absl::ZeroDuration())
-    return absl::FailedPreconditionError(absl::StrCat(
-        "after a crash nothing is deleted for another ",
-        absl::FormatDuration(absl::Ceil(probation, absl::Seconds(1))),
-        ", in case this is an image of a store that still runs; if it is not, run `bucket claim`"));
+  REPOTXN_RETURN_IF_ERROR(claim_->CheckMayDelete(attachment, cancel));
   std::vector<std::string> keys(unused.size());
   const size_t threads = records_->root().options().background_thread ? kDeletionsAtOnce : 1;
   const absl::Status deleted =
@@ -119,7 +112,7 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
 
 absl::Status Collector::DeleteDue(const Attachment& attachment,
                                   const storage::CancellationToken& cancel) {
-  if (claim_->probation() > absl::ZeroDuration()) return absl::OkStatus();
+  if (claim_->is_on_probation()) return absl::OkStatus();
   const absl::Time cutoff = records_->root().clock()->Now() - records_->options().grace;
   return records_->VisitPages(
       RowOfBucketKey(kRetiredKeys), [&](const std::vector<Row>& rows) -> absl::Status {
@@ -157,6 +150,9 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
       const Attachment attachment,
       deletes ? claim_->Ensure(BucketClaim::Want::kSession, cancel) : records_->ReadAttached());
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
+  const absl::Status may_delete = claim_->CheckMayDelete(attachment, cancel);
+  if (!absl::IsFailedPrecondition(may_delete)) REPOTXN_RETURN_IF_ERROR(may_delete);
+  search->obstacle = std::string(may_delete.message());
   std::optional<RepositoryId> previous;
   const absl::Status visited = records_->VisitPages(
       RowOfBucketKey(kUploadedKeys), [&](const std::vector<Row>& rows) -> absl::Status {
@@ -195,7 +191,7 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
                     cancel));
           if (holds) found.push_back(row);
         }
-        if (deletes) {
+        if (deletes && may_delete.ok()) {
           REPOTXN_ASSIGN_OR_RETURN(found, Delete(attachment, std::move(found), cancel));
         }
         for (const Row& row : found) search->left.push_back(KeyOfRecord(row)->second);

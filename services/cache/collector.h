@@ -31,6 +31,7 @@ struct BucketSearch {
   std::set<RepositoryId> repositories{};   // Whose evicted packs have the objects.
   std::vector<std::string> left{};         // Retired objects that have them.
   std::set<std::string> other_prefixes{};  // Those of other generations.
+  std::string obstacle{};                  // Why nothing may be deleted now, for people.
 };
 
 class Collector {

@@ -105,6 +105,12 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
 void CheckBucketHealth(const CacheStatus& cache, std::vector<HealthReason>& reasons) {
   for (const std::string& problem : cache.problems)
     reasons.push_back({cache.is_reachable ? "bucket_failing" : "bucket_unreachable", problem});
+  if (cache.cache_bytes_max > 0 && cache.backlog_bytes > cache.cache_bytes_max) {
+    reasons.push_back({"cache_overfull",
+                       "the packs that are not uploaded yet exceed the cache size and cannot be "
+                       "evicted, so the disk may fill up; see `bucket status`",
+                       true});
+  }
 }
 
 void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,

@@ -214,12 +214,19 @@ class ExpungeRun {
     const absl::Status searched = parts_.cache->Search(&bucket_, deletes, options_.cancellation);
     REPOTXN_RETURN_IF_ERROR(limit_.Check());
     if (!searched.ok())
-      holders_.push_back({Kind::kFile, "the bucket", std::string(searched.message())});
+      holders_.push_back({Kind::kFile, "in the bucket", std::string(searched.message())});
     // A removal would delete these.
-    const Kind kind = deletes || survey_.targets.empty() ? Kind::kFile : Kind::kLog;
-    for (const std::string& object : bucket_.left)
+    const bool is_blocked = !bucket_.obstacle.empty();
+    const Kind kind = deletes || is_blocked || survey_.targets.empty() ? Kind::kFile : Kind::kLog;
+    for (const std::string& object : bucket_.left) {
       holders_.push_back(
-          {kind, object, "it stays in the bucket until no reader, backup or node can need it"});
+          {kind, object,
+           is_blocked ? bucket_.obstacle
+                      : "it stays in the bucket until no reader, backup or node can need it"});
+    }
+    // The packs that the removal would replace are not retired yet.
+    if (is_blocked && !deletes && !survey_.targets.empty())
+      report_.warnings.push_back("copies in the bucket would stay: " + bucket_.obstacle);
     for (const RepositoryId& id : bucket_.repositories) {
       REPOTXN_ASSIGN_OR_RETURN(
           const auto row, parts_.state->RowOf(id, ScopedSnapshot(parts_.state->registry()).lsn()));

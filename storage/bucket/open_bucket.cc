@@ -24,19 +24,27 @@ BucketDefaults& TheBucketDefaults() {
   return *defaults;
 }
 
+bool HasScheme(absl::string_view text, absl::string_view separator) {
+  const absl::string_view scheme = text.substr(0, text.find(separator));
+  return !scheme.empty() && scheme.size() < text.size() &&
+         std::all_of(scheme.begin(), scheme.end(), absl::ascii_isalnum);
+}
+
 }  // namespace
 
 bool IsBucketUrl(absl::string_view text) {
-  const absl::string_view scheme = text.substr(0, text.find("://"));
-  return !scheme.empty() && scheme.size() < text.size() &&
-         std::all_of(scheme.begin(), scheme.end(), absl::ascii_isalnum);
+  // As a path, a mistyped URL would put backups on the disk that they are to protect.
+  for (const absl::string_view start : {"s3:", "s3;", "s3//"}) {
+    if (absl::StartsWithIgnoreCase(absl::StripLeadingAsciiWhitespace(text), start)) return true;
+  }
+  return HasScheme(text, ":/");
 }
 
 absl::StatusOr<std::shared_ptr<Bucket>> OpenBucket(absl::string_view url,
                                                    const BucketOptions& options) {
   // No message repeats the URL, since a mistaken one may hold a password.
   constexpr absl::string_view kForms = "a bucket is s3://NAME/PREFIX or file:///DIRECTORY";
-  if (!IsBucketUrl(url)) return absl::InvalidArgumentError(kForms);
+  if (!HasScheme(url, "://")) return absl::InvalidArgumentError(kForms);
   const std::string scheme = absl::AsciiStrToLower(url.substr(0, url.find(':')));
   absl::string_view location = url.substr(scheme.size() + 3);
   while (location.size() > 1 && location.back() == '/') location.remove_suffix(1);

@@ -119,6 +119,10 @@ TEST_F(BackupVerbsTest, AFileUrlIsItsPathAndOtherUrlsAreChecked) {
         {"--store $/t backup create file://$/t/b", kRefused, "inside the store"},
         {"backup list file://b", kRefused, "absolute path"},
         {"backup list gs://a", kRefused, "not supported"}});
+  for (const std::string typo : {"s3:/a/b", "S3:a", "s3//a", "s3;//a", "file:/a", "gs:/a"}) {
+    Play({{"--store $/t backup create " + typo, kRefused, "s3://NAME/PREFIX"},
+          {"SERVER backup create " + typo, kRefused, "not allowed"}});
+  }
 }
 
 TEST_F(BackupVerbsTest, RestoresWithoutTheStoreAndNamesDamage) {

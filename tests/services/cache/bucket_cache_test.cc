@@ -10,6 +10,7 @@
 #include "storage/base/check.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/support/notification.h"
+#include "txn/activity.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::testing {
@@ -115,6 +116,15 @@ TEST_F(BucketCacheTest, EvictsOnlyWhatIsUploadedAndBringsItBack) {
   EXPECT_OK(ReadTaggedBlob(store(), "a", "one"));
   EXPECT_EQ(cache().Status().cached_bytes, bytes);
   EXPECT_EQ(cache().Status().downloaded_bytes, bytes);
+}
+
+TEST_F(BucketCacheTest, WarnsWhileTheBacklogExceedsTheCache) {
+  options_.bucket.cache_bytes = 1;
+  Reopen();
+  const auto warning = Contains(::testing::Field(&txn::HealthReason::code, "cache_overfull"));
+  EXPECT_THAT(txn::CheckHealth(store()), warning);
+  ASSERT_OK(cache().Upload({}));
+  EXPECT_THAT(txn::CheckHealth(store()), ::testing::Not(warning));
 }
 
 TEST_F(BucketCacheTest, WaitsUntilAPackHasSettled) {

@@ -115,6 +115,30 @@ TEST_P(CachedGitTest, AnExpungeReachesTheBucketInSpiteOfTheGracePeriod) {
   EXPECT_FALSE(BucketHas(secret));
 }
 
+TEST_P(CachedGitTest, AnExpungeAfterACrashSaysWhatItWaitsFor) {
+  LeaveBehind();
+  ASSERT_OK(cache().Upload({}));
+  const ObjectId secret = git().Oid("git -C work rev-parse main:d4/f");
+  world_.Close();
+  git().Run("rm store/CLEAN");
+  txn::StoreOptions options = options_;
+  options.bucket.grace = absl::Hours(24);
+  world_.Open(options);
+  const auto dry_run = [&] {
+    return store().expunger()->Expunge(Path("r"), {secret}, {.dry_run = true}).value();
+  };
+  const auto has_remedy = ::testing::Contains(
+      ::testing::Field(&txn::ExpungeHolder::detail, HasSubstr("run `bucket claim`")));
+
+  EXPECT_THAT(dry_run().warnings, ::testing::Contains(HasSubstr("run `bucket claim`")));
+  EXPECT_THAT(Expunge("r").holders, has_remedy);
+  EXPECT_THAT(dry_run().holders, has_remedy);
+  EXPECT_TRUE(BucketHas(secret));
+  ASSERT_OK(cache().Claim());
+  EXPECT_TRUE(Expunge("r").is_gone);
+  EXPECT_FALSE(BucketHas(secret));
+}
+
 TEST_P(CachedGitTest, ACopiedDirectoryDeletesNothingUntilItClaimsTheBucket) {
   UploadAndEvict(store(), "r");
   world_.Close();
