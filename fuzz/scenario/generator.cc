@@ -84,6 +84,13 @@ std::optional<Rows> EffectOf(const Step& step, const Rows& state) {
   Call call;
   call.verb = step.verb;
   call.arguments = step.arguments;
+  // As the client does, name the pool that the call may found.
+  static constexpr Verb kFounders[] = {Verb::kFork, Verb::kForkAs, Verb::kForkNetwork,
+                                       Verb::kJoinNetwork};
+  if (absl::c_linear_search(kFounders, step.verb)) {
+    std::string& pool = call.arguments.emplace_back(kNetworkName);
+    while (state.contains(pool + ":repository")) pool += '+';
+  }
   CallMemo memo;
   const TransactionRecord record;
   ModelTransaction model(&state, &record);

@@ -269,6 +269,17 @@ TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
   }
 }
 
+// The mutator tries its calls on the model, which needs a name for each new pool.
+TEST_F(ConflictScenarioTest, MutatesScenariosThatFoundNetworks) {
+  std::string steps;
+  for (int i = 0; i < 4; ++i) steps += "create A a\njoin-network A\njoin-network A\n";
+  const Scenario scenario = Parse(steps).value();
+  for (uint64_t seed = 0; seed < 3000; ++seed) {
+    const std::string text = Format(Mutate(scenario, seed, /*with_git=*/false));
+    ASSERT_TRUE(Parse(text).ok()) << text;
+  }
+}
+
 TEST_F(ConflictScenarioTest, SyntaxErrorsNameTheLine) {
   const std::pair<const char*, const char*> cases[] = {
       {"T1 putfile A d x", "line 3: invalid operation \"putfile\""},
