@@ -129,8 +129,9 @@ class BucketFaults(Faults):
     def etcd_restored(self, node):
         with super().etcd_restored(node) as effect:
             yield effect
-        # The manual asks for this after a move of etcd.
+        # The manual asks for these steps after a move of etcd.
         if effect.detail:
+            await_post(node, "bucket/claim", {"confirm": cache_status(node)["prefix"].split("/")[1][:12]})
             with self.wiped_disk(self.reader):
                 pass
 
