@@ -133,7 +133,7 @@ TEST_F(EvictedFetchTest, ShowsProgressWhileTheDownloadRuns) {
   };
   const auto old_clone = [&](const std::string& want) {
     const std::string request = Packet("want " + want + " side-band-64k\n") + "0000";
-    const std::string output = serve(fetch_, Version::kV0, request + Packet("done\n"));
+    std::string output = serve(fetch_, Version::kV0, request + Packet("done\n"));
     EXPECT_EQ(output.rfind("0008NAK\n"), 0);
     return output;
   };
