@@ -1,5 +1,7 @@
 # Warnings, sanitizers and build tools. Not used when repotxn is a subproject.
 
+include(${CMAKE_CURRENT_LIST_DIR}/unity.cmake)
+
 find_program(REPOTXN_CCACHE ccache)
 if(REPOTXN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${REPOTXN_CCACHE})
