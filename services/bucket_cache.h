@@ -45,6 +45,9 @@ struct CacheStatus {
   int64_t uploaded_bytes = 0, downloaded_bytes = 0, evicted_bytes = 0, deleted_bytes = 0;
   int64_t bucket_calls = 0;   // A large transfer is one call, and many requests.
   int64_t bucket_errors = 0;  // Reads that failed in spite of their retries.
+  bool is_claimed = false;    // Whether this process may delete what others have uploaded.
+  // On the owner: objects past their grace period that wait for BucketCache::Claim().
+  int64_t unclaimed_bytes = 0;
 };
 
 // Such as "attached".
@@ -89,9 +92,10 @@ class BucketCache {
 
   // On the owner: attaches the bucket of the options now, even if it was detached.
   virtual absl::Status Attach() = 0;
-  // On the owner: declares that no other copy of this store needs the bucket. A store that was
-  // copied or moved deletes nothing until then, and one that has crashed nothing for 15 minutes. If
-  // the declaration is wrong, the other copy loses data.
+  // On the owner: declares that no other copy of this store needs the bucket. Until then it deletes
+  // by itself only what it has uploaded since it was opened, and nothing if it was copied or moved.
+  // The claim ends when the store closes, but the open nodes of a cluster pass it on to each other.
+  // If the declaration is wrong, the other copy loses data.
   virtual absl::Status Claim() = 0;
   // On the owner: brings all packs back to every node, and stops using the bucket. Its objects
   // stay. They are needed until a call has succeeded. kUnavailable also if a node is down or lacks

@@ -35,6 +35,10 @@ struct BucketCacheOptions {
   // Callers that may wait for slow downloads at once. Further ones get kUnavailable, so that they
   // do not occupy all threads of a server. Positive.
   int slow_waiters_max = 32;
+  // Also deletes what earlier processes have uploaded, without BucketCache::Claim(). An image of
+  // the machine would do so too, at the cost of its source. A store that was moved, or that sees
+  // another copy at work, still deletes nothing.
+  bool claims_at_start = false;
 };
 
 // Whether the cause of an error is that a file is only in the bucket, and not on this node's disk.
