@@ -12,6 +12,7 @@
 #ifndef REPOTXN_TXN_ADOPTION_PLAN_H_
 #define REPOTXN_TXN_ADOPTION_PLAN_H_
 
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <string>
@@ -38,11 +39,40 @@ struct AdoptionListing {
   std::string config;
 };
 
+// The refusals that have a remedy of their own. Later releases may add kinds.
+enum class RefusalKind : uint8_t {
+  kOther,
+  kSymbolicLink,
+  kSpecialFile,
+  kLockInUse,
+  kGrafts,
+  kRemoteObjects,  // A partial clone, or HTTP alternates.
+  kGitTooOld,
+  kUnknownExtension,
+  kRedirection,
+  kLinkedWorkTree,
+  kNotBare,
+  kWorkTree,
+  kIncludedConfig,
+  kNoRepository,
+  kBadHead,
+  kMissingObject,
+  kBranchIsNoCommit,
+  kFailsFsck,
+  kSharesWithRefused,
+  kPathTaken,
+  kBadAlternates,
+};
+
 // A path in the repository ("" is the whole) and what is to be said about it.
 struct AdoptionFinding {
   std::string path;
   std::string reason;
-  friend bool operator==(const AdoptionFinding&, const AdoptionFinding&) = default;
+  RefusalKind kind = RefusalKind::kOther;
+  // The reason already expresses the kind, so a value that was made without one is equal too.
+  friend bool operator==(const AdoptionFinding& a, const AdoptionFinding& b) {
+    return a.path == b.path && a.reason == b.reason;
+  }
 };
 
 struct AdoptionPlan {

@@ -18,11 +18,33 @@
 
 namespace repotxn::txn {
 
-struct FileDamage {
-  std::string file;  // Relative to the repository. Any bytes.
-  std::string problem;
+// What is wrong with a file. Later releases may add kinds.
+enum class DamageKind : uint8_t {
+  kOther,  // For example, it cannot be read or parsed.
+  kMissing,
+  kChanged,  // Its size or content is not what was committed.
+  kNotExecutable,
+  kWrongRefs,        // The refs are not those that were committed, and no file can be named.
+  kBadRefStorage,    // A table, a stub or `config` does not suit the ref format.
+  kMissingObject,    // The file is intact, but the object of one of its refs is lost.
+  kMissingLayer,     // The commit-graph chain names a file that is lost.
+  kWrongAlternates,  // It does not list the pools that the catalogue records.
+  kFailsFsck,        // `git fsck` has failed, or has yet to pass after an accepted loss.
+  kDiffersFromPeer,
+  kCopyLost,  // The copy in the bucket is missing or has other content.
+  // The bucket refuses to return the copy. It may be intact, so it can never be given up.
+  kCopyUnreadable,
+};
 
-  friend bool operator==(const FileDamage&, const FileDamage&) = default;
+struct FileDamage {
+  std::string file;     // Relative to the repository. Any bytes.
+  std::string problem;  // For people. Programs use `kind`.
+  DamageKind kind = DamageKind::kOther;
+
+  // The problem already expresses the kind, so a value that was made without one is equal too.
+  friend bool operator==(const FileDamage& a, const FileDamage& b) {
+    return a.file == b.file && a.problem == b.problem;
+  }
 };
 
 // The result of a repository's last scrub.

@@ -50,6 +50,8 @@ class InventoryTable {
     bool keeps_rows = true;
     // The files of the refs that differ from what this node wrote. It is called under the latch.
     std::function<std::vector<FileDamage>(const RepositoryId&)> changed_ref_files = nullptr;
+    // Repairs what needs no other copy, before a repository's first use. No latch is held.
+    std::function<void(const RepositoryId&)> before_first_use = nullptr;
   };
   using Blocked = std::map<RepositoryId, std::vector<FileDamage>>;
 
