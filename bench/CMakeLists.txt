@@ -14,12 +14,19 @@ if(REPOTXN_BENCH_SYNTAX_ONLY)
   repotxn_use_pch(repotxn_bench_syntax repotxn_pch)
   return()
 endif()
-# An etcd for three_nodes comes from the tests.
-add_library(repotxn_bench STATIC ${shared}
-  ${CMAKE_SOURCE_DIR}/tests/support/etcd_cluster.cc ${CMAKE_SOURCE_DIR}/tests/support/temp_directory.cc)
+# The fixtures that start servers are apart, so that the other programs build from the library alone.
+set(servers git_server.cc server_process.cc three_nodes.cc)
+list(TRANSFORM servers PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/support/)
+list(REMOVE_ITEM shared ${servers})
+add_library(repotxn_bench STATIC ${shared})
 target_link_libraries(repotxn_bench PUBLIC repotxn_txn benchmark::benchmark
+  PRIVATE nlohmann_json::nlohmann_json repotxn_flags)
+# An etcd for three_nodes comes from the tests.
+add_library(repotxn_bench_servers STATIC ${servers}
+  ${CMAKE_SOURCE_DIR}/tests/support/etcd_cluster.cc ${CMAKE_SOURCE_DIR}/tests/support/temp_directory.cc)
+target_link_libraries(repotxn_bench_servers PUBLIC repotxn_bench
   PRIVATE repotxn_daemon nlohmann_json::nlohmann_json repotxn_flags)
-target_compile_definitions(repotxn_bench PRIVATE REPOTXND_PATH="$<TARGET_FILE:repotxnd>")
+target_compile_definitions(repotxn_bench_servers PRIVATE REPOTXND_PATH="$<TARGET_FILE:repotxnd>")
 
 add_custom_target(benchmarks)
 foreach(source ${benchmarks})
@@ -30,6 +37,9 @@ foreach(source ${benchmarks})
   add_dependencies(benchmarks ${name})
 endforeach()
 
+foreach(name clone cluster connections fetch git_push growth push stores)
+  target_link_libraries(${name}_bench PRIVATE repotxn_bench_servers)
+endforeach()
 target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::str_format)
 target_link_libraries(reftable_bench PRIVATE repotxn_protocol absl::str_format)
 add_dependencies(growth_bench repotxnd)
