@@ -1,10 +1,48 @@
-import ctypes as c
+"""Creates a store and commits a key. usage: first_steps.py ABSOLUTE-DIRECTORY"""
+import ctypes
 import sys
-Bytes = type("Bytes", (c.Structure,), {"_fields_": [("data", c.c_char_p), ("length", c.c_size_t)]})
-Error = type("Error", (c.Structure,), {"_fields_": [("code", c.c_int32), ("message", Bytes)]})
-lib, root, store, tx = c.CDLL("librepotxn.so.1"), sys.argv[1].encode(), c.c_void_p(), c.c_void_p()
-for name, args in dict(store_open=[Bytes(root, len(root)), (c.c_size_t * 2)(16, True), c.byref(store)],
-                       begin=[store, None, c.byref(tx), None], key_put=[tx, None, Bytes(b"k", 1), Bytes(b"hello", 5)],
-                       tx_commit=[tx, None], store_close=[store]).items():
-    if error := c.CFUNCTYPE(c.POINTER(Error))((f"repotxn_{name}", lib))(*args):
+
+
+class Bytes(ctypes.Structure):
+    _fields_ = [("data", ctypes.c_char_p), ("length", ctypes.c_size_t)]
+
+
+class Error(ctypes.Structure):
+    """The first fields of repotxn_error."""
+    _fields_ = [("code", ctypes.c_int32), ("message", Bytes)]
+
+
+class StoreOptions(ctypes.Structure):
+    """The first fields of repotxn_store_options. Those beyond `size` get their defaults."""
+    _fields_ = [("size", ctypes.c_size_t), ("create_if_missing", ctypes.c_bool)]
+
+
+library = ctypes.CDLL("librepotxn.so.1")
+
+
+def text(value: str) -> Bytes:
+    encoded = value.encode()
+    return Bytes(encoded, len(encoded))
+
+
+def call(name: str, *arguments: object) -> None:
+    """Calls a function of the library, and exits with its message if it fails."""
+    function = library[name]
+    function.restype = ctypes.POINTER(Error)
+    error = function(*arguments)
+    if error:
         sys.exit(error.contents.message.data.decode())
+
+
+options = StoreOptions(size=ctypes.sizeof(StoreOptions), create_if_missing=True)
+store = ctypes.c_void_p()
+call("repotxn_store_open", text(sys.argv[1]), ctypes.byref(options), ctypes.byref(store))
+
+transaction = ctypes.c_void_p()
+call("repotxn_begin", store, None, ctypes.byref(transaction), None)
+call("repotxn_key_put", transaction, None, text("k"), text("hello"))
+call("repotxn_tx_commit", transaction, None)
+library.repotxn_tx_free(transaction)
+
+call("repotxn_store_close", store)
+library.repotxn_store_free(store)

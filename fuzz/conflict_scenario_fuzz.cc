@@ -1,4 +1,4 @@
-// Checks a store in memory against the serial model. See docs/internals/testing.md.
+// Checks a store in memory against the serial model. See docs/internals/fuzzing.md.
 #include "fuzz/scenario/fuzz_target.h"
 
 // NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): ASan's name for it.

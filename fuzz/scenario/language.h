@@ -1,4 +1,4 @@
-// The text format of conflict scenarios. docs/internals/testing.md is its reference.
+// The text format of conflict scenarios. fuzz/scenario/README.md is its reference.
 #ifndef REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
 #define REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
 

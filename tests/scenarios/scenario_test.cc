@@ -262,7 +262,7 @@ TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
     ASSERT_EQ(Format(scenario), text);
     for (const Step& step : scenario) verbs.insert(step.verb);
   }
-  const std::string manual = TextOf("docs/internals/testing.md");
+  const std::string manual = TextOf("fuzz/scenario/README.md");
   for (const VerbInfo& info : AllVerbs()) {
     EXPECT_TRUE(verbs.contains(info.verb)) << info.name;
     EXPECT_TRUE(absl::StrContains(manual, absl::StrCat("`", info.name))) << info.name;
