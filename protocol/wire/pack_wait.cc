@@ -44,7 +44,7 @@ absl::StatusOr<std::shared_ptr<const void>> AwaitPacks(txn::Store& store, const 
       store.cache()->Hold(request.path, request.deadline, {gone.get_token(), std::ref(report)});
   if (absl::IsNotFound(hold.status())) return nullptr;
   if (total > 0 && hold.ok()) show(total, ", done.\n");
-  if (total > 0 && !hold.ok()) send(Band::kFatal, CleanLine(hold.status().message()));
+  if (total > 0 && !hold.ok()) send(Band::kFatal, storage::CleanLine(hold.status().message()));
   return hold;
 }
 
