@@ -80,7 +80,11 @@ absl::StatusOr<bool> HasForeignOriginals(storage::FileSystem& fs,
 // A name that is merely too long for a store is served by Git, so it must not be dropped.
 bool IsNameThatGitIgnores(absl::string_view name) {
   const std::optional<RefNameFault> fault = FindRefNameFault(name);
-  return name == kHeadText || (fault && !absl::StrContains(fault->rule, "longer than"));
+  if (name == kHeadText) return true;
+  if (!fault) return false;
+  const size_t component = name.substr(0, fault->offset).rfind('/') + 1;
+  const size_t component_end = std::min(name.find('/', component), name.size());
+  return name.size() <= kRefNameBytesMax && component_end - component <= kRefComponentBytesMax;
 }
 
 RefFinding IgnoredRef(absl::string_view name, absl::string_view content, ObjectFormat format) {

@@ -280,7 +280,7 @@ class RefCopy::Tables {
       const std::shared_ptr<const reftable::Table>& same) const {
     REPOTXN_ASSIGN_OR_RETURN(auto bytes,
                              ReadCopiedFile(fs, directory / path, reftable::kTableBytesMax));
-    if (!bytes) return reftable::StackDamage(path, "file is missing");
+    if (!bytes) return reftable::StackDamage(path, reftable::kFileIsMissing);
     if (same != nullptr) {
       if (*bytes != same->bytes()) return reftable::StackDamage(path, "file was overwritten");
       return same;

@@ -38,8 +38,8 @@ absl::Status InspectStub(storage::FileSystem& fs, const storage::StorePath& repo
 RefFileDamage DamageOfLoad(const absl::Status& status) {
   RefFileDamage damage = RefFileDamageDetail(status).value_or(
       RefFileDamage{std::string(reftable::kDirectory), 0, std::string(status.message())});
-  damage.rule =
-      damage.rule == "file is missing" ? "is missing" : absl::StrCat("is damaged: ", damage.rule);
+  damage.rule = damage.rule == reftable::kFileIsMissing ? "is missing"
+                                                        : absl::StrCat("is damaged: ", damage.rule);
   return damage;
 }
 

@@ -8,18 +8,15 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
 #include "services/replica.h"
-#include "services/scan/copy_stream.h"
+#include "services/scan/stored_damage.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::cluster {
 namespace {
 
-// The answer is a list of rows (services/scan/copy_stream.h) with the keys below. Other keys are
-// ignored.
+// The answer is a txn::PeerDamage.
 constexpr absl::string_view kDamageMethod = "node.damage";
-constexpr absl::string_view kFindingKey = "finding";
-constexpr absl::string_view kMetadataKey = "metadata";
-constexpr absl::string_view kFullyReadKey = "read";
 
 constexpr absl::Duration kDamageReadTime = absl::Seconds(10);
 constexpr size_t kDamageAnswerBytesMax = 32 << 10;
@@ -37,13 +34,13 @@ DamageReports::DamageReports(txn::Store* store, wal::PeerLink* link) : store_(st
 DamageReports::~DamageReports() { link_->Serve(kDamageMethod, nullptr); }
 
 std::string DamageReports::Answer(Depth depth) {
-  std::string answer;
+  txn::PeerDamage answer;
   std::map<RepositoryId, txn::RepositoryScrub> damaged;
   if (depth == Depth::kRead) {
     const auto report = store_->Scrub(
         {.repair = false, .deadline = storage::Clock::System()->Now() + kDamageReadTime});
     if (report.ok()) {
-      if (report->is_complete) txn::AppendCopiedRow(kFullyReadKey, "", &answer);
+      answer.was_fully_read = report->is_complete;
       // The background may repair these before the status is read.
       for (const txn::RepositoryScrub& one : report->damaged) damaged.emplace(one.id, one);
     }
@@ -51,23 +48,21 @@ std::string DamageReports::Answer(Depth depth) {
   const txn::ScrubOverview overview = store_->ScrubStatus();
   for (const txn::RepositoryScrub& one : overview.damaged) damaged.emplace(one.id, one);
   if (!overview.metadata.ok()) {
-    txn::AppendCopiedRow(kMetadataKey, "", &answer);
-    txn::AppendCopiedRow(kFindingKey, absl::StrCat("meta/: ", overview.metadata.message()),
-                         &answer);
+    answer.is_metadata_damaged = true;
+    answer.lines.push_back(absl::StrCat("meta/: ", overview.metadata.message()));
   }
+  size_t bytes = 0;
   int64_t left = overview.repositories_damaged;
   for (const auto& [id, one] : damaged) {
-    if (answer.size() > kDamageAnswerBytesMax) break;
+    if (bytes > kDamageAnswerBytesMax) break;
     --left;
     for (const txn::FileDamage& damage : one.damage) {
-      txn::AppendCopiedRow(
-          kFindingKey,
-          absl::StrCat("repository ", one.path, ", ", damage.file, ": ", damage.problem), &answer);
+      answer.lines.push_back(absl::StrCat("repository ", one.path, ", ", txn::DamageLine(damage)));
+      bytes += answer.lines.back().size();
     }
   }
-  if (left > 0)
-    txn::AppendCopiedRow(kFindingKey, absl::StrCat(left, " more repositories"), &answer);
-  return answer;
+  if (left > 0) answer.lines.push_back(absl::StrCat(left, " more repositories"));
+  return txn::EncodePeerDamage(answer);
 }
 
 absl::StatusOr<NodeDamage> DamageReports::Ask(const wal::NodeName& node, Depth depth) {
@@ -77,17 +72,9 @@ absl::StatusOr<NodeDamage> DamageReports::Ask(const wal::NodeName& node, Depth d
                                ? Answer(depth)
                                : link_->Call(node, kDamageMethod, reads ? "read" : "", {}, {},
                                              reads ? 2 * kDamageReadTime : kRoundTripTimeout));
-  NodeDamage damage;
-  damage.node = node;
-  auto reader = txn::CopyStreamReader::OfRows([&](absl::string_view key, absl::string_view value) {
-    if (key == kFindingKey) damage.findings.push_back(absl::CHexEscape(value));
-    if (key == kMetadataKey) damage.is_metadata_damaged = true;
-    if (key == kFullyReadKey) damage.was_fully_read = true;
-    return absl::OkStatus();
-  });
-  REPOTXN_RETURN_IF_ERROR(reader.Feed(answer));
-  REPOTXN_RETURN_IF_ERROR(reader.Finish());
-  return damage;
+  REPOTXN_ASSIGN_OR_RETURN(txn::PeerDamage told, txn::ParsePeerDamage(answer));
+  for (std::string& line : told.lines) line = absl::CHexEscape(line);
+  return NodeDamage{node, std::move(told.lines), told.is_metadata_damaged, told.was_fully_read};
 }
 
 std::vector<NodeDamage> DamageReports::Collect(const std::vector<wal::NodeName>& nodes,

@@ -37,7 +37,7 @@ class ConfigScanner {
       } else if (c == '[') {
         is_sound = ScanSection();
         if (is_sound && !checks_only_syntax && (section_ == "include" || section_ == "includeif")) {
-          return Fault(absl::FailedPreconditionError("configuration includes another file"));
+          return Fault(WithDetail(absl::FailedPreconditionError("configuration includes another file"), "section", section_));
         }
       } else if (!IsBlank(c) && c != '\n') {
         is_sound = ScanKey(c);

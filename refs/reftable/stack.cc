@@ -138,7 +138,7 @@ absl::StatusOr<Stack> Stack::Load(storage::FileSystem& fs, const storage::StoreP
   absl::Status missing;
   for (int attempt = 0; attempt < kLoadAttemptsMax; ++attempt) {
     absl::StatusOr<std::string> list = storage::ReadFile(fs, repository / kListPath, kListBytesMax);
-    if (storage::IsUnusableFile(list.status())) return StackDamage(kListPath, "file is missing");
+    if (storage::IsUnusableFile(list.status())) return StackDamage(kListPath, kFileIsMissing);
     REPOTXN_RETURN_IF_ERROR(list.status());
     // A compaction replaces the list before it removes a table.
     if (!missing.ok() && *list == failed_list) return missing;
@@ -148,7 +148,7 @@ absl::StatusOr<Stack> Stack::Load(storage::FileSystem& fs, const storage::StoreP
     for (const std::string& name : names) {
       auto bytes = storage::ReadFile(fs, repository / PathOfTable(name), kTableBytesMax);
       if (storage::IsUnusableFile(bytes.status())) {
-        missing = StackDamage(PathOfTable(name), "file is missing");
+        missing = StackDamage(PathOfTable(name), kFileIsMissing);
         break;
       }
       REPOTXN_RETURN_IF_ERROR(bytes.status());

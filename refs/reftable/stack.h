@@ -25,6 +25,9 @@
 
 namespace repotxn::refs::reftable {
 
+// The RefFileDamage::rule of a list or table that is not there.
+inline constexpr const char* kFileIsMissing = "file is missing";
+
 // Paths inside a repository.
 inline constexpr absl::string_view kDirectory = "reftable";
 inline constexpr absl::string_view kListPath = "reftable/tables.list";

@@ -36,9 +36,9 @@ std::string DamagedPathsText(CommittedState* state, const std::vector<Repository
 }  // namespace
 
 BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* role,
-                             CopyViews* views, CommitPipeline* pipeline, Checkpointer* checkpointer,
-                             ConsumerTable* positions)
-    : source_(root, state, role, views, pipeline, checkpointer, positions),
+                             EntryApplier* applier, CommitPipeline* pipeline,
+                             Checkpointer* checkpointer, ConsumerTable* positions)
+    : source_(root, state, role, applier, pipeline, checkpointer, positions),
       archiver_(&source_),
       watch_(&source_) {}
 

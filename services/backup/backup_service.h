@@ -20,7 +20,7 @@ namespace repotxn::txn {
 
 class BackupService final : public Backups {
  public:
-  BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+  BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, EntryApplier* applier,
                 CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions);
 
   // That of an open store. A restore examines the store that it has built through its source().

@@ -11,6 +11,7 @@
 #include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/repair/rebuild_mark.h"
+#include "services/scan/repository_inspector.h"
 #include "storage/base/sync.h"
 #include "txn/apply/copy_view.h"
 #include "txn/commit/commit_pipeline.h"
@@ -38,12 +39,12 @@ class BackupSource {
     bool is_restored = false;
   };
 
-  BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+  BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, EntryApplier* applier,
                CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions)
       : root_(root),
         state_(state),
         role_(role),
-        views_(views),
+        applier_(applier),
         pipeline_(pipeline),
         checkpointer_(checkpointer),
         positions_(positions) {}
@@ -77,7 +78,8 @@ class BackupSource {
 
   StoreRoot* root() const { return root_; }
   CommittedState* state() const { return state_; }
-  CopyViews* views() const { return views_; }
+  CopyViews* views() const { return applier_->materializer()->copy_views(); }
+  RepositoryInspector inspector() const { return {root_, state_, applier_}; }
   wal::Replicator* log() const { return pipeline_->log(); }
   Checkpointer* checkpointer() const { return checkpointer_; }
   ConsumerTable* positions() const { return positions_; }
@@ -86,7 +88,7 @@ class BackupSource {
   StoreRoot* const root_;
   CommittedState* const state_;
   NodeRole* const role_;
-  CopyViews* const views_;
+  EntryApplier* const applier_;
   CommitPipeline* const pipeline_;
   Checkpointer* const checkpointer_;
   ConsumerTable* const positions_;

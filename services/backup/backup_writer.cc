@@ -85,7 +85,7 @@ class BackupPass {
         data_(directory, session),
         files_(&data_),
         bulk_(&data_),
-        check_(source->state()) {}
+        check_(source->inspector(), [meter](int64_t) { return meter->Add(0); }) {}
 
   void ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files) {
     expected_bytes_ = previous.info.bytes;

@@ -1,9 +1,9 @@
 #include "services/backup/copy_check.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
@@ -11,12 +11,12 @@
 #include "refs/ref_storage.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
-#include "services/scan/git_check.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/layout.h"
+#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn::backup {
 
@@ -49,6 +49,7 @@ absl::Status CopyCheck::Enter(const RepositoryId& id) {
                            state_->RowOf(id, ScopedSnapshot(state_->registry()).lsn()));
   if (!row) return absl::OkStatus();
   repository_ = state_->OpenState(id, *row);
+  inspector_.RepairAlternates(id);
   auto inventory = repository_->Inventory();
   if (!inventory.ok()) return NoteFailure(inventory.status());
   inventory_ = *std::move(inventory);
@@ -57,6 +58,7 @@ absl::Status CopyCheck::Enter(const RepositoryId& id) {
   if (state_->inventories()->blocked().contains(id)) {
     REPOTXN_RETURN_IF_ERROR(NoteFailure(repository_->CompareWithInventory().status()));
   }
+  REPOTXN_RETURN_IF_ERROR(NoteFailure(ScanIfScrubbedAsDamaged()));
   recoveries_ = repository_->recoveries();
   for (const auto& [name, item] : inventory_->items()) {
     // The rows of a repository that is set aside have files that its directory lacks.
@@ -67,7 +69,7 @@ absl::Status CopyCheck::Enter(const RepositoryId& id) {
 
 absl::StatusOr<bool> CopyCheck::NoteCopied(int64_t size, absl::string_view sha256) {
   if (expected_ != nullptr) {
-    const bool is_intact = *expected_ == InventoryItem::OfDigest(size, sha256);
+    const bool is_intact = !CompareItem(*expected_, {.size = size, .sha256 = std::string(sha256)});
     if (is_intact) uncopied_.erase(name_);
     return is_intact;
   }
@@ -83,8 +85,7 @@ absl::StatusOr<bool> CopyCheck::NoteCopied(int64_t size, absl::string_view sha25
 }
 
 void CopyCheck::NoteShared(int64_t size) {
-  if (expected_ != nullptr) shared_.insert(name_);
-  if (expected_ != nullptr && expected_->size == size) uncopied_.erase(name_);
+  if (expected_ != nullptr && !CompareItem(*expected_, {.size = size})) uncopied_.erase(name_);
 }
 
 absl::Status CopyCheck::Leave(CopyView& view) {
@@ -95,7 +96,6 @@ absl::Status CopyCheck::Leave(CopyView& view) {
     if (damage.ok() && !damage->empty()) damaged_.emplace(id_, damage->front().file);
     // The comparison cannot see what a repair replaced after it was copied.
     if (repository_->recoveries() != recoveries_) damaged_.emplace(id_, "");
-    ForgetDisprovedScrubDamage();
   } else if (repository_ != nullptr && has_linked_files_) {
     checked = view.CheckLinkedFiles(id_, repository_->format());
   }
@@ -105,22 +105,21 @@ absl::Status CopyCheck::Leave(CopyView& view) {
   repository_.reset();
   expected_ = nullptr;
   inventory_.reset();
-  shared_.clear();
   has_linked_files_ = false;
   return absl::OkStatus();
 }
 
-// The inventory has judged everything but loose objects, the files that were not read again, and
-// whether the objects that refs need exist.
-void CopyCheck::ForgetDisprovedScrubDamage() {
+// The scrubber's record may be out of date, but only the scan that made it can tell. What it says
+// about the bucket or other nodes does not matter, since the copy is compared with the inventory.
+absl::Status CopyCheck::ScanIfScrubbedAsDamaged() {
   const auto found = scrubbed_.find(id_);
-  if (found == scrubbed_.end()) return;
-  std::erase_if(found->second, [this](const FileDamage& damage) {
-    return damage.file != kWholeDirectory && damage.file != kObjectsItem &&
-           !absl::StartsWith(damage.problem, kRefersToMissingObject) &&
-           !shared_.contains(damage.file) && !objects::LooseObjectOfFile(damage.file);
-  });
-  if (found->second.empty()) scrubbed_.erase(found);
+  if (found == scrubbed_.end()) return absl::OkStatus();
+  // A backup does not wait for `git fsck`, so its findings stand.
+  if (std::ranges::count(found->second, DamageKind::kFailsFsck, &FileDamage::kind) > 0)
+    return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(id_, ScanDepth::kChecksums, pacer_));
+  if (absl::c_all_of(damage, IsMendedByRestore)) scrubbed_.erase(found);
+  return absl::OkStatus();
 }
 
 // Finish() forgets a repository that was purged meanwhile.

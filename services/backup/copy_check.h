@@ -12,10 +12,12 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "services/backup.h"
+#include "services/scan/repository_inspector.h"
 #include "services/scan/scrub_records.h"
 #include "txn/apply/copy_view.h"
 #include "txn/format/inventory.h"
@@ -26,7 +28,8 @@ namespace repotxn::txn::backup {
 // Make the calls in the order of their declarations. Errors are those of the store.
 class CopyCheck {
  public:
-  explicit CopyCheck(CommittedState* state) : state_(state) {}
+  CopyCheck(RepositoryInspector inspector, objects::ReadPacer pacer)
+      : inspector_(inspector), state_(inspector.state()), pacer_(std::move(pacer)) {}
 
   absl::Status Begin();
   void NoteRow(absl::string_view key);
@@ -52,15 +55,17 @@ class CopyCheck {
  private:
   absl::Status Enter(const RepositoryId& id);
   absl::Status Leave(CopyView& view);
-  void ForgetDisprovedScrubDamage();
+  absl::Status ScanIfScrubbedAsDamaged();
   absl::Status NoteFailure(const absl::Status& status);
 
+  RepositoryInspector inspector_;
   CommittedState* const state_;
+  const objects::ReadPacer pacer_;
   std::set<RepositoryId> set_aside_, visited_;
   // The names of files. An empty one stands for the whole directory.
   std::map<RepositoryId, std::set<std::string>> suspects_;
   std::map<RepositoryId, std::string> damaged_;
-  // What the scrubber has found and the copy has not disproved. A repair may have followed.
+  // What the scrubber has found and no scan has disproved. A repair may have followed.
   ScrubRecords::DamageMap scrubbed_;
 
   // The repository that the walk is in. It has no state if it is not in the catalogue.
@@ -68,7 +73,7 @@ class CopyCheck {
   std::shared_ptr<RepositoryState> repository_;
   uint64_t recoveries_ = 0;
   std::optional<RepositoryInventory> inventory_;
-  std::set<std::string> uncopied_, shared_;
+  std::set<std::string> uncopied_;
   bool has_linked_files_ = false;
   std::string name_;
   const InventoryItem* expected_ = nullptr;

@@ -15,11 +15,11 @@
 #include "services/backup/log_replay.h"
 #include "services/backup/restore_sources.h"
 #include "services/scan/scoped_snapshot.h"
-#include "storage/fs/file_digest.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/apply/set_aside.h"
+#include "txn/format/damage.h"
 #include "txn/format/inventory.h"
 #include "txn/format/layout.h"
 #include "txn/retention/consumer_table.h"
@@ -181,7 +181,8 @@ class StoreBuilder {
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("checking the repositories"));
     // The files must be on disk to be read. A repository that cannot be written is set aside.
     REPOTXN_RETURN_IF_ERROR(store.Checkpoint());
-    CommittedState* const state = BackupService::Of(store).source().state();
+    RepositoryInspector inspector = BackupService::Of(store).source().inspector();
+    CommittedState* const state = inspector.state();
     const ScopedSnapshot snapshot(state->registry());
     for (std::string after;;) {
       REPOTXN_ASSIGN_OR_RETURN(const auto rows,
@@ -194,7 +195,7 @@ class StoreBuilder {
         REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored.value));
         const std::shared_ptr<RepositoryState> repository = state->OpenState(id, row);
         if (!repository->fault().ok()) built_.set_aside.insert(id);
-        const absl::Status checked = CheckRepository(*repository);
+        const absl::Status checked = CheckRepository(inspector, *repository);
         if (absl::IsDataLoss(checked)) {
           built_.damaged[id] = {id, row.path, backup_.info.id, std::string(checked.message())};
         } else {
@@ -205,9 +206,10 @@ class StoreBuilder {
   }
 
   // kDataLoss if it is damaged.
-  absl::Status CheckRepository(RepositoryState& repository) {
+  absl::Status CheckRepository(RepositoryInspector& inspector, RepositoryState& repository) {
     const RepositoryId& id = repository.id();
     REPOTXN_RETURN_IF_ERROR(meter_.Add(0));
+    inspector.RepairAlternates(id);
     REPOTXN_ASSIGN_OR_RETURN(const auto inventory, repository.Inventory());
     for (const auto& [name, problem] : unreadable_[id]) {
       // The replay may have removed the pack.
@@ -222,28 +224,26 @@ class StoreBuilder {
       if (flagged == flagged_.end()) return absl::OkStatus();
       return absl::DataLossError(flagged->second + " was already damaged in the store");
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto damage, repository.CompareWithInventory());
-    if (!damage.empty()) {
-      return absl::DataLossError(absl::StrCat(damage.front().file, ": ", damage.front().problem));
-    }
-    EvictableFileSystem files(store_);
-    for (const auto& [name, item] : inventory->items()) {
-      if (!IsPackItem(name) && built_.set_aside.contains(id)) continue;
-      if (offloader_ != nullptr &&
-          IsEvicted(files.OpenForRead(repository.directory() / name).status())) {
-        // The marker has the digests of what was uploaded.
-        REPOTXN_ASSIGN_OR_RETURN(const Bundle bundle, files.ReadMarker(id, StemOfFile(name)));
-        if (std::ranges::count(bundle.files, BundledFile{name, item}) > 0) continue;
-        return absl::DataLossError(name + ": differs from what was committed");
-      }
-      REPOTXN_ASSIGN_OR_RETURN(const auto file, store_->OpenForRead(repository.directory() / name));
-      const auto count = [this](absl::string_view piece) { return meter_.Add(std::ssize(piece)); };
-      REPOTXN_ASSIGN_OR_RETURN(const storage::FileDigest read, storage::ReadThrough(*file, count));
-      if (read.sha256 == item.sha256()) continue;
-      return absl::DataLossError(name + ": differs from what was committed");
-    }
+    const auto count = [this](int64_t bytes) { return meter_.Add(bytes); };
+    REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector.CompareWithRecords(&repository, count));
+    if (!damage.empty()) return absl::DataLossError(DamageLine(damage.front()));
     // Only intact derived files were uploaded, and the scrubber replaces the others.
-    return offloader_ != nullptr ? absl::OkStatus() : RemoveDamagedIndexes(repository);
+    return offloader_ != nullptr ? CheckUploads(repository, *inventory)
+                                 : RemoveDamagedIndexes(repository);
+  }
+
+  // The scan does not read evicted files. Their markers have the digests of what was uploaded.
+  absl::Status CheckUploads(const RepositoryState& repository,
+                            const RepositoryInventory& inventory) {
+    EvictableFileSystem files(store_);
+    for (const auto& [name, item] : inventory.items()) {
+      if (!IsEvicted(files.OpenForRead(repository.directory() / name).status())) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const Bundle bundle,
+                               files.ReadMarker(repository.id(), StemOfFile(name)));
+      if (std::ranges::count(bundle.files, BundledFile{name, item}) > 0) continue;
+      return absl::DataLossError(DamageLine(MakeDamage(DamageKind::kChanged, name)));
+    }
+    return absl::OkStatus();
   }
 
   // No inventory names derived files, so a backup copies them as they are. Housekeeping writes new

@@ -9,6 +9,7 @@
 #include "storage/bucket/bucket_file.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::txn::cache {
 namespace {
@@ -215,9 +216,10 @@ absl::StatusOr<std::optional<FileDamage>> BucketKeeper::Mend(
     const RepositoryId& id, const Bundle& bad, const absl::Status& fault, PackGate::Check check,
     const storage::CancellationToken& cancel) {
   const std::string stem = bad.stem();
-  FileDamage finding{
-      IsPackStem(stem) ? objects::PackFileName(stem, objects::PathKind::kPack) : stem,
-      absl::StrCat(kCopyInBucket, fault.message(), " (", bad.object, ")")};
+  FileDamage finding =
+      MakeDamage(DamageKind::kCopyLost,
+                 IsPackStem(stem) ? objects::PackFileName(stem, objects::PathKind::kPack) : stem,
+                 absl::StrCat(fault.message(), " (", bad.object, ")"));
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
   evictor_->Doubt(bad.object);
   if (check < PackGate::Check::kRepair) return finding;

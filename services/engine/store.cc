@@ -13,6 +13,7 @@
 #include "storage/os/host_checks.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
 #include "txn/staging/staged_changes.h"
 
@@ -211,14 +212,14 @@ absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& i
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector.Open(id));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, state->CompareWithInventory());
   std::erase_if(damage, [](const FileDamage& one) { return IsPackItem(one.file); });
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> texts, impl_->applier().CheckFiles(id, accept));
+  REPOTXN_ASSIGN_OR_RETURN(const auto changed, impl_->applier().CompareFiles(id, accept));
+  std::vector<std::string> texts = DamageSentences(changed);
   REPOTXN_ASSIGN_OR_RETURN(const auto summary, state->SummaryOfInventory());
   if (accept && summary && (!damage.empty() || !texts.empty())) {
     REPOTXN_RETURN_IF_ERROR(AcceptDamage(id, Accepted::kRefsAndFiles).status());
   }
   for (const FileDamage& one : damage) {
-    const auto names_it = [&](const std::string& text) { return text.starts_with(one.file + " "); };
-    if (std::ranges::none_of(texts, names_it)) texts.push_back(one.file + ": " + one.problem);
+    if (std::ranges::count(changed, one.file, &FileDamage::file) == 0) texts.push_back(DamageLine(one));
   }
   return texts;
 }

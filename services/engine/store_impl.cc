@@ -13,6 +13,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/apply/alternates_file.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/open_checks.h"
@@ -160,7 +161,8 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
        .begins_at_creation = role_->is_only_copy() && root_.options().keep_inventories,
        .keeps_rows = !role_->is_replica() || root_.format_level() >= wal::kInventoryFormatLevel,
        .changed_ref_files =
-           std::bind_front(&FileChecksums::ChangedRefFiles, applier_->checksums_or_hints())}));
+           std::bind_front(&FileChecksums::ChangedRefFiles, applier_->checksums_or_hints()),
+       .before_first_use = std::bind_front(&AlternatesWriter::Repair, applier_->alternates())}));
   REPOTXN_ASSIGN_OR_RETURN(auto set_aside,
                            LoadTail(*state_, *applier_, *log, tail.last, &recovery_report_));
   // In a cluster, another node may have committed what this node's log does not have yet.
@@ -199,8 +201,7 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
   checkpointer_ = std::make_unique<Checkpointer>(
       &root_, state_.get(), role_.get(), applier_.get(), payloads_.get(), pipeline_.get(),
       outcomes_.get(), feed_.get(), recovery_report_.entries_redone, std::move(set_aside));
-  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(),
-                                             applier_->materializer()->copy_views(),
+  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(), applier_.get(),
                                              pipeline_.get(), checkpointer_.get(), feed_->table());
   maintenance_ = std::make_unique<Maintenance>(&root_, state_.get(), role_.get(), payloads_.get(),
                                                applier_.get(), pipeline_.get(), outcomes_.get(),

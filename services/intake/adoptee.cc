@@ -44,14 +44,15 @@ absl::Status SurveyAdoptee(StoreRoot& root, const storage::StorePath& directory,
 
 }  // namespace
 
-void Adoptee::Refuse(std::string file, std::string reason) {
-  refusals.push_back({std::move(file), std::move(reason)});
+void Adoptee::Refuse(std::string file, std::string reason, RefusalKind kind) {
+  refusals.push_back({std::move(file), std::move(reason), kind});
 }
 
 void Adoptee::RefuseUnlessOk(const absl::Status& status) {
   if (status.ok()) return;
   if (!is_refused()) error = status;
-  Refuse("", std::string(status.message()));
+  Refuse("", std::string(status.message()),
+         absl::IsAlreadyExists(status) ? RefusalKind::kPathTaken : RefusalKind::kOther);
 }
 
 void Adoptee::PlanRepairs(RepairPlanner* planner) {

@@ -20,7 +20,7 @@ struct Adoptee {
   explicit Adoptee(storage::StorePath directory) : source(std::move(directory)) {}
 
   bool is_refused() const { return !refusals.empty(); }
-  void Refuse(std::string file, std::string reason);
+  void Refuse(std::string file, std::string reason, RefusalKind kind = RefusalKind::kOther);
   void RefuseUnlessOk(const absl::Status& status);
   void PlanRepairs(RepairPlanner* planner);
   AdoptionReport TakeReport();

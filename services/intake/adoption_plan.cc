@@ -17,6 +17,7 @@
 #include "objects/git_child.h"
 #include "refs/foreign_refs.h"
 #include "refs/ref_name.h"
+#include "services/intake/refusal_kind.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
 #include "txn/read_only.h"
@@ -51,8 +52,8 @@ class Planner {
   }
 
  private:
-  void Refuse(absl::string_view path, absl::string_view reason) {
-    plan_.refusals.push_back({std::string(path.data(), path.size()), std::string(reason.data(), reason.size())});
+  void Refuse(absl::string_view path, absl::string_view reason, RefusalKind kind = RefusalKind::kOther) {
+    plan_.refusals.push_back({std::string(path), std::string(reason), kind});
   }
   void SetAside(const AdoptionEntry& entry, absl::string_view reason) {
     plan_.set_aside.push_back({entry.path, std::string(reason.data(), reason.size())});
@@ -70,14 +71,15 @@ class Planner {
         is("refs", storage::FileKind::kDirectory)) {
       return;
     }
-    Refuse("", "not a bare repository");
+    Refuse("", "not a bare repository", RefusalKind::kNoRepository);
   }
 
   void JudgeConfig() {
     const auto settings = objects::ParseRepositoryConfig(listing_.config);
     if (!settings.ok()) {
       Refuse("config", absl::StrCat(settings.status().message(), ", line ",
-                                    objects::ErrorDetail(settings.status(), "line")));
+                                    objects::ErrorDetail(settings.status(), "line")),
+             KindOfConfigRefusal(settings.status()));
       return;
     }
     const size_t refused = plan_.refusals.size();
@@ -108,8 +110,8 @@ class Planner {
   }
   void JudgeSetting(const objects::ConfigSetting& setting) {
     absl::string_view extension = setting.name;
-    if (setting.name == "core.bare" && !IsTrue(setting.value)) Refuse("config", "repository is not bare");
-    if (setting.name == "core.worktree") Refuse("config", "repository has a work tree");
+    if (setting.name == "core.bare" && !IsTrue(setting.value)) Refuse("config", "repository is not bare", RefusalKind::kNotBare);
+    if (setting.name == "core.worktree") Refuse("config", "repository has a work tree", RefusalKind::kWorkTree);
     if (setting.name == "core.repositoryformatversion" && setting.value != "0" && setting.value != "1") {
       Refuse("config", "repository has an unknown format version");
     }
@@ -123,14 +125,15 @@ class Planner {
     } else if (extension == "refstorage" && ref_format.value_or(RefFormat::kFiles) != RefFormat::kFiles) {
       ref_format_ = *ref_format;
     } else {
-      Refuse("config", absl::StrCat("repository needs the extension ", extension));
+      Refuse("config", absl::StrCat("repository needs the extension ", extension),
+             extension == "partialclone" ? RefusalKind::kRemoteObjects : RefusalKind::kUnknownExtension);
     }
   }
 
   void JudgeHead() {
     absl::string_view target = absl::StripAsciiWhitespace(listing_.head);
     if (!absl::ConsumePrefix(&target, "ref:")) {
-      if (!ObjectId::FromHex(target, plan_.format).ok()) Refuse("HEAD", "HEAD is malformed");
+      if (!ObjectId::FromHex(target, plan_.format).ok()) Refuse("HEAD", "HEAD is malformed", RefusalKind::kBadHead);
       return;
     }
     // The placeholder of a reftable repository. The survey reads its real HEAD.
@@ -144,18 +147,18 @@ class Planner {
     if (name.ok() && !name->IsHead()) {
       plan_.head_target = name->text();
     } else {
-      Refuse("HEAD", "HEAD does not point to a valid ref name");
+      Refuse("HEAD", "HEAD does not point to a valid ref name", RefusalKind::kBadHead);
     }
   }
 
   void JudgeEntry(const AdoptionEntry& entry) {
     const std::string& path = entry.path;
-    if (entry.kind == storage::FileKind::kSymlink) return Refuse(path, "symbolic link");
-    if (entry.kind == storage::FileKind::kOther) return Refuse(path, "special file");
+    if (entry.kind == storage::FileKind::kSymlink) return Refuse(path, "symbolic link", RefusalKind::kSymbolicLink);
+    if (entry.kind == storage::FileKind::kOther) return Refuse(path, "special file", RefusalKind::kSpecialFile);
     const objects::GitPath file = objects::ClassifyPath(path);
     if (file.kind == PathKind::kLock) {
       if (lock_age_min_ > absl::ZeroDuration() && now_ - entry.modified < lock_age_min_)
-        return Refuse(path, "lock file may still be in use");
+        return Refuse(path, "lock file may still be in use", RefusalKind::kLockInUse);
       return SetAside(entry, "stale lock");
     }
     if (std::string fault = objects::UnsupportedHookMessage(path); !fault.empty()) {
@@ -164,11 +167,11 @@ class Planner {
     if (path == kReadOnlyMarker) return SetAside(entry, "read-only switch of another store");
     if (path == kSharingMarker) return SetAside(entry, "sharing mark of another store");
     if (path == "gitlab-worktree") return SetAside(entry, "temporary work trees of GitLab");
-    if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts");
+    if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts", RefusalKind::kGrafts);
     if (path == "commondir" || path == ".git") {
-      return Refuse(path, "redirects Git to another directory");
+      return Refuse(path, "redirects Git to another directory", RefusalKind::kRedirection);
     }
-    if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree");
+    if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree", RefusalKind::kLinkedWorkTree);
     if (objects::IsPackContent(file.kind) && plan_.packs.contains(std::string(file.pack))) {
       // Object lookup uses the stem as a path component.
       if (file.pack.empty() || file.pack == "." || file.pack == "..") {
@@ -184,8 +187,8 @@ class Planner {
       case PathKind::kLeftover: return SetAside(entry, "left by Git");
       case PathKind::kKeep: return SetAside(entry, "keep file");
       case PathKind::kMultiPackChain: return SetAside(entry, "incremental multi-pack index");
-      case PathKind::kPromisor: return Refuse(path, "partial clone");
-      case PathKind::kHttpAlternates: return Refuse(path, "HTTP alternates are not supported");
+      case PathKind::kPromisor: return Refuse(path, "partial clone", RefusalKind::kRemoteObjects);
+      case PathKind::kHttpAlternates: return Refuse(path, "HTTP alternates are not supported", RefusalKind::kRemoteObjects);
       case PathKind::kObjectsOther: return JudgeUnknownInObjects(entry);
       default: return;
     }

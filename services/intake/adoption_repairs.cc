@@ -168,7 +168,7 @@ absl::Status RepairPlanner::PlanBelow(const StorePath& repository, AdoptionRepai
     } else if (walk.kind() == FileKind::kRegular) {
       REPOTXN_RETURN_IF_ERROR(PlanFile(walk.path(), path, repairs));
     } else if (walk.kind() == FileKind::kOther) {
-      repairs->refusals.push_back({path, "special file"});
+      repairs->refusals.push_back({path, "special file", RefusalKind::kSpecialFile});
     }
   }
   return walk.status();
@@ -216,7 +216,7 @@ absl::Status RepairPlanner::PlanLink(const StorePath& link, const std::string& p
     return absl::OkStatus();
   }
   if (!MayBeCopiedFromLink(path)) {
-    repairs->refusals.push_back({path, "symbolic link"});
+    repairs->refusals.push_back({path, "symbolic link", RefusalKind::kSymbolicLink});
     return absl::OkStatus();
   }
   const size_t notes_before = repairs->notes.size();

@@ -27,6 +27,7 @@
 #include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"
 #include "services/intake/adoption_notes.h"
+#include "services/intake/refusal_kind.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
@@ -106,12 +107,11 @@ class Surveyor {
 
  private:
   bool IsRefused() const { return !survey_.report.refusals.empty(); }
-  void Refuse(absl::string_view path, absl::string_view reason) {
-    survey_.report.refusals.push_back(
-        {std::string(path.data(), path.size()), std::string(reason.data(), reason.size())});
+  void Refuse(absl::string_view path, absl::string_view reason, RefusalKind kind = RefusalKind::kOther) {
+    survey_.report.refusals.push_back({std::string(path), std::string(reason), kind});
   }
-  void RefuseUnlessStored(std::string path, std::string reason) {
-    (was_stored_ ? survey_.report.notes : survey_.report.refusals).push_back({std::move(path), std::move(reason)});
+  void RefuseUnlessStored(std::string path, std::string reason, RefusalKind kind = RefusalKind::kOther) {
+    (was_stored_ ? survey_.report.notes : survey_.report.refusals).push_back({std::move(path), std::move(reason), kind});
   }
   void SetAside(std::string path, absl::string_view reason) {
     auto& set_aside = survey_.report.set_aside;
@@ -140,7 +140,7 @@ class Surveyor {
         REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadIfThere(*fs_, survey_.source / "config.worktree"));
         const absl::Status usable = CheckFileWrite("config.worktree", text, 0644, {plan.format, survey_.ref_format},
                                                    [] { return std::string(); });
-        if (!usable.ok()) Refuse("config.worktree", usable.message());
+        if (!usable.ok()) Refuse("config.worktree", usable.message(), KindOfConfigRefusal(usable));
       }
     }
     AddSiteNotes(*fs_, survey_.source, listing, &survey_.report.notes);
@@ -211,14 +211,17 @@ class Surveyor {
   absl::Status ReadRefs() {
     REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
                              refs::ReadForeignRefs(*fs_, survey_.source, survey_.report.format, survey_.ref_format));
-    for (const refs::RefFinding& fault : read.faults) Refuse(fault.name, fault.reason);
+    for (const refs::RefFinding& fault : read.faults) {
+      const bool lacks_head = fault.name == "HEAD" && read.image != nullptr && read.image->faults().empty();
+      Refuse(fault.name, fault.reason, lacks_head ? RefusalKind::kBadHead : RefusalKind::kOther);
+    }
     if (IsRefused()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, refs::FindMigrationLeftovers(*fs_, survey_.source, survey_.ref_format));
     for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason);
     const refs::RefBackend::Traits& backend = read.image->backend().traits();
     const absl::Status served = RequireGitFor(backend.format);
     if (!absl::IsFailedPrecondition(served)) REPOTXN_RETURN_IF_ERROR(served);
-    if (!served.ok()) Refuse("", served.message());
+    if (!served.ok()) Refuse("", served.message(), RefusalKind::kGitTooOld);
 
     for (const refs::RefFinding& ref : read.dropped) survey_.report.notes.push_back({ref.name, ref.reason});
     if (read.has_originals) {
@@ -253,13 +256,14 @@ class Surveyor {
     const auto chain = objects::ResolveChain(*fs_, objects);
     const absl::Status& fault = lines.ok() ? chain.status() : lines.status();
     if (absl::IsInvalidArgument(fault) || absl::IsFailedPrecondition(fault)) {
-      Refuse("objects/info/alternates", absl::StrCat(fault.message(), " ", objects::ErrorDetail(fault, "path")));
+      Refuse("objects/info/alternates", absl::StrCat(fault.message(), " ", objects::ErrorDetail(fault, "path")),
+             RefusalKind::kBadAlternates);
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(fault);
     for (const StorePath& line : *lines) {
       if (line.Name() != "objects") {
-        Refuse("objects/info/alternates", "alternate is not a repository's object directory");
+        Refuse("objects/info/alternates", "alternate is not a repository's object directory", RefusalKind::kBadAlternates);
         continue;
       }
       const StorePath lender = line.Parent();
@@ -274,7 +278,7 @@ class Surveyor {
   absl::Status VerifyContent() {
     REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
                              FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
-    if (!damage.empty()) Refuse("", damage);
+    if (!damage.empty()) Refuse("", damage, RefusalKind::kFailsFsck);
     return absl::OkStatus();
   }
 
@@ -327,12 +331,14 @@ class Surveyor {
     const std::vector<ObjectId>& open = survey_.report.open_objects;
     for (const auto& [name, oid] : tips_) {
       REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
-      if (!exists) Refuse(name, "points to a missing object");
+      if (!exists) Refuse(name, "points to a missing object", RefusalKind::kMissingObject);
       if (std::binary_search(open.begin(), open.end(), oid)) {
-        Refuse(name, "depends on an object that is missing");
+        Refuse(name, "depends on an object that is missing", RefusalKind::kMissingObject);
       } else if (exists && name.starts_with("refs/heads/")) {
         REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
-        if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is a branch but not a commit");
+        if (type != objects::ObjectType::kCommit) {
+          RefuseUnlessStored(name, "is a branch but not a commit", RefusalKind::kBranchIsNoCommit);
+        }
       } else if (exists) {
         const absl::Status peeled = objects->Peel(oid).status();
         if (objects::IsTagChainTooLong(peeled)) RefuseUnlessStored(name, std::string(peeled.message()));

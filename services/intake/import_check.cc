@@ -124,7 +124,7 @@ absl::Status ImportCheck::HashObjects() {
   // Git serves a repository with such garbage, but here a later push could make it reachable.
   REPOTXN_ASSIGN_OR_RETURN(const bool is_dropped,
                            DropUnreachableObjects("Git cannot read some of them"));
-  if (!is_dropped) Refuse({{"", std::move(reason)}});
+  if (!is_dropped) Refuse({{"", std::move(reason), RefusalKind::kFailsFsck}});
   return absl::OkStatus();
 }
 

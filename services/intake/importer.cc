@@ -197,7 +197,7 @@ bool RefuseTogether(const AdoptionGroup& group) {
   if (refused == group.end()) return false;
   const std::string reason = absl::StrCat("shares objects with ", (*refused)->source.text(), ", which cannot be adopted");
   for (Adoptee* adoptee : group) {
-    if (!adoptee->is_refused()) adoptee->Refuse("", reason);
+    if (!adoptee->is_refused()) adoptee->Refuse("", reason, RefusalKind::kSharesWithRefused);
   }
   return true;
 }
@@ -406,7 +406,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
     if (path.ok()) adoptee.path = *path;
     // A path or prefix that the caller names is its own choice, as in CreateRepository().
     if (options.avoids_api_paths && (adoptee.path.text() + "/").starts_with("api/")) {
-      adoptee.Refuse("", "the path api and all paths below it belong to the REST interface");
+      adoptee.Refuse("", "the path api and all paths below it belong to the REST interface", RefusalKind::kPathTaken);
     }
   }
   // Before anything moves, because that can break a link.

@@ -14,6 +14,7 @@
 #include "storage/fs/file_digest.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/staging/live_objects.h"
 #include "txn/state/inventory_check.h"
 
@@ -112,7 +113,7 @@ absl::Status InventoryKeeper::ScanAndLog(RepositoryState* state, ScanDepth depth
                            state_->HoldPacks({state->id()}, {PackUse::kUpkeep}));
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(state->id(), depth, pacer));
   if (!damage.empty()) {
-    return absl::DataLossError(absl::StrCat(damage.front().file, ": ", damage.front().problem));
+    return absl::DataLossError(DamageLine(damage.front()));
   }
   REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
   REPOTXN_RETURN_IF_ERROR(poll(state->id()));
@@ -153,7 +154,7 @@ absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::AcceptOpen(
   // The comparison reads no large file.
   for (const std::string& name : changed) {
     if (std::ranges::count(differences, name, &FileDamage::file) > 0) continue;
-    differences.push_back({name, kItemDiffers});
+    differences.push_back(MakeDamage(DamageKind::kChanged, name));
   }
   return differences;
 }

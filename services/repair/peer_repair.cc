@@ -21,6 +21,7 @@
 #include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/state/inventory_check.h"
 #include "txn/state/leftovers.h"
@@ -272,7 +273,7 @@ absl::Status PeerRepair::RepairObjectFiles(const Attempt& attempt,
     if (restored.ok()) {
       result->repaired.push_back(name);
     } else if (!absl::IsAborted(restored) && !NamesFile(damage, name)) {
-      result->differences.push_back({name, "file is missing"});
+      result->differences.push_back(MakeDamage(DamageKind::kMissing, name));
     }
   }
   if (std::ssize(attempt.peers) < attempt.majority) return status;
@@ -542,7 +543,7 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
   }
   if (source == nullptr) return absl::UnavailableError("no reachable node has an undamaged copy");
 
-  const std::string problem = absl::StrCat("differs from node ", source->node.text());
+  const std::string node(source->node.text());
   std::vector<std::string> names;
   for (const std::string& name : DifferentPlainFiles(attempt.own.files, source->files)) {
     const bool is_known_bad =
@@ -550,7 +551,8 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
     if (votes >= attempt.majority || is_known_bad) {
       names.push_back(name);
     } else {
-      result->differences.push_back({name, problem + ", and there is no majority"});
+      result->differences.push_back(
+          MakeDamage(DamageKind::kDiffersFromPeer, name, node + ", and there is no majority"));
     }
   }
   if (names.empty()) return absl::UnavailableError("no majority of the nodes has the same files");
@@ -565,7 +567,7 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
     if (replaced.ok()) {
       result->repaired.push_back(name);
     } else {
-      result->differences.push_back({name, problem});
+      result->differences.push_back(MakeDamage(DamageKind::kDiffersFromPeer, name, node));
     }
   }
   if (!replaced.ok() || votes < attempt.majority) return replaced;

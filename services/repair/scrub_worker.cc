@@ -13,6 +13,7 @@
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::txn {
 namespace {
@@ -171,7 +172,7 @@ absl::Status ScrubWorker::Establish(const RepositoryId& id, bool is_throttled) {
     const PeerRepair::Result compared = peers_->Run(id, {}, pacer);
     if (!compared.status.ok() || compared.differences.empty()) return compared.status;
     const FileDamage& first = compared.differences.front();
-    return absl::UnavailableError(absl::StrCat(first.file, ": ", first.problem));
+    return absl::UnavailableError(DamageLine(first));
   };
   return keeper_->Establish(id, ScanDepth::kFsck, poll, pacer);
 }

@@ -7,13 +7,14 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
 #include "services/repair/index_rebuild.h"
 #include "services/scan/git_check.h"
+#include "storage/kv/metadata_damage.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -25,10 +26,7 @@ constexpr int64_t kMetadataScanStepBytes = 256 << 10;
 // A failed write stops the metadata store, which these records are not worth.
 constexpr int64_t kScrubRecordFreeBytesMin = 1 << 20;
 
-bool IsFindingOfBucket(const FileDamage& damage) {
-  return damage.problem.starts_with(kCopyInBucket);
-}
-bool IsFindingOfGit(const FileDamage& damage) { return damage.file == kObjectsItem; }
+bool IsFindingOfGit(const FileDamage& damage) { return damage.kind == DamageKind::kFailsFsck; }
 
 }  // namespace
 
@@ -66,6 +64,8 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     return options.pacer(bytes);
   };
   REPOTXN_RETURN_IF_ERROR(options.pacer(0));
+  // This comes first, because every ref of a borrower looks damaged without its pools.
+  if (options.rebuilds_indexes) result->files_repaired += inspector_->RepairAlternates(id);
   ScanDepth depth = options.reads_checksums ? ScanDepth::kChecksums : ScanDepth::kNames;
   result->has_run_git = options.reads_checksums && HasFinding(id, IsFindingOfGit);
   if (result->has_run_git) depth = ScanDepth::kFsck;
@@ -110,7 +110,7 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   }
   damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
   if (gate != nullptr && options.reads_checksums &&
-      (options.checks_bucket || (options.may_clear_damage && HasFinding(id, IsFindingOfBucket)))) {
+      (options.checks_bucket || (options.may_clear_damage && HasFinding(id, IsDamageInBucket)))) {
     const auto checked = gate->CheckCopies(
         id, options.rebuilds_indexes ? PackGate::Check::kRepair : PackGate::Check::kContent, count);
     // An outage must not hide what was found on the disk.
@@ -141,11 +141,8 @@ std::vector<std::string> Scrubber::RebuildDerivedFiles(const RepositoryId& id,
   const auto is_pack_bitmap = [](absl::string_view file) {
     return objects::ClassifyPath(file).kind == objects::PathKind::kPackBitmap;
   };
-  const auto is_derived = [&](const FileDamage& one) {
-    return objects::DerivedKindOf(one.file) || is_pack_bitmap(one.file);
-  };
   // Indexes of a repository with other damage could be wrong.
-  if (!write || damage.empty() || !absl::c_all_of(damage, is_derived)) return {};
+  if (!write || damage.empty() || !absl::c_all_of(damage, IsDerivedDamage)) return {};
   const storage::StorePath directory = layout::RepositoryDirectory(id);
   absl::Status status = write(id);
   std::vector<std::string> files;
@@ -164,8 +161,8 @@ std::vector<std::string> Scrubber::RebuildDerivedFiles(const RepositoryId& id,
 }
 
 absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
-  const std::vector<FileDamage> doubt = {
-      {kObjectsItem, "not checked since the loss of objects was accepted"}};
+  const std::vector<FileDamage> doubt = {MakeDamage(
+      DamageKind::kFailsFsck, kObjectsItem, "not checked since the loss of objects was accepted")};
   for (const RepositoryId& id : ids) {
     const storage::MutexLock lock(&mutex_);
     REPOTXN_RETURN_IF_ERROR(records_.SetDamage(id, doubt));
@@ -176,7 +173,7 @@ absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
 
 void Scrubber::NoteLossInBucket(const RepositoryId& id, std::vector<FileDamage> damage) {
   for (const FileDamage& known : StatusOf(id).damage) {
-    if (!IsFindingOfBucket(known) && !IsFindingOfGit(known)) damage.push_back(known);
+    if (!IsDamageInBucket(known) && !IsFindingOfGit(known)) damage.push_back(known);
   }
   RecordDamage(id, std::move(damage), /*has_run_git=*/false);
   Sync();
@@ -297,7 +294,7 @@ ScrubOverview Scrubber::Overview() {
   // A compaction may find a damaged table days before a pass does.
   if (!metadata_->CanResume()) {
     const absl::Status health = metadata_->Health();
-    if (absl::StrContains(health.message(), "Corruption"))
+    if (storage::IsStoppedByDamage(health))
       overview.metadata.Update(absl::DataLossError(health.message()));
   }
   overview.pass_completed_at = records_.PassCompletedAt();

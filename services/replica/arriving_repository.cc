@@ -4,15 +4,16 @@
 #include <utility>
 
 #include "objects/format/git_path.h"
-#include "objects/read/alternates.h"
 #include "objects/read/file_check.h"
 #include "refs/ref_storage.h"
 #include "services/scan/damage_scan.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/apply/alternates_file.h"
 #include "txn/apply/copy_view.h"
 #include "txn/format/layout.h"
 #include "txn/state/evictable_file_system.h"
+#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
 namespace {
@@ -66,31 +67,16 @@ absl::Status ArrivingRepository::CloseFile() {
   REPOTXN_RETURN_IF_ERROR(std::exchange(file_, nullptr)->Close());
   ++files_;
   if (item_ != nullptr) {
-    const bool is_intact = digest_->Finish() == item_->sha256() &&
-                           (IsPackItem(name_) || IsExecutable(mode_) == item_->is_executable);
-    if (is_intact) intact_.push_back(name_);
-  } else if (name_ == kAlternatesFile) {
-    has_alternates_ = true;
+    // A hook that became executable is no damage of the source, but it must not spread.
+    const bool has_gained_mode = !IsPackItem(name_) && IsExecutable(mode_) && !item_->is_executable;
+    if (!CompareItem(*item_, {.mode = mode_, .sha256 = digest_->Finish()}) && !has_gained_mode)
+      intact_.push_back(name_);
   } else if (objects::IsObjectFile(name_) && !objects::LooseObjectOfFile(name_)) {
     unchecked_.push_back(name_);
-  } else if (!refs::MayBeRefStorage(name_)) {
+  } else if (name_ != kAlternatesFile && !refs::MayBeRefStorage(name_)) {
     has_doubt_ = true;
   }
   return absl::OkStatus();
-}
-
-absl::StatusOr<bool> ArrivingRepository::HasExpectedPools() {
-  if (!has_alternates_) return expected_.pools.empty();
-  std::vector<storage::StorePath> pools;
-  pools.reserve(expected_.pools.size());
-  for (const RepositoryId& id : expected_.pools) {
-    pools.push_back(layout::RepositoryDirectory(id) / "objects");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
-                           storage::ReadFile(*fs_, directory_ / kAlternatesFile));
-  const storage::StorePath objects = layout::RepositoryDirectory(expected_.id) / "objects";
-  const auto listed = objects::ParseAlternates(text, objects, "");
-  return listed.ok() && *listed == pools;
 }
 
 absl::StatusOr<bool> ArrivingRepository::IsSound(wal::Lsn newest) {
@@ -113,9 +99,9 @@ absl::StatusOr<bool> ArrivingRepository::IsSound(wal::Lsn newest) {
   if (!image.ok() && !IndicatesDamage(image.status())) return image.status();
   if (!image.ok() || !(*image)->faults().empty() || (*image)->Find("HEAD").is_absent())
     return false;
-  if (newest <= expected_.inventory.lsn && (*image)->Digest() != expected_.inventory.refs)
+  if (newest <= expected_.inventory.lsn && !CompareRefs(**image, {expected_.inventory}).empty())
     return false;
-  return HasExpectedPools();
+  return ListsPools(*fs_, directory_, expected_.id, expected_.pools);
 }
 
 absl::StatusOr<bool> ArrivingRepository::Install(wal::Lsn newest) {

@@ -58,7 +58,6 @@ class ArrivingRepository {
  private:
   absl::Status CloseFile();
   absl::StatusOr<bool> IsSound(wal::Lsn newest);
-  absl::StatusOr<bool> HasExpectedPools();
 
   storage::FileSystem* const fs_;
   const ExpectedRepository& expected_;
@@ -74,7 +73,6 @@ class ArrivingRepository {
   std::vector<std::string> intact_;     // The items of the inventory that have arrived.
   std::vector<std::string> unchecked_;  // Object files that the inventory does not list.
   std::set<std::string> directories_;
-  bool has_alternates_ = false;
   bool has_doubt_ = false;
   int64_t files_ = 0;
 };

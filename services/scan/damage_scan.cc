@@ -19,6 +19,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/snapshot_maker.h"
+#include "txn/format/damage.h"
 #include "txn/state/pack_gate.h"
 
 namespace repotxn::txn {
@@ -57,7 +58,7 @@ absl::StatusOr<bool> IsTipMissing(const ObjectId& tip, objects::ObjectLookup& lo
 
 absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& repository,
                             absl::string_view name, absl::Span<const std::string> files,
-                            objects::ObjectLookup& lookup) {
+                            objects::ObjectLookup& lookup, std::vector<FileDamage>* damage) {
   REPOTXN_ASSIGN_OR_RETURN(std::string content,
                            storage::ReadFile(fs, repository / name, refs::kPackedRefsBytesMax));
   REPOTXN_ASSIGN_OR_RETURN(const auto tips,
@@ -68,7 +69,8 @@ absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& r
     if (!missing.ok())
       return IndicatesDamage(missing.status()) ? absl::OkStatus() : missing.status();
     if (*missing) {
-      return absl::DataLossError(absl::StrCat(kRefersToMissingObject, tip.ToHex()));
+      damage->push_back(MissingObjectDamage(name, "", tip.ToHex()));
+      break;
     }
   }
   return absl::OkStatus();
@@ -76,7 +78,8 @@ absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& r
 
 // A commit replaces the chain without a lock, so a layer only counts as missing if the chain still
 // names it afterwards.
-absl::Status CheckLayersExist(storage::FileSystem& fs, const storage::StorePath& repository) {
+absl::Status CheckLayersExist(storage::FileSystem& fs, const storage::StorePath& repository,
+                              std::vector<FileDamage>* damage) {
   const storage::StorePath path = repository / objects::kCommitGraphChain;
   REPOTXN_ASSIGN_OR_RETURN(const std::string chain, storage::ReadFile(fs, path));
   for (const std::string& hash :
@@ -85,8 +88,9 @@ absl::Status CheckLayersExist(storage::FileSystem& fs, const storage::StorePath&
                              storage::Exists(fs, repository / objects::LayerPath(hash)));
     if (exists) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::string now, storage::ReadFile(fs, path));
-    if (now == chain)
-      return absl::DataLossError(absl::StrCat("refers to the missing layer ", hash));
+    if (now != chain) continue;
+    damage->push_back(MakeDamage(DamageKind::kMissingLayer, objects::kCommitGraphChain, hash));
+    break;
   }
   return absl::OkStatus();
 }
@@ -104,7 +108,7 @@ std::vector<FileDamage> FindMissingFiles(const std::vector<std::string>& names,
   std::vector<FileDamage> damage;
   for (const std::string& name : required) {
     if (!std::binary_search(names.begin(), names.end(), name))
-      damage.push_back({name, "file is missing"});
+      damage.push_back(MakeDamage(DamageKind::kMissing, name));
   }
   return damage;
 }
@@ -130,9 +134,9 @@ absl::Status CollectMissingTip(storage::FileSystem& fs, const storage::StorePath
       status = missing.status();
       if (!status.ok()) return false;
       if (!*missing) continue;
-      damage->push_back(
-          {refs::FileOfRef(image.backend(), fs, repository, image.object_format(), name),
-           absl::StrCat(name, " refers to the missing object ", tip.ToHex())});
+      damage->push_back(MissingObjectDamage(
+          refs::FileOfRef(image.backend(), fs, repository, image.object_format(), name), name,
+          tip.ToHex()));
       return false;
     }
     return true;
@@ -143,11 +147,7 @@ absl::Status CollectMissingTip(storage::FileSystem& fs, const storage::StorePath
 
 void CollectRefFiles(const std::vector<refs::RefFileDamage>& found,
                      std::vector<FileDamage>* damage) {
-  for (const refs::RefFileDamage& one : found) {
-    const auto is_named = [&](const FileDamage& other) { return other.file == one.file; };
-    if (std::any_of(damage->begin(), damage->end(), is_named)) continue;
-    damage->push_back({one.file, absl::StrCat("file ", one.rule)});
-  }
+  for (const refs::RefFileDamage& one : found) AddUnnamed({DamageOfRefStorage(one)}, damage);
 }
 
 // An unreadable HEAD is reported when it is checked as a file.
@@ -236,9 +236,9 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
       // Only an I/O error, for which loading the refs would not name the file.
       status = Sha256OfFile(fs, repository / name).status();
     } else if (name == objects::kCommitGraphChain) {
-      status = CheckLayersExist(fs, repository);
+      status = CheckLayersExist(fs, repository, &damage);
     } else if (HoldsRefs(name) && lookup.ok()) {
-      status = CheckTipsExist(fs, repository, name, *names, **lookup);
+      status = CheckTipsExist(fs, repository, name, *names, **lookup, &damage);
     } else if (name != "HEAD" && HoldsRefs(name) && absl::IsNotFound(lookup.status())) {
       status = absl::DataLossError("the object directory is missing");
     } else if (!objects::IsObjectFile(name)) {
@@ -263,6 +263,15 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                               lookup.ok() ? lookup->get() : nullptr, &damage));
   }
   return damage;
+}
+
+bool IsMendedByRestore(const FileDamage& damage) {
+  return damage.file == kAlternatesFile || IsDerivedDamage(damage);
+}
+
+bool IsDerivedDamage(const FileDamage& damage) {
+  return objects::DerivedKindOf(damage.file) ||
+         objects::ClassifyPath(damage.file).kind == objects::PathKind::kPackBitmap;
 }
 
 bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& damage) {

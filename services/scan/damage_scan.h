@@ -21,8 +21,6 @@ namespace repotxn::txn {
 inline constexpr absl::string_view kAlternatesFile = "objects/info/alternates";
 // The name under which damage stands that concerns no single file.
 inline constexpr const char* kWholeDirectory = ".";
-// How the problem of an intact ref file begins if the object of one of its refs is lost.
-inline constexpr const char* kRefersToMissingObject = "refers to the missing object ";
 
 // Returns false for a pack ("pack-<hex>") that is being added or has been removed.
 using PackFilter = absl::FunctionRef<bool(absl::string_view pack)>;
@@ -47,6 +45,11 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                                              ObjectFormat format,
                                                              PackFilter is_live,
                                                              bool is_settled = true);
+
+// Whether the finding is about a file that a restore writes again or does without.
+bool IsMendedByRestore(const FileDamage& damage);
+// Whether it is about a file that only speeds up Git.
+bool IsDerivedDamage(const FileDamage& damage);
 
 // Whether `name` is the index or reverse index of a pack whose own file `damage` does not name.
 bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& damage);

@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "services/scan/fsck_verdict.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::txn {
 namespace {
@@ -40,7 +41,8 @@ absl::StatusOr<std::vector<FileDamage>> DamageByFsck(const std::string& director
   for (const auto* lines : {&verdict.missing, &verdict.damage, &verdict.unparsable}) {
     for (const std::string& line : *lines) {
       if (damage.size() == kGitFindingsMax) break;
-      damage.push_back({kObjectsItem, absl::StrReplaceAll(line, {{directory + "/", ""}})});
+      damage.push_back(MakeDamage(DamageKind::kFailsFsck, kObjectsItem,
+                                  absl::StrReplaceAll(line, {{directory + "/", ""}})));
     }
   }
   if (!damage.empty()) return damage;

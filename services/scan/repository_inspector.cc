@@ -8,12 +8,13 @@
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "objects/read/alternates.h"
 #include "objects/write/closure_check.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/apply/alternates_file.h"
 #include "txn/apply/ref_storage_check.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/state/inventory_check.h"
 
@@ -24,15 +25,6 @@ constexpr int kScanAttemptsMax = 100;
 constexpr absl::Duration kScanWaitStep = absl::Milliseconds(100);
 
 absl::Status Relinked() { return absl::AbortedError("alternates have changed during the scan"); }
-
-// Adds the first finding about each file that `damage` does not name yet.
-void AddUnnamed(const std::vector<FileDamage>& found, std::vector<FileDamage>* damage) {
-  std::set<std::string> named;
-  for (const FileDamage& one : *damage) named.insert(one.file);
-  for (const FileDamage& one : found) {
-    if (named.insert(one.file).second) damage->push_back(one);
-  }
-}
 
 absl::StatusOr<RefListing> ListingAt(RepositoryState& state, wal::Lsn at) {
   std::map<std::string, refs::RefValue> all;
@@ -91,6 +83,10 @@ absl::StatusOr<std::shared_ptr<RepositoryState>> RepositoryInspector::Open(const
   return state_->OpenState(id, row);
 }
 
+int RepositoryInspector::RepairAlternates(const RepositoryId& id) {
+  return applier_->alternates()->Repair(id);
+}
+
 bool RepositoryInspector::IsRemoved(const RepositoryId& id, absl::string_view file) const {
   const std::string pack = objects::PackOfFile(file);
   return !pack.empty() && state_->condemned().Contains(id, pack);
@@ -137,6 +133,23 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
       absl::StrCat("cannot scan repository ", id.ToHex(), ": its alternates keep changing"));
 }
 
+absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CompareWithRecords(
+    RepositoryState* state, const objects::ReadPacer& pacer) {
+  REPOTXN_ASSIGN_OR_RETURN(Damage damage, state->CompareWithInventory());
+  if (!damage.empty()) return damage;
+  REPOTXN_ASSIGN_OR_RETURN(damage, FindCorruptFiles(state, pacer));
+  // Files that the inventory does not name are derived or left over.
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
+  std::erase_if(damage, [&](const FileDamage& one) {
+    return inventory && inventory->Find(one.file) == nullptr;
+  });
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(state->id(), snapshot.lsn()));
+  if (!pools.empty())
+    REPOTXN_RETURN_IF_ERROR(CheckAlternates(state->id(), snapshot.lsn(), &damage));
+  return damage;
+}
+
 absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::FindCorruptFiles(
     RepositoryState* state, const objects::ReadPacer& pacer) {
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
@@ -162,15 +175,17 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::FindCorruptFiles(
     const InventoryItem* const item = inventory ? inventory->Find(name) : nullptr;
     absl::Status status;
     uint64_t inode = 0;
+    std::optional<DamageKind> kind;
     if (item == nullptr && objects::IsObjectFile(name)) {
       status = objects::VerifyObjectFile(*fs_, path, name, pace);
     } else if (item != nullptr && (IsPackItem(name) || item->size > kComparedContentBytesMax)) {
       inode = fs_->Stat(path).value_or(storage::FileInfo()).inode;
       const absl::StatusOr<std::string> digest = Sha256OfFile(*fs_, path, pace);
       status = digest.status();
-      if (digest.ok() && *digest != item->sha256()) status = absl::DataLossError(kItemDiffers);
+      if (digest.ok()) kind = CompareItem(*item, {.sha256 = *digest});
     }
     REPOTXN_RETURN_IF_ERROR(paced);
+    if (kind) suspects.push_back({MakeDamage(*kind, name), *item, inode});
     if (status.ok() || absl::IsNotFound(status) || IsEvicted(status)) continue;
     if (!IndicatesDamage(status)) return status;
     // An object file is complete when it gets its name, so its own checksum needs no confirmation.
@@ -261,36 +276,20 @@ absl::Status RepositoryInspector::CheckAlternates(const RepositoryId& id, wal::L
                                                   Damage* damage) {
   if (applier_->deferred()->Concerns(id)) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(id, at));
-  const storage::StorePath repository = layout::RepositoryDirectory(id);
-  const auto text =
-      storage::ReadOrEmpty(*fs_, repository / kAlternatesFile, objects::kAlternatesBytesMax);
-  if (!text.ok() && !IndicatesDamage(text.status())) return text.status();
-  const auto lines =
-      text.ok() ? objects::ParseAlternates(*text, repository / "objects", "") : text.status();
-  const auto names = [](const storage::StorePath& line, const RepositoryId& pool) {
-    return line == layout::RepositoryDirectory(pool) / "objects";
-  };
-  if (!lines.ok() || !std::equal(lines->begin(), lines->end(), pools.begin(), pools.end(), names)) {
-    AddUnnamed(
-        {{std::string(kAlternatesFile), "does not list the pools that the catalogue records"}},
-        damage);
-  }
+  const auto is_right = ListsPools(*fs_, layout::RepositoryDirectory(id), id, pools);
+  if (!is_right.ok() && !IndicatesDamage(is_right.status())) return is_right.status();
+  if (!is_right.value_or(false))
+    AddUnnamed({MakeDamage(DamageKind::kWrongAlternates, kAlternatesFile)}, damage);
   return absl::OkStatus();
 }
 
 absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id, Damage* damage) {
-  using Difference = FileChecksums::Difference;
   const auto differences = applier_->checksums()->Differences(id);
   if (!differences.ok()) return damage->empty() ? differences.status() : absl::OkStatus();
-  Damage changed;
-  for (const auto& [file, difference] : *differences) {
-    if (difference == Difference::kUnrecorded) continue;
-    changed.push_back({file, difference == Difference::kMissing ? kItemIsMissing : kItemDiffers});
-  }
-  AddUnnamed(changed, damage);
+  AddUnnamed(FileChecksums::DamageOf(*differences), damage);
   if (differences->empty() || !damage->empty()) return absl::OkStatus();
   // Files from an adoption or an older version get their first checksums.
-  return applier_->checksums()->Check(id, /*accept=*/false).status();
+  return applier_->checksums()->Compare(id, /*accept=*/false).status();
 }
 
 absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
@@ -332,7 +331,7 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
   // Known damage explains why the store cannot list the refs. Git can still tell which objects are
   // lost, unless it cannot read the refs either.
   if (is_damaged) {
-    const auto of_refs = DescribeRefStorageDamage(*fs_, copy.directory(), state->format());
+    const auto of_refs = FindRefStorageDamage(*fs_, copy.directory(), state->format());
     if (IndicatesDamage(copied) || IndicatesDamage(of_refs.status())) return absl::OkStatus();
     if (of_refs.ok() && !of_refs->empty()) return absl::OkStatus();
   } else {

@@ -45,6 +45,12 @@ class RepositoryInspector {
   absl::StatusOr<std::vector<FileDamage>> Scan(const RepositoryId& id, ScanDepth depth,
                                                const objects::ReadPacer& pacer = {},
                                                GitCheck* git = nullptr);
+  // The part of a kChecksums scan that compares the files with the inventory and the catalogue. It
+  // does not blame a borrower for what its pool lacks. The store must not be taking commits.
+  absl::StatusOr<std::vector<FileDamage>> CompareWithRecords(RepositoryState* state,
+                                                             const objects::ReadPacer& pacer);
+  // See AlternatesWriter::Repair().
+  int RepairAlternates(const RepositoryId& id);
   // Waits until the entries are published whose work may be visible in the directories.
   // kUnavailable if the log has stopped; those of `pacer`.
   absl::Status AwaitDirectoryWork(const objects::ReadPacer& pacer);

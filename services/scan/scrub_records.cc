@@ -5,7 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "services/scan/copy_stream.h"
+#include "services/scan/stored_damage.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -45,13 +45,9 @@ absl::Status ScrubRecords::SetVerifiedAt(const RepositoryId& id, absl::Time time
 absl::StatusOr<ScrubRecords::DamageMap> ScrubRecords::LoadDamage() {
   DamageMap all;
   const auto visit = [&](absl::string_view key, absl::string_view value) {
-    std::vector<FileDamage> damage;
-    auto reader = CopyStreamReader::OfRows([&](absl::string_view file, absl::string_view problem) {
-      damage.push_back({std::string(file), std::string(problem)});
-      return absl::OkStatus();
-    });
+    auto damage = ParseStoredDamage(value);
     const auto id = RepositoryId::FromBytes(key.substr(kScrubDamagePrefix.size()));
-    if (id.ok() && reader.Feed(value).ok() && !damage.empty()) all.emplace(*id, std::move(damage));
+    if (id.ok() && damage.ok() && !damage->empty()) all.emplace(*id, *std::move(damage));
     return true;
   };
   REPOTXN_RETURN_IF_ERROR(
@@ -62,13 +58,11 @@ absl::StatusOr<ScrubRecords::DamageMap> ScrubRecords::LoadDamage() {
 absl::Status ScrubRecords::SetDamage(const RepositoryId& id,
                                      const std::vector<FileDamage>& damage) {
   const std::string key = absl::StrCat(kScrubDamagePrefix, id.bytes());
-  std::string value;
-  for (const FileDamage& one : damage) AppendCopiedRow(one.file, one.problem, &value);
   storage::MetadataBatch batch;
   if (damage.empty()) {
     batch.Delete(key);
   } else {
-    batch.Put(key, value);
+    batch.Put(key, EncodeStoredDamage(damage));
   }
   return metadata_->Write(batch, storage::MetadataSync::kSynced);
 }

@@ -4,7 +4,7 @@
 // copied to other nodes. Losing them only repeats work, so a malformed row counts as absent.
 //
 //   scrub/v/<id>   when the repository was last found undamaged, in seconds since 1970
-//   scrub/d/<id>   its damage: pairs of file name and problem (services/scan/copy_stream.h)
+//   scrub/d/<id>   its damage (services/scan/stored_damage.h)
 //   scrub/cursor   the id of the last repository that the background pass visited
 //   scrub/pass     when the last pass ended
 //

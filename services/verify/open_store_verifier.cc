@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
 #include "services/scan/scoped_snapshot.h"
@@ -13,6 +12,7 @@
 #include "services/verify/repository_check.h"
 #include "services/verify/repository_list.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::txn::verify {
 namespace {
@@ -133,7 +133,7 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
     const auto checked = gate->CheckCopies(id, PackGate::Check::kSizes, pacer_);
     REPOTXN_RETURN_IF_ERROR(ReportFailure(checked.status(), "bucket", name, found));
     for (const FileDamage& one : checked.value_or(PackGate::Checked()).damage)
-      found.Add("bucket", name, absl::StrCat(one.file, ": ", one.problem));
+      found.Add("bucket", name, DamageLine(one));
   }
   GitCheck git{.intact = &intact_, .skips_evicted = !options_.repository};
   const auto damage = inspector_.Scan(id, ScanDepth::kFsck, pacer_, &git);
@@ -172,8 +172,17 @@ absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string
     if (absl::c_none_of(findings.notes(), is_same)) findings.AddNote(check, subject, text);
   };
   if (options_.accept_objects) {
-    if (PackGate* const gate = state_->gate())
-      REPOTXN_RETURN_IF_ERROR(gate->CheckCopies(id, PackGate::Check::kAccept, pacer_).status());
+    if (PackGate* const gate = state_->gate()) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto checked,
+                               gate->CheckCopies(id, PackGate::Check::kAccept, pacer_));
+      for (const FileDamage& one : checked.damage) {
+        if (one.kind != DamageKind::kCopyUnreadable) continue;
+        return absl::FailedPreconditionError(absl::StrCat("nothing was accepted: ", DamageLine(one),
+                                                          "; make the object readable first"));
+      }
+    }
+    // Objects that only the alternates hide are not lost.
+    inspector_.RepairAlternates(id);
     // Accepting aborts transactions and calls for a new backup, so a healthy repository is spared.
     REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(id, ScanDepth::kChecksums, pacer_));
     REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
@@ -181,8 +190,7 @@ absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string
     // Nor is there anything to accept in a fork whose pool has lost the objects.
     const auto needs_no_entry = [&](const FileDamage& one) {
       return objects::DerivedKindOf(one.file).has_value() ||
-             (inventory && absl::StartsWith(one.problem, kRefersToMissingObject) &&
-              state->CheckWritable().ok());
+             (inventory && one.kind == DamageKind::kMissingObject && state->CheckWritable().ok());
     };
     if (absl::c_all_of(damage, needs_no_entry)) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(CheckNoIndexNeedsRepair(*fs_, id, damage));

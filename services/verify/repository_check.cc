@@ -2,13 +2,12 @@
 
 #include <string>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
 #include "services/scan/damage_scan.h"
 #include "storage/fs/tree_walk.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn::verify {
@@ -16,9 +15,6 @@ namespace {
 
 // Deeper than any ref name can be; a tree beyond it is not ours.
 constexpr size_t kDepthMax = 600;
-// A problem that begins like this continues a sentence whose subject is the file.
-constexpr absl::string_view kPredicateStarts[] = {"file ", "is ",      "are ",
-                                                  "have ", "differs ", "refers "};
 
 // Why a file at this path has no business in a repository at rest; empty when it may be there.
 absl::string_view Leftover(absl::string_view path, const objects::GitPath& file) {
@@ -74,19 +70,15 @@ absl::Status CheckNoIndexNeedsRepair(storage::FileSystem& fs, const RepositoryId
 
 Finding FindingOf(const FileDamage& damage, const RepositoryId& id, absl::string_view name,
                   absl::string_view unexamined) {
-  const auto begins = [&](absl::string_view word) {
-    return absl::StartsWith(damage.problem, word);
-  };
-  const bool is_predicate = absl::c_any_of(kPredicateStarts, begins);
-  Finding finding = {.check = "checksums",
-                     .subject = std::string(name),
-                     .text = absl::StrCat(damage.file, is_predicate ? " " : ": ",
-                                          absl::StripPrefix(damage.problem, "file "))};
+  Finding finding = {
+      .check = "checksums", .subject = std::string(name), .text = DamageSentence(damage)};
   if (damage.file == kWholeDirectory || damage.file == kObjectsItem || damage.file == kRefsItem) {
     finding.check = damage.file == kRefsItem      ? "refs"
                     : damage.file == kObjectsItem ? "fsck"
                                                   : std::string(unexamined);
-    if (!is_predicate) finding.text = damage.problem;
+    // These findings are sentences already, and name no real file.
+    if (damage.kind == DamageKind::kOther || damage.kind == DamageKind::kFailsFsck)
+      finding.text = damage.problem;
   } else if (damage.file == kAlternatesFile || !objects::PackOfFile(damage.file).empty()) {
     finding.check = damage.file == kAlternatesFile ? "alternates" : "packs";
     finding.subject = absl::StrCat(layout::RepositoryDirectory(id).text(), "/", damage.file);

@@ -22,6 +22,7 @@
 #include "storage/base/status_payload.h"
 #include "storage/base/sync.h"
 #include "storage/kv/manifest_witness.h"
+#include "storage/kv/metadata_damage.h"
 #include "storage/kv/rocksdb_env.h"
 #include "storage/kv/rocksdb_file_system.h"
 #include "storage/kv/rocksdb_status.h"
@@ -49,10 +50,13 @@ absl::string_view ViewOf(const rocksdb::Slice& slice) {
 // little longer than the store.
 class Poison {
  public:
+  static constexpr absl::string_view kDamageUrl = "repotxn/damaged";
+
   void Set(const absl::Status& cause) ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);
     if (!status_.ok()) return;
     status_ = WithPayloadsOf(absl::UnavailableError(absl::StrCat("metadata store is poisoned: ", cause.message())), cause);
+    if (absl::IsDataLoss(cause)) status_.SetPayload(kDamageUrl, absl::Cord("meta/"));
   }
   absl::Status status() const ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);
@@ -359,7 +363,7 @@ absl::Status RocksdbMetadataStore::Resume() {
     REPOTXN_RETURN_IF_ERROR(OpenInstance(/*is_read_only=*/true, /*may_create=*/false));
   }
   // Otherwise a damaged table would fail the next compaction again.
-  if (failed_ != nullptr && absl::StrContains(failed_->poison->status().message(), "Corruption")) {
+  if (failed_ != nullptr && IsStoppedByDamage(failed_->poison->status())) {
     const absl::Status verified = VerifyTables(*Current()->db);
     if (absl::IsDataLoss(verified)) permanent_->Set(verified);
     REPOTXN_RETURN_IF_ERROR(verified);
@@ -461,5 +465,7 @@ std::string PrefixEnd(absl::string_view prefix) {
   if (!end.empty()) end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
   return end;
 }
+
+bool IsStoppedByDamage(const absl::Status& health) { return health.GetPayload(Poison::kDamageUrl).has_value(); }
 
 }  // namespace repotxn::storage

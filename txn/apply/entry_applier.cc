@@ -15,9 +15,11 @@
 #include "storage/base/status_payload.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/apply/alternates_file.h"
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/released_directory.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_table.h"
 
@@ -66,12 +68,15 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       materializer_(std::make_unique<Materializer>(root->file_system(), state->repositories(),
                                                    state->rows(), state->registry(),
                                                    checksums_.get(), root->leftovers())),
+      alternates_(std::make_unique<AlternatesWriter>(state, materializer_.get())),
       deferred_(
           std::make_unique<DeferredWork>(state->repositories(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
       materialized_lsn_(applied.value()) {}
+
+EntryApplier::~EntryApplier() = default;
 
 absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
   REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));
@@ -170,7 +175,7 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
   }
   // After the packs: what an unlinked repository borrowed is its own by now.
-  REPOTXN_RETURN_IF_ERROR(DoAlternatesWork(effects));
+  REPOTXN_RETURN_IF_ERROR(DoAlternatesWork(effects, lsn));
   return DoPurgeWork(effects);
 }
 
@@ -211,9 +216,9 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
   return absl::OkStatus();
 }
 
-absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects) {
+absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn) {
   for (const ChangedAlternates& changed : effects.alternates) {
-    REPOTXN_RETURN_IF_ERROR(Located(materializer_->WriteAlternates(changed), changed.id));
+    REPOTXN_RETURN_IF_ERROR(Located(alternates_->Apply(changed, lsn), changed.id));
   }
   // A lookup finds a new pool at its next miss, but would go on answering from one that is
   // unlinked. The chain is not resolved here: the entry is durable, and other entries may be
@@ -257,21 +262,33 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
 
 absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const RepositoryId& id,
                                                                   bool accept) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, CompareFiles(id, accept));
+  return DamageSentences(damage);
+}
+
+absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositoryState* state,
+                                                                    wal::Lsn at, bool accept) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, CompareFilesOf(state, at, accept));
+  return DamageSentences(damage);
+}
+
+absl::StatusOr<std::vector<FileDamage>> EntryApplier::CompareFiles(const RepositoryId& id,
+                                                                   bool accept) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
   const wal::Lsn at = state_->registry()->Enter();
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
   if (!row) return absl::NotFoundError("repository does not exist");
-  if (checksums() == nullptr) return std::vector<std::string>();
+  if (checksums() == nullptr) return std::vector<FileDamage>();
   const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
-  auto differences = CheckFilesOf(state.get(), at, accept);
+  auto differences = CompareFilesOf(state.get(), at, accept);
   if (!differences.ok() && !state->CheckNotPurged().ok())
     return absl::NotFoundError("repository does not exist");
   return differences;
 }
 
-absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositoryState* state,
-                                                                    wal::Lsn at, bool accept) {
+absl::StatusOr<std::vector<FileDamage>> EntryApplier::CompareFilesOf(RepositoryState* state,
+                                                                     wal::Lsn at, bool accept) {
   const storage::MutexLock latch(state->latch());
   REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
   absl::Status materialized;
@@ -280,28 +297,18 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositorySt
   }
   if (!IsSettledAfter(materialized)) return materialized;
   REPOTXN_ASSIGN_OR_RETURN(
-      std::vector<std::string> damage,
-      DescribeRefStorageDamage(*root_->file_system(), state->directory(), state->format()));
+      std::vector<FileDamage> damage,
+      FindRefStorageDamage(*root_->file_system(), state->directory(), state->format()));
   if (accept && !damage.empty()) {
     return absl::DataLossError(
-        absl::StrCat("cannot accept the files: ", absl::StrJoin(damage, "; ")));
+        absl::StrCat("cannot accept the files: ", absl::StrJoin(DamageSentences(damage), "; ")));
   }
   if (damage.empty()) REPOTXN_RETURN_IF_ERROR(materialized);
   if (checksums() == nullptr) return damage;
-  if (damage.empty()) return checksums_->Check(state->id(), accept);
+  if (damage.empty()) return checksums_->Compare(state->id(), accept);
   // No file gets its first checksum now: without the stubs, tables pass for ordinary files.
   REPOTXN_ASSIGN_OR_RETURN(const auto differences, checksums_->Differences(state->id()));
-  for (const auto& [file, difference] : differences) {
-    using Difference = FileChecksums::Difference;
-    const std::string subject = absl::StrCat(file, " ");
-    const auto is_about_file = [&](const std::string& one) { return one.starts_with(subject); };
-    if (difference == Difference::kUnrecorded ||
-        std::any_of(damage.begin(), damage.end(), is_about_file))
-      continue;
-    damage.push_back(absl::StrCat(subject, difference == Difference::kMissing
-                                               ? "is missing"
-                                               : "differs from what was committed"));
-  }
+  AddUnnamed(FileChecksums::DamageOf(differences), &damage);
   return damage;
 }
 

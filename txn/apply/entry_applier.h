@@ -21,6 +21,7 @@
 
 namespace repotxn::txn {
 
+class AlternatesWriter;
 class HistoryTable;
 
 class EntryApplier {
@@ -29,6 +30,7 @@ class EntryApplier {
   EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role, PayloadManager* payloads,
                HistoryTable* history, wal::Lsn applied, std::function<void()> wake_background,
                std::function<void(const RepositoryState&)> on_pack_added);
+  ~EntryApplier();
 
   // `note` runs before a followed or recovered entry gives up packs that a repository has lost. Its
   // error fails the entry. Call this before the first entry.
@@ -53,12 +55,17 @@ class EntryApplier {
   // Removes the directories of repositories that were purged since the last successful call.
   absl::Status RemovePurgedDirectories();
   // See Store::CheckFiles().
-  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept);
+  absl::StatusOr<std::vector<FileDamage>> CompareFiles(const RepositoryId& id, bool accept);
   // The same after materializing up to `at`, a snapshot in use, which a node of a cluster does too.
+  absl::StatusOr<std::vector<FileDamage>> CompareFilesOf(RepositoryState* state, wal::Lsn at,
+                                                         bool accept);
+  // The same two as sentences.
+  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept);
   absl::StatusOr<std::vector<std::string>> CheckFilesOf(RepositoryState* state, wal::Lsn at,
                                                         bool accept);
 
   Materializer* materializer() { return materializer_.get(); }
+  AlternatesWriter* alternates() { return alternates_.get(); }
   DeferredWork* deferred() { return deferred_.get(); }
   SnapshotMaker* snapshots() { return &snapshots_; }
   HistoryTable* history() { return history_; }
@@ -73,7 +80,7 @@ class EntryApplier {
   absl::Status AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
                             absl::Time created_at, wal::Lsn lsn);
   absl::Status NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn);
-  absl::Status DoAlternatesWork(const EntryEffects& effects);
+  absl::Status DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoPurgeWork(const EntryEffects& effects);
 
   StoreRoot* const root_;
@@ -85,6 +92,7 @@ class EntryApplier {
   const std::function<void(const RepositoryState&)> on_pack_added_;
   const std::unique_ptr<FileChecksums> checksums_;
   const std::unique_ptr<Materializer> materializer_;
+  const std::unique_ptr<AlternatesWriter> alternates_;
   const std::unique_ptr<DeferredWork> deferred_;
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;

@@ -11,9 +11,9 @@
 #include "storage/base/checksum.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
-#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
 namespace {
@@ -160,17 +160,22 @@ absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
 }
 
 absl::StatusOr<std::vector<std::string>> FileChecksums::Check(const RepositoryId& id, bool accept) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, Compare(id, accept));
+  return DamageSentences(damage);
+}
+
+absl::StatusOr<std::vector<FileDamage>> FileChecksums::Compare(const RepositoryId& id,
+                                                               bool accept) {
   const std::string prefix = ChecksumKey(id, "");
   REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
   Checksums found;
   REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), prefix, &found));
-  std::vector<std::string> damage;
+  std::vector<FileDamage> damage;
   for (const auto& [key, expected] : recorded) {
     const std::string& actual = found[key];
     if (actual != expected) {
-      damage.push_back(
-          absl::StrCat(key.substr(prefix.size()),
-                       actual.empty() ? " is missing" : " differs from what was committed"));
+      damage.push_back(MakeDamage(actual.empty() ? DamageKind::kMissing : DamageKind::kChanged,
+                                  key.substr(prefix.size())));
     }
     if (actual == expected || !accept) found.erase(key);
   }
@@ -195,14 +200,22 @@ absl::StatusOr<std::map<std::string, FileChecksums::Difference>> FileChecksums::
   return differences;
 }
 
-std::vector<FileDamage> FileChecksums::ChangedRefFiles(const RepositoryId& id) {
+std::vector<FileDamage> FileChecksums::DamageOf(
+    const std::map<std::string, Difference>& differences) {
   std::vector<FileDamage> damage;
-  const auto differences = Differences(id);
-  if (!differences.ok()) return damage;
-  for (const auto& [name, difference] : *differences) {
-    if (difference == Difference::kUnrecorded || !refs::MayBeRefStorage(name)) continue;
-    damage.push_back({name, difference == Difference::kMissing ? kItemIsMissing : kItemDiffers});
+  for (const auto& [name, difference] : differences) {
+    if (difference == Difference::kUnrecorded) continue;
+    damage.push_back(MakeDamage(
+        difference == Difference::kMissing ? DamageKind::kMissing : DamageKind::kChanged, name));
   }
+  return damage;
+}
+
+std::vector<FileDamage> FileChecksums::ChangedRefFiles(const RepositoryId& id) {
+  const auto differences = Differences(id);
+  if (!differences.ok()) return {};
+  std::vector<FileDamage> damage = DamageOf(*differences);
+  std::erase_if(damage, [](const FileDamage& one) { return !refs::MayBeRefStorage(one.file); });
   return damage;
 }
 

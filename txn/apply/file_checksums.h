@@ -59,13 +59,17 @@ class FileChecksums {
   void ForgetReplayed(const RepositoryId& id);
   Replayed ReplayedIn(const RepositoryId& id) const;
 
-  // Describes each file that is missing or changed. A file without a checksum gets one, and with
+  // Returns each file that is missing or changed. A file without a checksum gets one, and with
   // `accept` so does a changed one. The repository must be materialized.
+  absl::StatusOr<std::vector<FileDamage>> Compare(const RepositoryId& id, bool accept);
+  // The same as sentences.
   absl::StatusOr<std::vector<std::string>> Check(const RepositoryId& id, bool accept);
   // The same comparison by file name, without recording anything. Without the latch, a file that is
   // being written may be reported.
   enum class Difference : uint8_t { kMissing, kChanged, kUnrecorded };
   absl::StatusOr<std::map<std::string, Difference>> Differences(const RepositoryId& id);
+  // Those of `differences` that are damage.
+  static std::vector<FileDamage> DamageOf(const std::map<std::string, Difference>& differences);
 
   // The files of the refs among them. Empty if they cannot be read.
   std::vector<FileDamage> ChangedRefFiles(const RepositoryId& id);

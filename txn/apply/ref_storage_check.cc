@@ -4,6 +4,7 @@
 #include "objects/child/git_program.h"
 #include "objects/config/ref_format_config.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 
 namespace repotxn::txn {
 namespace {
@@ -42,17 +43,20 @@ absl::StatusOr<refs::RefStorageReport> CheckRefStorage(const refs::RefBackend& b
   return report;
 }
 
-absl::StatusOr<std::vector<std::string>> DescribeRefStorageDamage(
-    storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format) {
+FileDamage DamageOfRefStorage(const refs::RefFileDamage& found) {
+  return MakeDamage(DamageKind::kBadRefStorage, found.file, found.rule);
+}
+
+absl::StatusOr<std::vector<FileDamage>> FindRefStorageDamage(storage::FileSystem& fs,
+                                                             const storage::StorePath& repository,
+                                                             ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(fs, repository));
   REPOTXN_ASSIGN_OR_RETURN(const auto report, CheckRefStorage(*backend, fs, repository, format));
-  std::vector<std::string> sentences;
+  std::vector<FileDamage> damage;
   for (const auto* list : {&report.of_refs, &report.of_markers}) {
-    for (const refs::RefFileDamage& one : *list) {
-      sentences.push_back(absl::StrCat(one.file, " ", one.rule));
-    }
+    for (const refs::RefFileDamage& one : *list) damage.push_back(DamageOfRefStorage(one));
   }
-  return sentences;
+  return damage;
 }
 
 absl::Status RequireGitFor(RefFormat format) {

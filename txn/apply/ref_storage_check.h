@@ -3,11 +3,11 @@
 #ifndef REPOTXN_TXN_APPLY_REF_STORAGE_CHECK_H_
 #define REPOTXN_TXN_APPLY_REF_STORAGE_CHECK_H_
 
-#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "refs/ref_inspection.h"
+#include "txn/scrub.h"
 
 namespace repotxn::txn {
 
@@ -24,16 +24,16 @@ absl::StatusOr<refs::RefStorageReport> CheckRefStorage(const refs::RefBackend& b
                                                        const storage::StorePath& repository,
                                                        ObjectFormat format);
 
-// The same as sentences, each beginning with the name of a file.
-absl::StatusOr<std::vector<std::string>> DescribeRefStorageDamage(
-    storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format);
+// The finding for one item of such a report.
+FileDamage DamageOfRefStorage(const refs::RefFileDamage& found);
+// All findings of CheckRefStorage().
+absl::StatusOr<std::vector<FileDamage>> FindRefStorageDamage(storage::FileSystem& fs,
+                                                             const storage::StorePath& repository,
+                                                             ObjectFormat format);
 
 // kFailedPrecondition, naming the version needed, if the store's Git cannot read `format`. Git
 // itself would only report an unknown extension. Otherwise as objects::RequireGit().
 absl::Status RequireGitFor(RefFormat format);
-
-// How the sentence about a `config` with another format begins.
-inline constexpr absl::string_view kWrongDeclaredFormat = "config declares ";
 
 }  // namespace repotxn::txn
 

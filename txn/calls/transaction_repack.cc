@@ -14,9 +14,10 @@
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/repack.h"
+#include "refs/ref_inspection.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
-#include "txn/apply/ref_storage_check.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
@@ -60,16 +61,15 @@ absl::Status CheckNoRefIsLost(storage::FileSystem& fs, EntryApplier& applier, Re
   const auto differences = live->CompareWithInventory();
   if (!live->CheckNotPurged().ok()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(differences.status());
-  if (!differences->empty()) return damaged(absl::StrCat(differences->front().file, ": ", differences->front().problem));
-  const auto findings = applier.CheckFilesOf(live, at, /*accept=*/false);
+  if (!differences->empty()) return damaged(DamageLine(differences->front()));
+  const auto findings = applier.CompareFilesOf(live, at, /*accept=*/false);
   if (!live->CheckNotPurged().ok()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(findings.status());
   const storage::MutexLock latch(live->latch());
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(fs, live->directory()));
-  for (const std::string& finding : *findings) {
-    if (refs::IsRefStorage(*backend, finding.substr(0, finding.find(' '))) ||
-        absl::StartsWith(finding, kWrongDeclaredFormat)) {
-      return damaged(finding);
+  for (const FileDamage& finding : *findings) {
+    if (finding.kind == DamageKind::kBadRefStorage || refs::IsRefStorage(*backend, finding.file)) {
+      return damaged(DamageSentence(finding));
     }
   }
   if (applier.checksums() != nullptr || !live->CheckNotPurged().ok()) return absl::OkStatus();

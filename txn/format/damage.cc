@@ -1,5 +1,7 @@
 #include "txn/format/damage.h"
 
+#include <set>
+
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 
@@ -62,6 +64,14 @@ FileDamage MissingObjectDamage(absl::string_view file, absl::string_view ref,
   FileDamage damage = MakeDamage(DamageKind::kMissingObject, file, object);
   if (!ref.empty()) damage.problem = absl::StrCat(ref, " ", damage.problem);
   return damage;
+}
+
+void AddUnnamed(const std::vector<FileDamage>& found, std::vector<FileDamage>* damage) {
+  std::set<std::string> named;
+  for (const FileDamage& one : *damage) named.insert(one.file);
+  for (const FileDamage& one : found) {
+    if (named.insert(one.file).second) damage->push_back(one);
+  }
 }
 
 std::string DamageLine(const FileDamage& damage) {

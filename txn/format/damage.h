@@ -22,6 +22,9 @@ inline bool IsDamageInBucket(const FileDamage& damage) {
   return damage.kind == DamageKind::kCopyLost || damage.kind == DamageKind::kCopyUnreadable;
 }
 
+// Adds the first finding about each file that `damage` does not name yet.
+void AddUnnamed(const std::vector<FileDamage>& found, std::vector<FileDamage>* damage);
+
 // Returns "HEAD: file is missing".
 std::string DamageLine(const FileDamage& damage);
 // Returns "HEAD is missing", or the line if the problem is no statement about the file.

@@ -6,8 +6,10 @@
 #include "absl/strings/str_cat.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_error.h"
+#include "refs/reftable/stack.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -15,23 +17,25 @@ namespace {
 
 constexpr size_t kItemFindingsMax = 64;
 
-// Null if the file is right.
-absl::StatusOr<const char*> ProblemOfItem(storage::FileSystem& fs, const storage::StorePath& path,
-                                          const InventoryItem& item, bool reads_content) {
+absl::StatusOr<std::optional<DamageKind>> CompareItemOnDisk(storage::FileSystem& fs,
+                                                            const storage::StorePath& path,
+                                                            const InventoryItem& item,
+                                                            bool reads_content) {
   const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
-  if (storage::HasVanished(info.status())) return kItemIsMissing;
+  if (storage::HasVanished(info.status())) return DamageKind::kMissing;
   REPOTXN_RETURN_IF_ERROR(info.status());
-  if (info->kind != storage::FileKind::kRegular) return kItemIsMissing;
-  if (info->size != item.size) return kItemDiffers;
-  if (item.is_executable && !IsExecutable(info->mode)) return "is no longer executable";
-  if (!reads_content) return nullptr;
+  if (info->kind != storage::FileKind::kRegular) return DamageKind::kMissing;
+  const std::optional<DamageKind> kind = CompareItem(item, {info->size, info->mode});
+  if (kind || !reads_content) return kind;
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, path));
-  return InventoryItem::OfContent(content) == item ? nullptr : kItemDiffers;
+  return CompareItem(item, {.sha256 = storage::Sha256(content)});
 }
 
 // The finding for an error of loading refs, or the error if it is no damage.
 absl::StatusOr<FileDamage> DamageOfUnloadableRefs(const absl::Status& status) {
   if (const auto detail = refs::RefFileDamageDetail(status)) {
+    if (detail->rule == refs::reftable::kFileIsMissing)
+      return MakeDamage(DamageKind::kMissing, detail->file);
     return FileDamage{detail->file, detail->line == 0
                                         ? detail->rule
                                         : absl::StrCat("line ", detail->line, ": ", detail->rule)};
@@ -41,6 +45,14 @@ absl::StatusOr<FileDamage> DamageOfUnloadableRefs(const absl::Status& status) {
 }
 
 }  // namespace
+
+std::optional<DamageKind> CompareItem(const InventoryItem& item, const FoundItem& found) {
+  if (found.size && *found.size != item.size) return DamageKind::kChanged;
+  if (found.mode && item.is_executable && !IsExecutable(*found.mode))
+    return DamageKind::kNotExecutable;
+  if (found.sha256 && *found.sha256 != item.sha256()) return DamageKind::kChanged;
+  return std::nullopt;
+}
 
 bool IsReadByComparison(absl::string_view path, const InventoryItem& item) {
   return !IsPackItem(path) && item.size <= kComparedContentBytesMax;
@@ -57,9 +69,8 @@ absl::StatusOr<std::vector<FileDamage>> CompareItems(storage::FileSystem& fs,
     const bool reads_content =
         IsReadByComparison(name, item) || (!is_pack && expected.suspects.contains(name));
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(name));
-    REPOTXN_ASSIGN_OR_RETURN(const char* const problem,
-                             ProblemOfItem(fs, path, item, reads_content));
-    if (problem != nullptr) damage.push_back({name, problem});
+    REPOTXN_ASSIGN_OR_RETURN(const auto kind, CompareItemOnDisk(fs, path, item, reads_content));
+    if (kind) damage.push_back(MakeDamage(*kind, name));
   }
   return damage;
 }
@@ -78,12 +89,13 @@ std::vector<FileDamage> CompareRefs(const refs::RefImage& image,
   }
   if (!damage.empty()) return damage;
   if (image.Find("HEAD").is_absent() && !expected.unwritten_refs.contains("HEAD")) {
-    return {{"HEAD", kItemIsMissing}};
+    return {MakeDamage(DamageKind::kMissing, "HEAD")};
   }
   const uint64_t count = expected.inventory.refs.count;
-  return {{kAllRefs, found.count == count
+  return {MakeDamage(DamageKind::kWrongRefs, kAllRefs,
+                     found.count == count
                          ? "have other values than were committed"
-                         : absl::StrCat("are ", found.count, ", but ", count, " were committed")}};
+                         : absl::StrCat("are ", found.count, ", but ", count, " were committed"))};
 }
 
 absl::StatusOr<ComparedDirectory> CompareDirectory(
@@ -118,7 +130,7 @@ absl::StatusOr<ComparedDirectory> CompareDirectory(
       return expected.unwritten_refs.contains(one.file) || expected.inventory.Find(one.file);
     });
     if (named.empty() && known.is_right && !changed.empty()) {
-      named.push_back({changed, kItemDiffers});
+      named.push_back(MakeDamage(DamageKind::kChanged, changed));
     }
     const std::string first = damage.front().file;
     if (first == kAllRefs && !named.empty()) damage.clear();
@@ -136,8 +148,7 @@ absl::Status NotCaughtUpError() {
 
 absl::Status BlockedError(const RepositoryId& id, const FileDamage& damage, bool is_replica) {
   return absl::DataLossError(absl::StrCat(
-      "repository is damaged: ", layout::RepositoryDirectory(id).text(), "/", damage.file, ": ",
-      damage.problem,
+      "repository is damaged: ", layout::RepositoryDirectory(id).text(), "/", DamageLine(damage),
       is_replica ? "; this node repairs it from the others: try again, or see `scrub status`"
                  : "; put the file back and run `scrub run`, restore the repository from a backup, "
                    "or accept the change with `verify --accept-",

@@ -8,6 +8,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -21,8 +22,6 @@
 
 namespace repotxn::txn {
 
-inline constexpr const char* kItemIsMissing = "file is missing";
-inline constexpr const char* kItemDiffers = "differs from what was committed";
 // Stands for the file in a finding that cannot name one.
 inline constexpr const char* kAllRefs = "refs";
 // This covers `config` and the usual hooks. Larger files are compared when they are read.
@@ -38,6 +37,15 @@ struct ExpectedDirectory {
   std::set<std::string> suspects = {};
   bool has_packs = true;  // False leaves them out.
 };
+
+// What is known of a file, on the disk or in a copy. What is unset is not compared.
+struct FoundItem {
+  std::optional<int64_t> size = std::nullopt;
+  std::optional<uint32_t> mode = std::nullopt;
+  std::optional<std::string> sha256 = std::nullopt;
+};
+// Returns what is wrong with the file, if anything. Scans and copies all judge by this.
+std::optional<DamageKind> CompareItem(const InventoryItem& item, const FoundItem& found);
 
 // Whether CompareItems() always compares the content of the item.
 bool IsReadByComparison(absl::string_view path, const InventoryItem& item);

@@ -42,9 +42,6 @@ using PackHold = std::shared_ptr<const void>;
 // The result satisfies IsEvicted(), unless it is OK.
 absl::Status MarkEvicted(absl::Status status);
 
-// How the problem of a finding of PackGate::CheckCopies() begins.
-inline constexpr const char* kCopyInBucket = "its copy in the bucket ";
-
 class PackGate {
  public:
   using Pacer = std::function<absl::Status(int64_t bytes)>;

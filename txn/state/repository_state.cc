@@ -10,6 +10,7 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
@@ -135,6 +136,7 @@ void RepositoryState::AnnounceVerdict() {
 }
 
 absl::Status RepositoryState::CheckAccess(Allowed wanted) {
+  if (inventories_ != nullptr && inventories_->options().before_first_use) inventories_->options().before_first_use(id_);
   const auto check = [&] {
     REPOTXN_RETURN_IF_ERROR(LoadInventory());
     if (access_.load() >= wanted) return absl::OkStatus();
@@ -239,7 +241,7 @@ absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const File
   if (found.content != nullptr && InventoryItem::OfContent(*found.content) == item) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   if (!inventories_->is_caught_up()) return NotCaughtUpError();
-  const FileDamage damage{std::string(path), found.content == nullptr ? kItemIsMissing : kItemDiffers};
+  const FileDamage damage = MakeDamage(found.content == nullptr ? DamageKind::kMissing : DamageKind::kChanged, path);
   const storage::MutexLock lock(&mutex_);
   inventory_.AddDamage(damage);
   AnnounceVerdict();

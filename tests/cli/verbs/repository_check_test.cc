@@ -10,6 +10,7 @@
 #include "gtest/gtest.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
+#include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/transaction.h"
 
@@ -98,12 +99,12 @@ TEST_F(RepositoryFilesCheckTest, TellsSymlinks) {
 }
 
 TEST_F(RepositoryFilesCheckTest, GivesDamageTheNameOfItsCheck) {
-  const auto line = [&](const std::string& file, const std::string& problem) {
-    const Finding finding = FindingOf({file, problem}, row_.id, "demo", "deleted");
+  const auto line = [&](const std::string& file, const std::string& problem, DamageKind kind = DamageKind::kOther) {
+    const Finding finding = FindingOf(MakeDamage(kind, file, problem), row_.id, "demo", "deleted");
     return absl::StrCat(finding.check, "|", finding.subject, "|", finding.text);
   };
   const std::string directory = txn::layout::RepositoryDirectory(row_.id).text();
-  EXPECT_EQ(line("config", "file is missing"), "checksums|demo|config is missing");
+  EXPECT_EQ(line("config", "", DamageKind::kMissing), "checksums|demo|config is missing");
   EXPECT_EQ(line("HEAD", "I/O error"), "checksums|demo|HEAD: I/O error");
   EXPECT_EQ(line("objects", "missing blob 01"), "fsck|demo|missing blob 01");
   EXPECT_EQ(line("refs", "x"), "refs|demo|x");

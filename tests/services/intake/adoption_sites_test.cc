@@ -27,7 +27,8 @@ std::map<std::string, std::string> SiteVerdicts(const std::vector<txn::AdoptionR
       EXPECT_TRUE(!txn::RemedyFor(refusal).empty() || absl::StrContains(refusal.reason, "; "));
     }
     for (const auto* findings : {&report.refusals, &report.set_aside, &report.notes}) {
-      for (const auto& [path, reason] : *findings) absl::StrAppend(&text, path, ": ", reason, "\n");
+      for (const auto& [path, reason, kind] : *findings)
+        absl::StrAppend(&text, path, ": ", reason, "\n");
     }
   }
   return verdicts;

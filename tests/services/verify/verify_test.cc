@@ -124,6 +124,23 @@ TEST_F(VerifyTest, FindsDamageOpenAndClosed) {
   EXPECT_THAT(found_in(txn::VerifyStore(root()).value()), ::testing::IsSupersetOf(expected));
 }
 
+TEST_F(VerifyTest, AScrubWritesTheAlternatesAgain) {
+  for (const char* harm : {"rm", ": >", "echo /srv/elsewhere/objects >"}) {
+    site_.git().Run(absl::StrCat(harm, " store/repositories/fork.git/objects/info/alternates"));
+    ASSERT_OK_AND_ASSIGN(const txn::ScrubReport report, store().Scrub({}));
+    EXPECT_EQ(report.files_repaired, 1) << harm;
+    EXPECT_EQ(FindingLines(store().Verify({})), "") << harm;
+  }
+}
+
+TEST_F(VerifyTest, FirstUseWritesTheAlternatesAgain) {
+  site_.Close();
+  site_.git().Run("rm store/repositories/fork.git/objects/info/alternates");
+  site_.Open(GitStore::Options());
+  Do([&](txn::Transaction& txn) { return txn.ReadRef(fork_, refs::RefName::Head()).status(); });
+  EXPECT_EQ(FindingLines(store().Verify({})), "");
+}
+
 TEST_F(VerifyTest, NamesEveryFileThatAScrubNames) {
   Do([&](txn::Transaction& txn) {
     REPOTXN_RETURN_IF_ERROR(txn.PutFile(pool_, "large", {std::string(2 << 20, 'x')}));
