@@ -88,7 +88,7 @@ repotxn_library(protocol DEPS txn LINK ZLIB::ZLIB)
 if(REPOTXN_CLUSTER)
   repotxn_library(cluster DEPS txn COLD cluster/base cluster/health
     LINK repotxn_cluster_grpc $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
-  repotxn_grpc(cluster etcd.proto peer.proto)
+  repotxn_grpc(cluster etcd.proto peer.proto promise.proto)
 endif()
 include(cmake/c_library.cmake)
 if(REPOTXN_PROGRAMS)

@@ -13,6 +13,7 @@
 #ifndef REPOTXN_CLUSTER_READ_INDEX_H_
 #define REPOTXN_CLUSTER_READ_INDEX_H_
 
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -42,6 +43,11 @@ class ReadIndex {
   // are asked while the members are unknown. The pointers must outlive this object.
   ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
             std::vector<wal::NodeName> nodes, absl::Duration lease);
+  // Confirms no position below `known`, which returns an entry that another node has committed. It
+  // is called on this object's threads, before each read of the head.
+  ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
+            std::vector<wal::NodeName> nodes, absl::Duration lease,
+            std::function<wal::Lsn()> known);
   // Waits for its calls to etcd and other nodes, which take at most about a lease.
   ~ReadIndex();
 

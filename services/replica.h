@@ -141,6 +141,10 @@ class Replica {
   absl::Status PrepareCut(const wal::LogPosition& last) { return before_cut_(last); }
   // The store calls it once, when it opens.
   void set_before_cut(std::function<absl::Status(const wal::LogPosition&)> callback) { before_cut_ = std::move(callback); }
+  // TakeOver() calls `callback` with the rows that its claim has left in the sequencer, and fails with its error before this node
+  // commits anything. It must not call this object. cluster::Node collects the members' promises there.
+  using ClaimCheck = std::function<absl::Status(const wal::ReplicaRecord&, const wal::LogHead&)>;
+  void SetClaimCheck(ClaimCheck callback) ABSL_LOCKS_EXCLUDED(role_mutex_);
 
   // Ends copies and comparisons whose peer has gone silent. The store calls it periodically.
   void EndSilentSessions();
@@ -182,6 +186,7 @@ class Replica {
   absl::flat_hash_map<TransactionId, uint64_t> unclaimed_ ABSL_GUARDED_BY(role_mutex_);
 
   std::function<absl::Status(const wal::LogPosition&)> before_cut_;
+  ClaimCheck claim_check_ ABSL_GUARDED_BY(role_mutex_);
 
   // Last, because they call this object on behalf of other nodes.
   std::unique_ptr<CopySource> copy_source_;

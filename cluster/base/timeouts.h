@@ -46,9 +46,9 @@ class Timeouts {
 
  private:
   static constexpr absl::Duration kMargin = absl::Milliseconds(250);
-  // Noticing (4), checking the rows (1), finishing a pull (2), claiming (1), catching up (1), and
-  // the other nodes reading the new record (1).
-  static constexpr int kTakeOverRoundTrips = 10;
+  // Noticing (4), checking the rows (1), finishing a pull (2), claiming (1), the members checking
+  // the claim (1), catching up (1), and the other nodes reading the new record (1).
+  static constexpr int kTakeOverRoundTrips = 11;
 
   absl::Duration lease_;
 };

@@ -1,17 +1,20 @@
 #include "cluster/node.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/etcd/disk_name.h"
 #include "cluster/etcd/etcd_sequencer.h"
+#include "cluster/health/epoch_promises.h"
 #include "cluster/health/etcd_binding.h"
 #include "cluster/health/etcd_upkeep.h"
 #include "cluster/health/fault_watch.h"
 #include "cluster/health/local_condition.h"
 #include "cluster/health/peer_hearsay.h"
+#include "cluster/health/peer_positions.h"
 #include "cluster/node/catch_up.h"
 #include "cluster/node/failover_watch.h"
 #include "cluster/node/member_upkeep.h"
@@ -25,6 +28,7 @@
 #include "cluster/node/surveyor.h"
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/owner_watch.h"
+#include "services/replica/promised_epoch.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
@@ -62,6 +66,7 @@ class Node::Impl {
     REPOTXN_ASSIGN_OR_RETURN(
         self_, NameOfDisk(file_system_.get(), sequencer_.get(), keys_, options_.self, storage::SystemRandom()));
     sequencer_->identity()->Bind(ReadEtcdBinding(*file_system_));
+    epochs_.SetPromised(txn::ReadPromisedEpoch(*file_system_).value_or(0));  // OpenStore() repairs or reports an error.
     REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     members_->Remember(ReadAddressBook(*file_system_));
@@ -80,6 +85,8 @@ class Node::Impl {
     condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
     faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
     binding_ = std::make_unique<EtcdBinding>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
+    promises_ = std::make_unique<EpochPromises>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
+    store_->replica()->SetClaimCheck(std::bind_front(&EpochPromises::Collect, promises_.get()));
     recovery_ = std::make_unique<Recovery>(store_->replica(), members_.get(), link_.get(), file_system_.get(), options_.names(),
                                            [this] { signal_.BeginAgain(); }, binding_.get());
     ownership_ = std::make_unique<Ownership>(options_, self_, store_.get(), sequencer_.get(), link_.get(), members_.get(),
@@ -100,7 +107,9 @@ class Node::Impl {
     });
     surveyor_ = std::make_unique<Surveyor>(store_->replica(), members_.get(), recovery_.get(), faults_.get(), sequencer_.get(),
                                            link_.get(), options_.lease, [this](NodeReport* report) { profile_.Describe(report); });
-    reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease);
+    positions_ = std::make_unique<PeerPositions>(store_->replica()->log(), link_.get());
+    reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease,
+                                         [this] { return positions_->Newest(); });
     hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
     rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), subscription_.get(), members_.get(), damage_.get(),
@@ -145,6 +154,7 @@ class Node::Impl {
     reads_->Stop();
     recovery_.reset();
     binding_.reset();
+    promises_->Stop();
     IgnoreBecause(members_->Withdraw(), "it lapses by itself");
     if (listing_) listing_->Stop();
     const absl::Status closed = store_->Close();
@@ -278,6 +288,7 @@ class Node::Impl {
       opened = txn::Store::Open(root, store_options, &replication_);
     }
     REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
+    REPOTXN_RETURN_IF_ERROR(RecallPromise(*file_system_, store_->replica()->log()));
     epochs_.Attach(store_->replica()->log());
     subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
       return sequencer_->Watch(range, kAnswerTimeout);
@@ -325,6 +336,8 @@ class Node::Impl {
   txn::Replication replication_;
   std::unique_ptr<txn::Store> store_;
   std::unique_ptr<LogSubscription> subscription_;
+  std::unique_ptr<EpochPromises> promises_;
+  std::unique_ptr<PeerPositions> positions_;
   std::unique_ptr<ReadIndex> reads_;
   std::unique_ptr<EtcdBinding> binding_;
   std::unique_ptr<Recovery> recovery_;

@@ -19,9 +19,15 @@ class PeerEpochs {
     log_ = log;
   }
 
+  // The epoch to tell while there is no log. A store takes payload before it is fully open.
+  void SetPromised(uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_) {
+    const storage::MutexLock lock(&mutex_);
+    promised_ = epoch;
+  }
+
   uint64_t own() ABSL_LOCKS_EXCLUDED(mutex_) {
     const storage::MutexLock lock(&mutex_);
-    return log_ != nullptr ? log_->newest_epoch() : 0;
+    return log_ != nullptr ? log_->newest_epoch() : promised_;
   }
 
   void Hear(const wal::NodeName& node, uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_) {
@@ -35,6 +41,7 @@ class PeerEpochs {
  private:
   storage::Mutex mutex_{storage::MutexRank::kMetadata};
   wal::SequencedReplicator* log_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  uint64_t promised_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace repotxn::cluster

@@ -54,12 +54,13 @@ struct IndexSource {
 class ReadIndex::Impl {
  public:
   Impl(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
-       std::vector<wal::NodeName> nodes, absl::Duration lease)
+       std::vector<wal::NodeName> nodes, absl::Duration lease, std::function<wal::Lsn()> known)
       : store_(store),
         replica_(store->replica()),
         sequencer_(sequencer),
         link_(link),
         nodes_(std::move(nodes)),
+        known_(std::move(known)),
         timeouts_(lease),
         // A latency of a third of the lease is not an outage.
         etcd_timeout_(std::min(lease, kDefaultLease) / 2 + absl::Milliseconds(100)) {
@@ -169,7 +170,8 @@ class ReadIndex::Impl {
   static Ticket TicketFor(IndexSource* source) { return {source, source->started + 1}; }
 
   static absl::Status Unconfirmed() {
-    return absl::UnavailableError("cannot confirm the newest entry: etcd does not answer");
+    return absl::UnavailableError(
+        "cannot confirm the newest entry: etcd does not answer, or has lost entries");
   }
 
   // Makes sure that a round that can answer `ticket` is running or will run.
@@ -252,8 +254,11 @@ class ReadIndex::Impl {
     }
   }
 
+  // An intact etcd has at least this entry from now on.
+  wal::Lsn NewestKnown() const { return std::max(known_(), store_->committed_lsn()); }
+
   absl::StatusOr<ReadPoint> ReadHead() {
-    const wal::Lsn local = store_->committed_lsn();
+    const wal::Lsn known = NewestKnown();
     REPOTXN_ASSIGN_OR_RETURN(
         const auto rows, sequencer_->Read({replica_->log()->keys().head(), "", 0}, etcd_timeout_));
     wal::LogHead head;
@@ -261,7 +266,7 @@ class ReadIndex::Impl {
       REPOTXN_ASSIGN_OR_RETURN(head, wal::DecodeHead(rows.front().value));
     }
     // After a restore from a backup, only the nodes know the newest entry.
-    if (head.position.lsn < local) return absl::DataLossError("etcd is behind this node");
+    if (head.position.lsn < known) return absl::DataLossError("etcd is behind the nodes");
     return ReadPoint{.lsn = head.position.lsn, .is_confirmed = true};
   }
 
@@ -271,6 +276,7 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<ReadPoint> AskPeer(const wal::NodeName& name) {
+    const wal::Lsn known = known_();
     const auto reply = link_->Call(name, kReadIndexMethod, "", {}, {}, PeerTimeout());
     if (absl::IsUnimplemented(reply.status())) {
       // An older node tells only how far it is.
@@ -285,7 +291,10 @@ class ReadIndex::Impl {
     if (!absl::SimpleAtoi(text, &lsn)) {
       return absl::DataLossError("invalid response from a node: expected an LSN");
     }
-    return ReadPoint{.lsn = wal::Lsn(lsn), .is_confirmed = is_confirmed, .source = name};
+    // That node may not know yet that etcd has lost entries.
+    return ReadPoint{.lsn = wal::Lsn(lsn),
+                     .is_confirmed = is_confirmed && wal::Lsn(lsn) >= known,
+                     .source = name};
   }
 
   absl::StatusOr<std::string> AnswerPeer() {
@@ -306,6 +315,7 @@ class ReadIndex::Impl {
   wal::Sequencer* const sequencer_;
   wal::PeerLink* const link_;
   const std::vector<wal::NodeName> nodes_;
+  const std::function<wal::Lsn()> known_;
   const Timeouts timeouts_;
   // Before the sequencer extends it for a long lease.
   const absl::Duration etcd_timeout_;
@@ -322,7 +332,12 @@ class ReadIndex::Impl {
 
 ReadIndex::ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
                      std::vector<wal::NodeName> nodes, absl::Duration lease)
-    : impl_(std::make_unique<Impl>(store, sequencer, link, std::move(nodes), lease)) {}
+    : ReadIndex(store, sequencer, link, std::move(nodes), lease, [] { return wal::Lsn(); }) {}
+ReadIndex::ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
+                     std::vector<wal::NodeName> nodes, absl::Duration lease,
+                     std::function<wal::Lsn()> known)
+    : impl_(std::make_unique<Impl>(store, sequencer, link, std::move(nodes), lease,
+                                   std::move(known))) {}
 ReadIndex::~ReadIndex() = default;
 
 absl::StatusOr<ReadPoint> ReadIndex::Locate(absl::Duration timeout) {

@@ -15,7 +15,6 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::string_view kChainMethod = "log.chain";
-constexpr absl::string_view kHistoryMethod = "log.history";
 constexpr absl::string_view kRestoreMethod = "log.restore";
 
 // A node that is held waits for what it has at the sequencer, and for payload on its way.
@@ -46,7 +45,7 @@ LogRestore::LogRestore(Replica* replica, wal::PeerLink* link) : replica_(replica
   };
   serve(kLogViewMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->View()); });
   serve(kLogHoldMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->Hold()); });
-  serve(kHistoryMethod, [this](const std::string&) { return replica_->log()->history().Encode(); });
+  serve(kLogHistoryMethod, [this](const std::string&) { return replica_->log()->history().Encode(); });
   serve(kChainMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
     if (header.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ChainChecksum chain, replica_->log()->ChainAt(wal::Lsn(wal::Load64(header, 0))));
@@ -69,7 +68,7 @@ LogRestore::~LogRestore() {
 
 std::set<std::string> LogRestore::Methods() {
   std::set<std::string> methods;
-  for (const absl::string_view method : {kLogViewMethod, kLogHoldMethod, kChainMethod, kHistoryMethod, kRestoreMethod}) {
+  for (const absl::string_view method : {kLogViewMethod, kLogHoldMethod, kChainMethod, kLogHistoryMethod, kRestoreMethod}) {
     methods.emplace(method);
   }
   return methods;
@@ -108,7 +107,7 @@ absl::StatusOr<wal::ComparedLog> LogRestore::LogOf(const wal::NodeName& node, co
     log.history = replica_->log()->history();
     return log;
   }
-  const absl::StatusOr<std::string> told = link_->Call(node, kHistoryMethod, "", {}, {}, kAnswerTimeout);
+  const absl::StatusOr<std::string> told = link_->Call(node, kLogHistoryMethod, "", {}, {}, kAnswerTimeout);
   // An earlier release keeps none.
   if (absl::IsUnimplemented(told.status())) return log;
   REPOTXN_RETURN_IF_ERROR(told.status());

@@ -151,6 +151,11 @@ absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
   return applied;
 }
 
+void Replica::SetClaimCheck(ClaimCheck callback) {
+  const storage::MutexLock role(&role_mutex_);
+  claim_check_ = std::move(callback);
+}
+
 absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaRecord>& judged) {
   // The claim compares the record, so reading it again would only cost a round trip.
   std::optional<wal::ReplicaRecord> record = judged;
@@ -160,6 +165,12 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
   for (int i = 0; i < kClaimsMax; ++i) {
     if (!record) return absl::FailedPreconditionError("store has no replicas yet");
     auto head = log_->Claim(*record);
+    if (head.ok() && claim_check_) {
+      // The log's own record may already be that of a concurrent read.
+      record->owner = log_->self();
+      ++record->epoch;
+      REPOTXN_RETURN_IF_ERROR(claim_check_(*record, *head));
+    }
     if (!absl::IsAborted(head.status())) return head;
     // Our own name in the record may be that of an earlier claim whose answer was lost, or of this node's life before: the next
     // epoch tells them apart.

@@ -16,6 +16,7 @@
 #include "services/replica/copy_repositories.h"
 #include "services/scan/disputes.h"
 #include "services/shared/consumer_backlog.h"
+#include "services/replica/promised_epoch.h"
 #include "storage/base/guarded_call.h"
 #include "storage/base/worker.h"
 #include "storage/kv/metadata_store.h"
@@ -115,9 +116,12 @@ class Receiver {
     const storage::StorePath log = layout::Staging() / "copied-log";
     REPOTXN_RETURN_IF_ERROR(BringConsumers(metadata.get(), witnesses, log));
     REPOTXN_RETURN_IF_ERROR(metadata->Close());
-    if (options.keeps_history) REPOTXN_RETURN_IF_ERROR(SaveHistory(*fs_, backup));
-    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));  // 3
-    REPOTXN_RETURN_IF_ERROR(fs_->Rename(rows, layout::Metadata()));
+    const auto replace_rows = [&]() -> absl::Status {
+      if (options.keeps_history) REPOTXN_RETURN_IF_ERROR(SaveHistory(*fs_, backup));
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));  // 3
+      return fs_->Rename(rows, layout::Metadata());
+    };
+    REPOTXN_RETURN_IF_ERROR(KeepPromiseWhile(*fs_, replace_rows));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Log()));
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(log, layout::Log()));
     return Finish();  // 4

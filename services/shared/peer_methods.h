@@ -8,6 +8,8 @@ namespace repotxn::txn {
 
 // Asks for a node's wal::ReplicaView. Every release answers it, so it also shows that a node is up.
 inline constexpr absl::string_view kLogViewMethod = "log.view";
+// Asks for a node's wal::LogHistory.
+inline constexpr absl::string_view kLogHistoryMethod = "log.history";
 
 }  // namespace repotxn::txn
 

@@ -9,11 +9,13 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/health/peer_positions.h"
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/replicas.h"
+#include "wal/format/era.h"
 #include "wal/replicated/replica_view.h"
 
 namespace repotxn::cluster {
@@ -85,6 +87,37 @@ TEST_F(ReadIndexTest, FindsTheNewestWriteThroughWhateverAnswers) {
   replicas_.engine().Reconnect("reader2");
   ASSERT_OK_AND_ASSIGN(const ReadPoint back, reader->Confirm(kIndexPatience));
   EXPECT_EQ(back.lsn, replicas_.world(0).store().committed_lsn());
+}
+
+TEST_F(ReadIndexTest, ConfirmsNothingWhileAPeerHasEntriesThatEtcdHasLost) {
+  Write();
+  ASSERT_OK(replicas_.FollowAll());
+  const auto backup = replicas_.engine().TakeBackup();
+  const wal::Lsn written = Write();
+  const auto intact = replicas_.engine().TakeBackup();
+  replicas_.engine().Restore(*backup);
+  const auto unaware = Index(1);
+  PeerPositions positions(replicas_.replica(2).log(), replicas_.link(2));
+  ReadIndex reader(&replicas_.world(2).store(), etcd_[2].get(), replicas_.link(2),
+                   replicas_.names(), absl::Seconds(3), [&] { return positions.Newest(); });
+  ASSERT_OK_AND_ASSIGN(const ReadPoint point, reader.Locate(kIndexPatience));
+  EXPECT_FALSE(point.is_confirmed);
+  EXPECT_EQ(point.lsn, written);
+
+  replicas_.engine().Restore(*intact);
+  ASSERT_OK_AND_ASSIGN(const ReadPoint restored, reader.Confirm(kIndexPatience));
+  EXPECT_EQ(restored.lsn, written);
+}
+
+TEST(NewestEntryTest, IsNotMissingOnceTheLogHasGoneOnWithoutIt) {
+  const NewestEntry entry{wal::Lsn(9), 3};
+  wal::ReplicaRecord record;
+  record.epoch = 4;
+  EXPECT_TRUE(entry.IsMissingFrom(record, {wal::Lsn(8), 3}));
+  EXPECT_FALSE(entry.IsMissingFrom(record, {wal::Lsn(9), 3}));
+  EXPECT_FALSE(entry.IsMissingFrom(record, {wal::Lsn(8), 4}));
+  record.epoch = wal::EpochOfNextEra(record.epoch, {});
+  EXPECT_FALSE(entry.IsMissingFrom(record, {wal::Lsn(8), 3}));
 }
 
 // Holds back the answer to its first read.
