@@ -97,6 +97,7 @@ TEST_F(ReadIndexTest, ConfirmsNothingWhileAPeerHasEntriesThatEtcdHasLost) {
   const auto intact = replicas_.engine().TakeBackup();
   replicas_.engine().Restore(*backup);
   const auto unaware = Index(1);
+  ASSERT_OK(replicas_.replica(2).log()->ReadRecord());
   PeerPositions positions(replicas_.replica(2).log(), replicas_.link(2));
   ReadIndex reader(&replicas_.world(2).store(), etcd_[2].get(), replicas_.link(2),
                    replicas_.names(), absl::Seconds(3), [&] { return positions.Newest(); });
