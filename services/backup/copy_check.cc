@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -14,11 +15,28 @@
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/layout.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn::backup {
+namespace {
+
+// Git needs the stubs of a reftable repository, which hold no refs and so are in no inventory.
+absl::StatusOr<std::vector<FileDamage>> FindDamagedStubs(RepositoryInspector& inspector,
+                                                         const RepositoryState& repository,
+                                                         const objects::ReadPacer& pacer) {
+  auto damage = FindRefStorageDamage(*inspector.state()->file_system(), repository.directory(),
+                                     repository.format());
+  if (damage.ok() && damage->empty()) return damage;
+  // A running migration looks the same, and the scan can tell.
+  damage = inspector.Scan(repository.id(), ScanDepth::kNames, pacer);
+  if (damage.ok()) std::erase_if(*damage, IsMendedByRestore);
+  return damage;
+}
+
+}  // namespace
 
 absl::Status CopyCheck::Begin() {
   REPOTXN_ASSIGN_OR_RETURN(scrubbed_, ScrubRecords(state_->metadata()).LoadDamage());
@@ -91,7 +109,9 @@ void CopyCheck::NoteShared(int64_t size) {
 absl::Status CopyCheck::Leave(CopyView& view) {
   absl::Status checked;
   if (inventory_) {
-    const auto damage = repository_->CompareWithInventory();
+    auto damage = repository_->CompareWithInventory();
+    if (damage.ok() && damage->empty() && has_linked_files_)
+      damage = FindDamagedStubs(inspector_, *repository_, pacer_);
     checked = damage.status();
     if (damage.ok() && !damage->empty()) damaged_.emplace(id_, damage->front().file);
     // The comparison cannot see what a repair replaced after it was copied.

@@ -11,6 +11,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
 #include "txn/apply/copy_view.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 #include "txn/state/evictable_file_system.h"
 #include "txn/state/inventory_check.h"
@@ -101,6 +102,9 @@ absl::StatusOr<bool> ArrivingRepository::IsSound(wal::Lsn newest) {
     return false;
   if (newest <= expected_.inventory.lsn && !CompareRefs(**image, {expected_.inventory}).empty())
     return false;
+  const auto of_stubs = FindRefStorageDamage(*fs_, directory_, expected_.format);
+  if (!of_stubs.ok() && !IndicatesDamage(of_stubs.status())) return of_stubs.status();
+  if (!of_stubs.ok() || !of_stubs->empty()) return false;
   return ListsPools(*fs_, directory_, expected_.id, expected_.pools);
 }
 

@@ -136,6 +136,11 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
 absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CompareWithRecords(
     RepositoryState* state, const objects::ReadPacer& pacer) {
   REPOTXN_ASSIGN_OR_RETURN(Damage damage, state->CompareWithInventory());
+  // One that is set aside may be between two ref formats.
+  if (damage.empty() && state->fault().ok()) {
+    REPOTXN_ASSIGN_OR_RETURN(damage,
+                             FindRefStorageDamage(*fs_, state->directory(), state->format()));
+  }
   if (!damage.empty()) return damage;
   REPOTXN_ASSIGN_OR_RETURN(damage, FindCorruptFiles(state, pacer));
   // Files that the inventory does not name are derived or left over.

@@ -125,6 +125,7 @@ TEST_F(VerifyTest, FindsDamageOpenAndClosed) {
 }
 
 TEST_F(VerifyTest, AScrubWritesTheAlternatesAgain) {
+  ASSERT_OK(store().Checkpoint());
   for (const char* harm : {"rm", ": >", "echo /srv/elsewhere/objects >"}) {
     site_.git().Run(absl::StrCat(harm, " store/repositories/fork.git/objects/info/alternates"));
     ASSERT_OK_AND_ASSIGN(const txn::ScrubReport report, store().Scrub({}));
