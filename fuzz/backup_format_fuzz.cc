@@ -29,6 +29,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   CheckBackupRoundTrip(bytes, backup::DecodeSegment(bytes), backup::EncodeSegment);
   CheckBackupRoundTrip(bytes, backup::DecodeChunkRef(bytes), backup::EncodeChunkRef);
   CheckBackupRoundTrip(bytes, backup::DecodeBackupStatus(bytes), backup::EncodeBackupStatus);
+  CheckBackupRoundTrip(bytes, backup::DecodeBackupLedger(bytes), backup::EncodeBackupLedger);
   const auto item = backup::DecodeItem(bytes);
   CheckBackupRoundTrip(bytes, item, backup::EncodeItem);
   if (item.ok() && !item->file.path.IsWithin(repotxn::txn::layout::Repositories())) std::abort();
@@ -40,6 +41,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (name && backup::SegmentPath({}, *name).Name() != bytes) std::abort();
   const auto id = backup::ParseDescriptorName(bytes);
   if (id && backup::DescriptorPath(*id).Name() != bytes) std::abort();
+  const auto note = backup::ParseHistoryNoteName(bytes);
+  if (note && backup::HistoryNotePath(*note).Name() != bytes) std::abort();
   const auto purpose = backup::ParseSessionName(bytes);
   if (purpose && backup::NewSessionName(*purpose).size() != size) std::abort();
   const auto claim = backup::ParseClaimName(bytes);

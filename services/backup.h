@@ -69,6 +69,11 @@ struct CreateBackupOptions {
   // Reads and writes everything again, and shares no data with earlier backups.
   bool full = false;
   BackupControl control{};
+  // Abandons the histories that other copies of this store have written to the directory.
+  bool supersede = false;
+  // The caller has confirmed that this node has every commit of its cluster. Otherwise a follower
+  // without any entry is taken to be waiting for the store.
+  bool is_caught_up = false;
 };
 
 // Entries from `first` to `last` that the archive lacks.
@@ -115,6 +120,8 @@ struct BackupStatus {
   bool is_overdue = false;
   // Empty, or why the bucket did not answer. The fields above are then from an earlier look.
   std::string unreachable{};
+  // Empty, or how the histories differ that copies of this store have written to the directory.
+  std::string diverged{};
 };
 
 // The part of a store that writes backups; see Store::backups().
@@ -131,8 +138,10 @@ class Backups {
   //   kDataLoss         a repository is missing or damaged, or was not copied as its inventory
   //                     describes it. The backup is written all the same, with
   //                     BackupInfo::damaged_source set, and never displaces a good one in pruning.
-  //   kAborted          repositories were adopted during each of several attempts.
-  //   kUnavailable      the store is closing, or the directory is being pruned.
+  //   kAborted          repositories were adopted during each of several attempts, or a copy that
+  //                     was to be superseded is still writing.
+  //   kUnavailable      the store is closing, the directory is being pruned, or this cluster node
+  //                     does not have the store yet.
   virtual absl::StatusOr<BackupInfo> Create(const std::string& directory,
                                             const CreateBackupOptions& options) = 0;
   virtual absl::StatusOr<BackupInfo> Create(storage::FileSystem* directory,
@@ -158,6 +167,10 @@ class Backups {
   // is overdue; zero means never. Without this call, or with an empty path, that directory is the
   // one of the archive. The store looks at it in the background, for Status() and CheckHealth().
   virtual void Watch(const std::string& /*directory*/, absl::Duration /*age_max*/) {}
+
+  // Looks for what another copy of this store has written to `directory`, and notes it there,
+  // durably, for verifying, pruning and restoring. Create() and the background look do that too.
+  virtual absl::Status CompareHistory(const std::string& /*directory*/) { return absl::OkStatus(); }
 };
 
 // Every LSN from `first` to `last` can be restored.
@@ -167,12 +180,23 @@ struct RestorableRange {
   absl::Time first_time, last_time;
 };
 
+// One of several histories of an incarnation. They arise if a disk image of a store is started, or
+// the store is set back. Backups that no archive links are each listed as a history.
+struct BackupHistory {
+  std::string name;  // For RestoreOptions::history.
+  StoreId incarnation;
+  wal::Lsn last;
+  absl::Time last_time;
+  bool is_abandoned = false;  // See CreateBackupOptions::supersede.
+};
+
 struct BackupListing {
   std::vector<BackupInfo> backups;      // Oldest first.
   std::vector<RestorableRange> ranges;  // Oldest first.
   std::vector<ArchiveGap> gaps;
   // Files that cannot be read, each as "name: reason".
   std::vector<std::string> problems;
+  std::vector<BackupHistory> histories{};  // Empty if each incarnation has only one.
 };
 
 // Reads the descriptions of backups and archive files, and checks that the files they need exist
@@ -200,7 +224,8 @@ struct BackupVerifyReport {
 
 // Reads and checks every byte. Damage is a finding, not an error. If the directory is writable,
 // damaged files are marked, so that the next backup does not rely on them. It is also a finding if
-// the newest state has a repository that is damaged in every backup that leads there.
+// the newest state has a repository that is damaged in every backup that leads there, or if the
+// current incarnation has several histories.
 absl::StatusOr<BackupVerifyReport> VerifyBackups(const std::string& directory,
                                                  const BackupControl& control);
 absl::StatusOr<BackupVerifyReport> VerifyBackups(storage::FileSystem* directory,
@@ -221,13 +246,15 @@ struct PruneBackupsReport {
   std::vector<BackupInfo> removed, kept;
   int64_t files_removed = 0;
   int64_t bytes_freed = 0;
+  std::vector<std::string> warnings{};
 };
 
 // Removes backups, the data that only they need, the archive before the oldest remaining backup,
 // and the leftovers of killed runs. Without a rule it keeps every backup.
 //
 // Errors: kInvalidArgument a bad rule; kUnavailable a backup, restore or prune is using the
-// directory; kDataLoss the newest backup that would remain is damaged, and nothing was removed.
+// directory; kDataLoss the newest backup that would remain is damaged, and nothing was removed;
+// kFailedPrecondition an incarnation that is in use has several histories.
 absl::StatusOr<PruneBackupsReport> PruneBackups(const std::string& directory,
                                                 const PruneBackupsOptions& options);
 absl::StatusOr<PruneBackupsReport> PruneBackups(storage::FileSystem* directory,
@@ -262,6 +289,9 @@ struct RestoreOptions {
   // one repository's. The store has that bucket attached. It may be the one that the source used,
   // whose objects are left alone. Otherwise the store has all its packs, and no bucket.
   BucketCacheOptions bucket{};
+  // A BackupHistory::name. Without it, a point at which histories differ is kFailedPrecondition,
+  // unless `backup` belongs to only one of them.
+  std::string history{};
 };
 
 struct RestoredRepository {

@@ -58,10 +58,19 @@ Json BackupResultJson(const txn::BackupListing& listing) {
                       {"first_time", ExactBackupTime(range.first_time)},
                       {"last_time", ExactBackupTime(range.last_time)}});
   }
+  Json histories = Json::array();
+  for (const txn::BackupHistory& history : listing.histories) {
+    histories.push_back({{"name", history.name},
+                         {"incarnation", history.incarnation.ToHex()},
+                         {"last_lsn", history.last.value()},
+                         {"last_time", ExactBackupTime(history.last_time)},
+                         {"abandoned", history.is_abandoned}});
+  }
   return {{"backups", BackupsJson(listing.backups)},
           {"ranges", ranges},
           {"gaps", ArchiveGapsJson(listing.gaps)},
-          {"problems", listing.problems}};
+          {"problems", listing.problems},
+          {"histories", histories}};
 }
 
 Json BackupResultJson(const std::vector<txn::RepositorySpan>& spans) {
@@ -98,7 +107,8 @@ Json BackupResultJson(const txn::PruneBackupsReport& report) {
   return {{"removed", BackupsJson(report.removed)},
           {"kept", BackupsJson(report.kept)},
           {"files_removed", report.files_removed},
-          {"bytes_freed", report.bytes_freed}};
+          {"bytes_freed", report.bytes_freed},
+          {"warnings", report.warnings}};
 }
 
 Json BackupResultJson(const txn::RestoreReport& report) {

@@ -58,6 +58,7 @@ absl::StatusOr<txn::RestoreOptions> RestorePointOf(JsonFields& fields, const Cal
   txn::RestoreOptions options;
   options.control = BackupControlOf(call);
   REPOTXN_ASSIGN_OR_RETURN(options.backup, fields.StringOr("backup", ""));
+  REPOTXN_ASSIGN_OR_RETURN(options.history, fields.StringOr("history", ""));
   // An LSN may be written as a number.
   const absl::StatusOr<std::optional<int64_t>> number = fields.OptionalInteger("at");
   if (number.ok() && !*number) return options;
@@ -100,10 +101,11 @@ bool IsBackupRoot(const BackupHost& host, const std::string& name) {
 }
 
 // With `scratch`, it also restores the directory there.
-absl::StatusOr<txn::BackupProof> VerifyBackupDirectory(const BackupHost& host, const Call& call,
-                                                       const std::string& name,
+absl::StatusOr<txn::BackupProof> VerifyBackupDirectory(txn::Store* store, const BackupHost& host,
+                                                       const Call& call, const std::string& name,
                                                        const std::optional<std::string>& scratch) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, ExistingBackupDirectory(host, name));
+  if (store != nullptr) REPOTXN_RETURN_IF_ERROR(store->backups()->CompareHistory(directory));
   txn::BackupProof proof;
   if (scratch) {
     REPOTXN_ASSIGN_OR_RETURN(proof, txn::ProveBackups(directory, *scratch, BackupControlOf(call)));
@@ -256,12 +258,14 @@ absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& hos
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
   REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
   REPOTXN_ASSIGN_OR_RETURN(const bool full, fields.BoolOr("full", false));
+  REPOTXN_ASSIGN_OR_RETURN(const bool supersede, fields.BoolOr("supersede", false));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, host.paths.Resolve(name, "directory"));
   Json warnings = CatchUpWithCluster(host);
-  REPOTXN_ASSIGN_OR_RETURN(
-      Reply reply,
-      BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201));
+  const txn::CreateBackupOptions options = {full, BackupControlOf(call), supersede,
+                                            host.catch_up && warnings.empty()};
+  REPOTXN_ASSIGN_OR_RETURN(Reply reply,
+                           BackupReply(store->backups()->Create(directory, options), 201));
   if (store->backups()->Status().is_archiving) {
     // A copy of the directory that is made next then has every entry up to the backup.
     ArchiveOrWarn(*store, warnings);
@@ -269,6 +273,8 @@ absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& hos
       warnings.push_back("the archive extends only the backups in --backup-directory itself");
     }
   }
+  const std::string diverged = store->backups()->Status().diverged;
+  if (!diverged.empty()) warnings.push_back(diverged);
   reply.body["directory"] = directory;
   reply.body["warnings"] = std::move(warnings);
   return reply;
@@ -302,7 +308,7 @@ absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& hos
     return store != nullptr && IsBackupRoot(host, name) && !store->backups()->Status().archive_gap;
   };
   const bool hid_gaps = hides_gaps();
-  auto proof = VerifyBackupDirectory(host, call, name, scratch);
+  auto proof = VerifyBackupDirectory(store, host, call, name, scratch);
   if (proof.ok() && proof->verified.ok() && hid_gaps && hides_gaps()) {
     AddUnreportedGaps(store->incarnation(), proof->verified);
   }
@@ -342,6 +348,7 @@ absl::StatusOr<Reply> ServeBackupPrune(txn::Store* store, const BackupHost& host
   // A server that has restarted on an empty disk must not prune the backups of the lost store.
   if (store != nullptr) {
     REPOTXN_RETURN_IF_ERROR(store->backups()->CheckOwnsDirectory(directory));
+    REPOTXN_RETURN_IF_ERROR(store->backups()->CompareHistory(directory));
     options.own_incarnation = store->incarnation();
   }
   REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::PruneBackups(directory, options)));
@@ -367,6 +374,10 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
   }
   if (store != nullptr) point.own_incarnation = store->incarnation();
   const Json warnings = CatchUpArchive(store, host);
+  if (store != nullptr && point.history.empty() && point.backup.empty() &&
+      IsBackupRoot(host, directory)) {
+    REPOTXN_RETURN_IF_ERROR(store->backups()->CompareHistory(directory));
+  }
   if (target) {
     const absl::StatusOr<std::string> root = host.paths.ResolveOnDisk(*target, "target");
     if (!root.ok()) {

@@ -178,7 +178,7 @@ ShapeTable BucketShapes() {
 }
 
 ShapeTable BackupAndClusterShapes() {
-  const std::string listing = "backups:[{}] ranges:[{}] gaps:[any] problems:[any] ";
+  const std::string listing = "backups:[{}] ranges:[{}] gaps:[any] problems:[any] histories:[any] ";
   const std::string restored = "outcome path id lsn:int position refs:int objects:int notes:[any] ";
   return {
       {"GET backups", {"listBackups", listing + "repositories:[{}]"}},
@@ -186,16 +186,17 @@ ShapeTable BackupAndClusterShapes() {
        {"createBackup",
         "id! incarnation lsn:int position time files:int bytes:int bytes_written:int directory "
         "warnings:[string]",
-        "directory full:bool"}},
+        "directory full:bool supersede:bool"}},
       {"POST backups/verify",
        {"verifyBackups", listing + "ok!:bool files:int bytes:int findings:[any] restored:{}",
         "directory restore:bool scratch"}},
       {"POST backups/prune",
-       {"pruneBackups", "removed:[{}] kept:[{}] files_removed:int bytes_freed:int dry_run:bool",
+       {"pruneBackups",
+        "removed:[{}] kept:[{}] files_removed:int bytes_freed:int dry_run:bool warnings:[string]",
         "directory keep:int keep_seconds:int dry_run:bool"}},
       {"POST backups/restore",
        {"restoreBackup", restored + "source:{} incarnation ok:bool dry_run:bool",
-        "directory at:any backup dry_run:bool repository to target allow_damaged:bool"}},
+        "directory at:any backup history dry_run:bool repository to target allow_damaged:bool"}},
       {"POST backups/receive", {"receiveRestoredRepository", restored}},
       {"GET cluster", {"listNodes", ""}},
       {"GET cluster/status", {"getClusterStatus", ""}},

@@ -48,7 +48,9 @@ absl::StatusOr<admin::Call> BackupPost(const std::string& path, const AdminArgum
 }
 
 absl::StatusOr<admin::Call> BackupCreateCall(const AdminArguments& arguments) {
-  return BackupPost("backups", arguments, {{"full", arguments.options.contains("full")}});
+  Json body = {{"full", arguments.options.contains("full")}};
+  if (arguments.options.contains("supersede")) body["supersede"] = true;
+  return BackupPost("backups", arguments, std::move(body));
 }
 
 absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
@@ -92,7 +94,7 @@ absl::StatusOr<admin::Call> BackupPruneCall(const AdminArguments& arguments) {
 
 absl::StatusOr<admin::Call> BackupRestoreCall(const AdminArguments& arguments) {
   Json body = Json::object();
-  for (const char* const name : {"backup", "repository"}) {
+  for (const char* const name : {"backup", "history", "repository"}) {
     if (arguments.options.contains(name)) body[name] = arguments.Option(name);
   }
   if (arguments.options.contains("dry-run")) body["dry_run"] = true;
@@ -266,7 +268,7 @@ std::string BackupLsnRange(const Json& range) {
 }
 
 void WriteBackupWarnings(const Json& body, std::ostream& out) {
-  for (const Json& warning : body.at("warnings")) {
+  for (const Json& warning : body.value("warnings", Json::array())) {
     out << "warning: " << PrintableValue(warning) << "\n";
   }
 }
@@ -309,6 +311,11 @@ void WriteBackupListing(const Json& body, std::ostream& out) {
   }
   for (const Json& gap : body.at("gaps")) {
     out << "gap: " << BackupLsnRange(gap) << ": " << BackupField(gap, "reason") << line_end(gap);
+  }
+  for (const Json& history : body.value("histories", Json::array())) {
+    out << "history " << BackupField(history, "name") << "  to LSN "
+        << BackupField(history, "last_lsn") << "  " << BackupField(history, "last_time")
+        << (history.at("abandoned").get<bool>() ? "  abandoned" : "") << line_end(history);
   }
   for (const Json& span : body.value("repositories", Json::array())) {
     out << "repository " << BackupField(span, "path") << "  " << BackupField(span, "id") << "  "
@@ -353,6 +360,7 @@ void WriteBackupsPruned(const Json& body, std::ostream& out) {
   }
   out << "backups kept: " << body.at("kept").size() << "; "
       << (is_dry_run ? "would free " : "freed ") << BackupSize(body, "bytes_freed") << "\n";
+  WriteBackupWarnings(body, out);
 }
 
 void WriteBackupRestored(const Json& body, std::ostream& out) {
@@ -387,7 +395,7 @@ VerbGroup BackupVerbs() {
                   "write a backup to DIR; with --server, to its --backup-directory or below",
                   {"DIR"},
                   0,
-                  {"full"}},
+                  {"full", "supersede"}},
                  BackupCreateCall, WriteBackupCreated,
                  RunBackupVerb<admin::ServeBackupCreate, /*kNeedsStore=*/true>,
                  VerbTarget::kStoreOrServer),
@@ -403,12 +411,13 @@ VerbGroup BackupVerbs() {
                   0,
                   {"restore", "scratch"}},
                  BackupVerifyCall, WriteBackupFindings, RunBackupVerb<admin::ServeBackupVerify>),
-      BackupVerb({{"backup", "restore"},
-                  "restore the store to the new directory TARGET, or one --repository into a store",
-                  {"DIR", "TARGET"},
-                  0,
-                  {"at", "backup", "repository", "to", "dry-run", "allow-damaged", "bucket"}},
-                 BackupRestoreCall, WriteBackupRestored, RunBackupRestore),
+      BackupVerb(
+          {{"backup", "restore"},
+           "restore the store to the new directory TARGET, or one --repository into a store",
+           {"DIR", "TARGET"},
+           0,
+           {"at", "backup", "repository", "to", "dry-run", "allow-damaged", "bucket", "history"}},
+          BackupRestoreCall, WriteBackupRestored, RunBackupRestore),
       BackupVerb({{"backup", "prune"},
                   "remove old backups and the data that only they need",
                   {"DIR"},
@@ -422,12 +431,14 @@ VerbGroup BackupVerbs() {
            {"backup", "ID", "the backup to restore, or with --at to start from"},
            {"bucket", "URL", "put the packs in this bucket, so that TARGET needs no room for them"},
            {"full", "", "copy everything again and share no data with earlier backups"},
+           {"history", "NAME", "the history to restore, if `backup list` shows several"},
            {"keep", "N", "keep the newest N backups"},
            {"keep-within", "TIME", "keep what is needed to restore the last TIME, such as 30d"},
            {"repositories", "", "also list each repository and the LSNs that have it"},
            {"repository", "PATH", "restore only the repository that had this path"},
            {"restore", "", "also restore the newest state to scratch space, and verify it"},
            {"scratch", "DIR", "the directory for that scratch space"},
+           {"supersede", "", "abandon what other copies of this store have written to DIR"},
            {"to", "NEW-PATH", "give the restored repository another path"}}};
 }
 

@@ -310,6 +310,7 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
       {"backup_missing", "gauge", "1 if the backup directory has no backup to restore from.", number(!status.missing_backup.empty())},
       {"backup_overdue", "gauge", "1 if the newest backup is older than --backup-max-age.", number(status.is_overdue)},
       {"backup_displaced", "gauge", "1 if restores take the history of another incarnation.", number(status.displaced_by.has_value())},
+      {"backup_diverged", "gauge", "1 if copies of the store have written different histories.", number(!status.diverged.empty())},
       {"backup_failing", "gauge", "1 if the last attempt to back up failed.", number(!status.last_error.empty())},
       {"backup_failures_total", "counter", "Backups that failed.", number(status.backups_failed)},
       {"backup_verify_failing", "gauge", "1 if the last verification of the backup directory failed.", number(!status.verify_error.empty())},

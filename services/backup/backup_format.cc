@@ -4,6 +4,7 @@
 #include <cstring>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -209,6 +210,12 @@ void StatusFields(auto& io, auto& status) {
   io.Time(status.verify_time);
 }
 
+void LedgerFields(auto& io, auto& ledger) {
+  io.Id(ledger.incarnation);
+  io.Lsn(ledger.complete_after);
+  io.List(ledger.positions, [&io](auto& position) { PositionFields(io, position); });
+}
+
 uint64_t FrameChecksum(FileId file, int64_t offset, absl::string_view content) {
   return storage::Xxh3Seeded(content, file + static_cast<uint64_t>(offset));
 }
@@ -384,6 +391,21 @@ absl::StatusOr<BackupStatus> DecodeBackupStatus(absl::string_view bytes) {
   return in.Finish(std::move(status), "backup status");
 }
 
+std::string EncodeBackupLedger(const BackupLedger& ledger) {
+  FieldWriter out;
+  out.Level(kBackupFormat);
+  LedgerFields(out, ledger);
+  return out.Take();
+}
+
+absl::StatusOr<BackupLedger> DecodeBackupLedger(absl::string_view bytes) {
+  FieldReader in(bytes);
+  REPOTXN_RETURN_IF_ERROR(in.ReadFormat());
+  BackupLedger ledger;
+  LedgerFields(in, ledger);
+  return in.Finish(std::move(ledger), "list of the store's backups");
+}
+
 std::string GapReasonText(GapReason reason) {
   switch (reason) {
     case GapReason::kAdoption:
@@ -419,6 +441,13 @@ storage::StorePath SegmentPath(const StoreId& incarnation, const SegmentName& na
   return BucketPath(incarnation, name.first) / SegmentNameText(name);
 }
 
+storage::StorePath HistoryNotePath(const HistoryNote& note) {
+  return BackupsDirectory() /
+         absl::StrCat(note.incarnation.ToHex(), "-", note.shared.value(), "-",
+                      note.position.lsn.value(), "-", note.position.chain.ToHex(),
+                      note.kind == HistoryNote::Kind::kSplit ? ".split" : ".abandoned");
+}
+
 std::optional<FileId> ParseFileId(absl::string_view text) {
   FileId id = 0;
   if (!absl::SimpleHexAtoi(text, &id) || FileIdText(id) != text) return std::nullopt;
@@ -443,6 +472,21 @@ std::optional<SegmentName> ParseSegmentName(absl::string_view name) {
   }
   const SegmentName parsed{wal::Lsn(first), wal::Lsn(last), ParseFileId(parts[2]).value_or(0)};
   return SegmentNameText(parsed) == name ? std::optional(parsed) : std::nullopt;
+}
+
+std::optional<HistoryNote> ParseHistoryNoteName(absl::string_view name) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(name, absl::ByAnyChar("-."));
+  uint64_t shared = 0, lsn = 0;
+  if (parts.size() != 5 || !absl::SimpleAtoi(parts[1], &shared) ||
+      !absl::SimpleAtoi(parts[2], &lsn) || std::max(shared, lsn) > kNumberMax) {
+    return std::nullopt;
+  }
+  const auto incarnation = StoreId::FromHex(parts[0]);
+  const auto chain = wal::ChainChecksum::FromBytes(absl::HexStringToBytes(parts[3]));
+  if (!incarnation.ok() || !chain.ok()) return std::nullopt;
+  const auto kind = parts[4] == "split" ? HistoryNote::Kind::kSplit : HistoryNote::Kind::kAbandoned;
+  const HistoryNote note{kind, *incarnation, wal::Lsn(shared), {wal::Lsn(lsn), *chain}};
+  return HistoryNotePath(note).Name() == name ? std::optional(note) : std::nullopt;
 }
 
 bool HasEarlierId(absl::string_view a, absl::string_view b) {

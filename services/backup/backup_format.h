@@ -2,6 +2,8 @@
 //
 //   store-<family>                          whose backups these are; empty
 //   backups/<id>.backup                     one frame with a Descriptor
+//   backups/<incarnation>-<shared LSN>-<LSN>-<chain>.split or .abandoned
+//                                           a HistoryNote, which released versions ignore; empty
 //   completed/<id>                          shows that the descriptor was written; empty
 //   data/<file id>.data                     frames, shared between backups
 //   archive/<incarnation>/<n>/<first LSN>-<last LSN>-<file id>.log
@@ -131,6 +133,25 @@ struct SegmentName {
   FileId id = 0;
 };
 
+// What a store has found out about the histories of its incarnation.
+struct HistoryNote {
+  enum class Kind : uint8_t {
+    kSplit,      // A store at `position` has seen another history than its own after `shared`.
+    kAbandoned,  // The entries after `shared` that lead to `position` were superseded.
+  };
+  Kind kind = Kind::kSplit;
+  StoreId incarnation;
+  wal::Lsn shared;
+  wal::LogPosition position;
+};
+
+// The row by which a store knows its own backups, in whichever directory they are.
+struct BackupLedger {
+  StoreId incarnation;
+  wal::Lsn complete_after;  // Backups up to this LSN may be missing from `positions`.
+  std::vector<wal::LogPosition> positions;
+};
+
 // Appends the header of a frame with `content` that will start at `offset`.
 void AppendFrameHeader(FileId file, int64_t offset, absl::string_view content, std::string* out);
 // Returns the content of `frame`, which must be exactly one frame.
@@ -151,6 +172,8 @@ absl::StatusOr<std::vector<SegmentMark>> DecodeSegmentMarks(absl::string_view by
 // The part of the status that a store keeps in a row.
 std::string EncodeBackupStatus(const BackupStatus& status);
 absl::StatusOr<BackupStatus> DecodeBackupStatus(absl::string_view bytes);
+std::string EncodeBackupLedger(const BackupLedger& ledger);
+absl::StatusOr<BackupLedger> DecodeBackupLedger(absl::string_view bytes);
 
 std::string GapReasonText(GapReason reason);
 
@@ -171,11 +194,13 @@ storage::StorePath DescriptorPath(absl::string_view id);
 storage::StorePath DataPath(FileId id);
 storage::StorePath BucketPath(const StoreId& incarnation, wal::Lsn lsn);
 storage::StorePath SegmentPath(const StoreId& incarnation, const SegmentName& name);
+storage::StorePath HistoryNotePath(const HistoryNote& note);
 // These return nothing for a name that the functions above do not produce.
 std::optional<FileId> ParseFileId(absl::string_view text);
 std::optional<FileId> ParseDataName(absl::string_view name);
 std::optional<std::string> ParseDescriptorName(absl::string_view name);
 std::optional<SegmentName> ParseSegmentName(absl::string_view name);
+std::optional<HistoryNote> ParseHistoryNoteName(absl::string_view name);
 // Whether the backup `a` was taken in an earlier second than `b`.
 bool HasEarlierId(absl::string_view a, absl::string_view b);
 

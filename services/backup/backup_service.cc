@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/backup_writer.h"
 #include "services/backup/directory_index.h"
+#include "services/backup/history_tree.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -39,8 +40,9 @@ BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* r
                              EntryApplier* applier, CommitPipeline* pipeline,
                              Checkpointer* checkpointer, ConsumerTable* positions)
     : source_(root, state, role, applier, pipeline, checkpointer, positions),
+      history_(&source_),
       archiver_(&source_),
-      watch_(&source_) {}
+      watch_(&source_, &history_) {}
 
 void BackupService::Start() {
   // The store has to open even on a full disk, so failures are only logged.
@@ -130,6 +132,13 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
     changed_.SignalAll();
   });
 
+  // The store of a new cluster is really empty. Only its owner passes the barrier.
+  if (source_.is_empty_node() && !options.is_caught_up &&
+      !(source_.is_replica() && source_.log()->ReadBarrier().ok())) {
+    return absl::UnavailableError(
+        "this node does not have the store yet; wait until it is ready, or ask another node");
+  }
+
   storage::CancellationSource either;
   const auto cancel = [&either] { either.request_stop(); };
   const std::stop_callback on_close(closing_.get_token(), cancel);
@@ -142,7 +151,13 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
       directory = opened.get();
     }
     REPOTXN_RETURN_IF_ERROR(source_.ClaimHistory(directory, is_requested).status());
-    return backup::WriteBackup(&source_, directory, limited);
+    REPOTXN_ASSIGN_OR_RETURN(BackupInfo info,
+                             backup::WriteBackup(&source_, &history_, directory, limited));
+    // No history is abandoned before the chosen one has a complete backup.
+    if (options.supersede && info.damaged_source.empty()) {
+      REPOTXN_RETURN_IF_ERROR(watch_.Supersede(directory));
+    }
+    return info;
   }();
 
   absl::Status status = written.status();
@@ -194,6 +209,12 @@ absl::Status BackupService::CheckOwnsDirectory(const std::string& directory) con
   return backup::CheckMayClaimDirectory(opened.get(), identity.family);
 }
 
+absl::Status BackupService::CompareHistory(const std::string& directory) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenBackupDirectory(directory, closing_.get_token()));
+  return history_.Compare(opened.get()).status();
+}
+
 void BackupService::SetArchiveFileSystem(storage::FileSystem* directory) {
   archive_file_system_.store(directory);
 }
@@ -215,6 +236,8 @@ absl::Status BackupService::ArchiveNow() {
 }
 
 absl::Status BackupService::Archive(bool is_last) {
+  // An empty node has no entry to archive, and must not claim the directory.
+  if (source_.is_empty_node()) return absl::OkStatus();
   const absl::Time now = source_.root()->clock()->Now();
   const auto directory = OpenArchive(is_last);
   absl::Status result = directory.status();
@@ -238,6 +261,7 @@ absl::Status BackupService::Archive(bool is_last) {
 void BackupService::LookAtDirectory(bool is_thorough) {
   const std::string path = watch_.directory();
   if (path.empty() || closing_.stop_requested()) return;
+  if (archiver_.TakeSuspicion()) watch_.Suspect();
   // Unlike OpenArchive(), this must not create a directory that is gone.
   watch_.Look(archive_file_system_.load() != nullptr
                   ? OpenArchive()
@@ -254,7 +278,7 @@ void BackupService::RunRound() {
   }
   const bool is_archived = is_archiving() && ArchiveNow().ok();
   LookAtDirectory(/*is_thorough=*/false);
-  if (!is_archived) return;
+  if (!is_archived || source_.is_empty_node()) return;
   {
     const storage::MutexLock lock(&mutex_);
     if (!archiver_.TakeInterruption() && now < check_start_at_) return;
@@ -273,8 +297,8 @@ absl::Status BackupService::EnsureStartingPoint() {
   REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(const auto directory, OpenArchive());
   {
-    REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                             DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kRecent));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto index, backup::LoadHistories(directory.get(), DirectoryIndex::Scope::kRecent));
     if (index.backups().empty()) {
       if (source_.status().last_backup) {
         storage::LogWarning("the archive cannot be restored, because its directory has no backup");
@@ -286,9 +310,11 @@ absl::Status BackupService::EnsureStartingPoint() {
     });
     for (const backup::Route& route : index.Routes()) {
       if (!has_catalogue || route.backup->info.incarnation != identity.incarnation) continue;
-      // A backup beyond the end of the log is from before the store was set back.
+      // A backup beyond the end of the log is from before the store was set back, unless
+      // this is a cluster node that is still catching up.
       const wal::Lsn start = route.backup->end.lsn;
-      if (start > held.lsn ? start <= source_.NewestStarted() : index.Reaches(route, held)) {
+      const bool is_to_come = start <= source_.NewestStarted() || !source_.is_only_copy();
+      if (start > held.lsn ? is_to_come : index.Reaches(route, held)) {
         return absl::OkStatus();
       }
     }

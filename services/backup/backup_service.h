@@ -49,6 +49,7 @@ class BackupService final : public Backups {
   absl::Status CheckOwnsDirectory(const std::string& directory) const override;
   BackupStatus Status() const override;
   void Watch(const std::string& directory, absl::Duration age_max) override;
+  absl::Status CompareHistory(const std::string& directory) override;
 
  private:
   bool is_archiving() const { return !source_.root()->options().archive_directory.empty(); }
@@ -68,6 +69,7 @@ class BackupService final : public Backups {
   absl::Status EnsureStartingPoint();
 
   backup::BackupSource source_;
+  backup::OwnHistory history_;
   backup::LogArchiver archiver_;
   backup::BackupWatch watch_;
   storage::CancellationSource closing_;

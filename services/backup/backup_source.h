@@ -50,6 +50,13 @@ class BackupSource {
         positions_(positions) {}
 
   absl::StatusOr<Identity> ReadIdentity() const;
+  bool is_replica() const { return role_->is_replica(); }
+  bool is_only_copy() const { return role_->is_only_copy(); }
+  // Whether this is a cluster node without any entry. It has the identity of the store, so a
+  // restore would take whatever it wrote for the store's newest state.
+  bool is_empty_node() const {
+    return !is_only_copy() && state_->committed_lsn() == wal::Lsn::Zero();
+  }
   // As OpenBackupDirectory(), but creates a missing path, no more readable than the store.
   // kInvalidArgument if it is inside the store.
   absl::StatusOr<std::unique_ptr<Directory>> OpenDirectory(

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/history_tree.h"
 #include "services/scan/copy_walk.h"
 #include "storage/status_macros.h"
 
@@ -45,7 +46,14 @@ void BackupWatch::Look(const absl::StatusOr<std::unique_ptr<Directory>>& opened,
   if (is_bucket && (!opened.ok() || !(*opened)->outage().ok()))
     return note_outage(content.status());
   Findings found = Judge(content);
-  if (content.ok() && content->has_start) {
+  if (const auto compared = content.ok() ? CompareIfDue(opened->get()) : absl::OkStatus();
+      !compared.ok()) {
+    if (is_bucket) return note_outage(compared);
+    found.missing = absl::StrCat("cannot confirm that ", directory(),
+                                 " has only this store's history: ", compared.message());
+  }
+  if (verdict_.split) found.diverged = DescribeSplit(*verdict_.split);
+  if (content.ok() && content->has_start && !source_->is_empty_node()) {
     const auto other = source_->ClaimHistory(opened->get(), /*insists=*/false);
     if (other.ok()) {
       found.displaced_by = *other;
@@ -60,6 +68,24 @@ void BackupWatch::Look(const absl::StatusOr<std::unique_ptr<Directory>>& opened,
   findings_ = std::move(found);
 }
 
+void BackupWatch::Suspect() {
+  const storage::MutexLock looking(&look_mutex_);
+  // A known split ends only when its note is removed, which each look notices.
+  if (!verdict_.split) verdict_.compare_again_at = wal::Lsn::Zero();
+}
+
+absl::Status BackupWatch::Supersede(Directory* directory) {
+  const storage::MutexLock looking(&look_mutex_);
+  return history_->Supersede(directory);
+}
+
+// Comparing reads the end of each recent segment, which is too much for every look.
+absl::Status BackupWatch::CompareIfDue(Directory* directory) {
+  if (source_->state()->committed_lsn() < verdict_.compare_again_at) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(verdict_, history_->Compare(directory));
+  return absl::OkStatus();
+}
+
 absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(Directory* directory,
                                                               bool is_thorough) {
   std::vector<std::string> names;
@@ -71,11 +97,12 @@ absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(Directory* directo
   // On a disk a bad verdict may come from a passing error, so only a good one is kept.
   const bool is_trusted = content_.has_start || directory->is_bucket();
   if (!is_thorough && is_trusted && names == names_ && now < read_again_at_) return content_;
+  if (names != names_) verdict_.compare_again_at = wal::Lsn::Zero();
   content_ = {};
   read_again_at_ = now;
   REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_->ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
+                           LoadHistories(directory, DirectoryIndex::Scope::kBackups));
   for (const Descriptor& backup : index.backups()) {
     const BackupInfo info = index.InfoOf(backup);
     const bool is_own = info.incarnation == identity.incarnation;
@@ -128,6 +155,7 @@ void BackupWatch::Describe(BackupStatus* status) const {
   const storage::MutexLock lock(&mutex_);
   status->missing_backup = findings_.missing;
   status->unreachable = findings_.unreachable;
+  status->diverged = findings_.diverged;
   status->awaits_first_backup = findings_.awaits_first;
   status->displaced_by = findings_.displaced_by;
   status->newest_backup_time = findings_.newest;

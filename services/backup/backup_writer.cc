@@ -386,14 +386,17 @@ absl::Status WriteDescriptor(Directory* directory, DirectorySession* session,
 
 }  // namespace
 
-absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, Directory* directory,
-                                       const CreateBackupOptions& options) {
+absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, OwnHistory* history,
+                                       Directory* directory, const CreateBackupOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const BackupSource::Identity identity, source->ReadIdentity());
   REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
   REPOTXN_ASSIGN_OR_RETURN(const auto session,
                            directory->Begin(DirectorySession::Purpose::kBackup));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
                            DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
+
+  // The directory has to show a split before it gets a backup that looks like the newest.
+  REPOTXN_RETURN_IF_ERROR(history->Compare(directory).status());
 
   const std::string hold = absl::StrCat(kBackupHoldPrefix, FileIdText(NewFileId()));
   REPOTXN_RETURN_IF_ERROR(source->checkpointer()->HoldLog(hold));
@@ -414,7 +417,13 @@ absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, Directory* director
   descriptor.info.id = MakeBackupId(descriptor.info.time, static_cast<uint32_t>(NewFileId() >> 32));
   descriptor.info.bytes_written += std::ssize(EncodeDescriptor(descriptor));
   descriptor.info.bytes_written += static_cast<int64_t>(kFrameHeaderBytes);
+  history->Remember(identity.incarnation, descriptor.end);
   REPOTXN_RETURN_IF_ERROR(WriteDescriptor(directory, session.get(), descriptor));
+  // Copies of a machine run their nightly jobs at the same time. The later one sees the other here.
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, directory->List(BackupsDirectory(), ""));
+  if (names.size() > index.backups().size() + index.notes().size() + 1) {
+    REPOTXN_RETURN_IF_ERROR(history->Compare(directory).status());
+  }
   return descriptor.info;
 }
 

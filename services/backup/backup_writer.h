@@ -6,12 +6,13 @@
 #include "services/backup.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/directory.h"
+#include "services/backup/own_history.h"
 
 namespace repotxn::txn::backup {
 
 // As Backups::Create(), except that damage in the store is only reported in the result.
-absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, Directory* directory,
-                                       const CreateBackupOptions& options);
+absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, OwnHistory* history,
+                                       Directory* directory, const CreateBackupOptions& options);
 
 }  // namespace repotxn::txn::backup
 

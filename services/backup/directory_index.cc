@@ -23,8 +23,7 @@ constexpr auto kSegmentFrameBytes = static_cast<int64_t>(kFrameHeaderBytes + kSe
 
 Extent MarksExtent(const SegmentFile& file) {
   const Segment& segment = file.segment;
-  const uint64_t entries = segment.last.lsn.value() - segment.before.lsn.value();
-  const uint64_t bytes = kFrameHeaderBytes + entries * kSegmentMarkBytes;
+  const uint64_t bytes = kFrameHeaderBytes + file.entries * kSegmentMarkBytes;
   return {file.name.id, segment.entry_bytes,
           segment.gap == GapReason::kNone ? static_cast<int64_t>(bytes) : 0};
 }
@@ -39,6 +38,7 @@ absl::Status ReadSegmentEnd(Directory* directory, const StoreId& incarnation, Se
   const absl::StatusOr<Segment> segment = DecodeSegment(bytes);
   REPOTXN_RETURN_IF_ERROR(AboutFile(file->path, segment.status()));
   file->segment = *segment;
+  file->entries = segment->last.lsn.value() - segment->before.lsn.value();
   if (segment->incarnation != incarnation || segment->before.lsn.Next() != file->name.first ||
       segment->last.lsn != file->name.last ||
       segment->entry_bytes + MarksExtent(*file).bytes != offset) {
@@ -112,6 +112,7 @@ absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(Directory* directory, Scope 
   REPOTXN_ASSIGN_OR_RETURN(names, directory->List(BackupsDirectory(), ""));
   for (const std::string& name : names) {
     if (const auto id = ParseDescriptorName(name)) ids.insert(*id);
+    if (const auto note = ParseHistoryNoteName(name)) index.notes_.push_back(*note);
   }
   // This listing also spares a bucket a request for the size of each file.
   REPOTXN_ASSIGN_OR_RETURN(names, directory->List(DataDirectory(), ""));
@@ -176,6 +177,31 @@ absl::Status DirectoryIndex::LoadArchive(Scope scope) {
     REPOTXN_RETURN_IF_ERROR(LoadSegmentFiles(directory_, incarnation, files));
   }
   return absl::OkStatus();
+}
+
+void DirectoryIndex::ExcludeBackups(absl::FunctionRef<bool(const Descriptor&)> excludes) {
+  for (Descriptor& backup : std::exchange(backups_, {})) {
+    auto& list = excludes(backup) ? excluded_backups_ : backups_;
+    list.push_back(std::move(backup));
+  }
+}
+
+void DirectoryIndex::ExcludeSegments(const StoreId& incarnation,
+                                     absl::FunctionRef<bool(SegmentFile&)> excludes) {
+  auto files = archive_.extract(incarnation);
+  if (files.empty()) return;
+  for (SegmentFile& file : files.mapped()) {
+    auto& list = excludes(file) ? excluded_segments_ : archive_[incarnation];
+    list.push_back(std::move(file));
+  }
+}
+
+bool DirectoryIndex::IsReplaced(const StoreId& incarnation) const {
+  if (backups_.empty()) return false;
+  const StoreId current = claims_.current().value_or(backups_.back().info.incarnation);
+  return current != incarnation && std::ranges::any_of(backups_, [&](const Descriptor& backup) {
+           return backup.info.incarnation == current;
+         });
 }
 
 bool DirectoryIndex::IsConfirmed(const Descriptor& backup) const {
@@ -319,6 +345,11 @@ std::vector<Route> DirectoryIndex::Routes() const {
 
 BackupListing DirectoryIndex::List() const {
   BackupListing listing;
+  listing.histories = abandoned_;
+  for (const HistorySplit& split : splits_) {
+    listing.histories.insert(listing.histories.end(), split.histories.begin(),
+                             split.histories.end());
+  }
   std::set<StoreId> backed_up;
   for (const Descriptor& backup : backups_) {
     listing.backups.push_back(InfoOf(backup));

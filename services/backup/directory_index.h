@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_format.h"
@@ -22,6 +23,8 @@ struct SegmentFile {
   SegmentName name;
   Segment segment;      // Valid if `problem` is empty.
   std::string problem;  // Begins with the path.
+  // In the file. `name` and `segment` end earlier if the rest belongs to an excluded history.
+  uint64_t entries = 0;
 
   bool has_entries() const { return problem.empty() && segment.gap == GapReason::kNone; }
 };
@@ -45,6 +48,14 @@ struct Obstacle {
   ArchiveGap gap;
   bool is_damage = false;  // A file that was written is missing or unreadable.
   bool has_file = false;
+};
+
+// An incarnation has several histories, and nobody has chosen one.
+struct HistorySplit {
+  StoreId incarnation;
+  wal::Lsn shared;        // They are the same up to here.
+  absl::Time first_time;  // Of the earliest entry or backup after that.
+  std::vector<BackupHistory> histories;
 };
 
 class DirectoryIndex {
@@ -73,6 +84,19 @@ class DirectoryIndex {
   bool IsConfirmed(const Descriptor& backup) const;
   bool has_several_families() const;
   const HistoryClaims& claims() const { return claims_; }
+  const std::vector<HistoryNote>& notes() const { return notes_; }
+
+  // LoadHistories() narrows the index with these. `excludes` may shorten a segment that it keeps.
+  void ExcludeBackups(absl::FunctionRef<bool(const Descriptor&)> excludes);
+  void ExcludeSegments(const StoreId& incarnation, absl::FunctionRef<bool(SegmentFile&)> excludes);
+  void AddSplit(HistorySplit split) { splits_.push_back(std::move(split)); }
+  void AddAbandoned(BackupHistory history) { abandoned_.push_back(std::move(history)); }
+  const std::vector<Descriptor>& excluded_backups() const { return excluded_backups_; }
+  const std::vector<SegmentFile>& excluded_segments() const { return excluded_segments_; }
+  const std::vector<HistorySplit>& splits() const { return splits_; }
+  const std::vector<BackupHistory>& abandoned() const { return abandoned_; }
+  // Whether a later incarnation, such as a restore of one of its histories, has taken its place.
+  bool IsReplaced(const StoreId& incarnation) const;
 
   // Empty, or what is wrong, beginning with the name of the file.
   std::string ProblemOfData(FileId id, int64_t size, Marked marked) const;
@@ -104,6 +128,11 @@ class DirectoryIndex {
   std::map<StoreId, std::vector<SegmentFile>> archive_;
   std::map<FileId, std::string> marks_;  // The text is empty if it is not known.
   HistoryClaims claims_;
+  std::vector<HistoryNote> notes_;
+  std::vector<Descriptor> excluded_backups_;
+  std::vector<SegmentFile> excluded_segments_;
+  std::vector<HistorySplit> splits_;
+  std::vector<BackupHistory> abandoned_;
 };
 
 // Such as "entries 5 to 9 are not in the archive: ...".

@@ -11,6 +11,7 @@
 #include "services/backup.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/history_tree.h"
 #include "services/backup/restore_sources.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -70,6 +71,10 @@ class DirectoryVerifier {
     const absl::Status stored = StoreMarks(directory_, index_.marks(), marks_);
     index_.set_marks(marks_);
     FindMissingSegments();
+    for (const HistorySplit& split : index_.splits()) {
+      if (!index_.IsReplaced(split.incarnation))
+        AddFinding(BackupsDirectory(), DescribeSplit(split));
+    }
     if (report_.ok()) CheckNewestState();
     report_.listing = index_.List();
     REPOTXN_RETURN_IF_ERROR(report_.ok() ? directory_->outage() : session->Confirm());
@@ -184,8 +189,10 @@ class DirectoryPruner {
       return absl::FailedPreconditionError(
           "the directory holds backups of several stores; separate them before pruning");
     }
+    REPOTXN_RETURN_IF_ERROR(CheckSplits());
     ChooseBackups();
     ChooseUnreadable();
+    ChooseExcluded();
     for (const Descriptor* backup : relied_on_) {
       if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckIntact(*backup));
     }
@@ -207,6 +214,7 @@ class DirectoryPruner {
     if (!keeps_unreadable_ && !kept_.empty()) {
       REPOTXN_RETURN_IF_ERROR(RemoveData());
       REPOTXN_RETURN_IF_ERROR(RemoveArchive());
+      REPOTXN_RETURN_IF_ERROR(RemoveExcluded());
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, session_->ListLeftovers());
     for (const storage::StorePath& path : leftovers) REPOTXN_RETURN_IF_ERROR(Remove(path));
@@ -216,6 +224,59 @@ class DirectoryPruner {
   }
 
  private:
+  absl::Status CheckSplits() {
+    for (const HistorySplit& split : index_.splits()) {
+      if (IsInUse(split.incarnation) || !index_.IsReplaced(split.incarnation)) {
+        return absl::FailedPreconditionError("nothing was pruned, because " + DescribeSplit(split));
+      }
+      report_.warnings.push_back(absl::StrCat("the replaced incarnation ",
+                                              split.incarnation.ToHex(),
+                                              " has several histories, which are pruned as one"));
+    }
+    return absl::OkStatus();
+  }
+
+  // Abandoned histories stay until the rules keep nothing that is as old as they are, so that a
+  // wrong choice can be undone for that long.
+  void ChooseExcluded() {
+    absl::Time newest = absl::InfinitePast();
+    for (const Descriptor& backup : index_.excluded_backups()) {
+      newest = std::max(newest, backup.info.time);
+    }
+    for (const SegmentFile& file : index_.excluded_segments()) {
+      newest = std::max(newest, file.segment.written_at);
+    }
+    keeps_excluded_ = (!options_.keep_last && !options_.keep_since) || keeps_unreadable_ ||
+                      good_.empty() || newest >= kept_.front()->info.time ||
+                      newest >= options_.keep_since.value_or(absl::InfiniteFuture());
+    for (const Descriptor& backup : index_.excluded_backups()) {
+      (keeps_excluded_ ? report_.kept : report_.removed).push_back(index_.InfoOf(backup));
+    }
+    if (keeps_excluded_) return;
+    for (const BackupHistory& history : index_.abandoned()) {
+      report_.warnings.push_back(absl::StrCat("the rules no longer keep the abandoned history ",
+                                              history.name, ", to LSN ", history.last.value()));
+    }
+  }
+
+  // A note names the end of its history, so the segments go from the oldest on, and the note last.
+  absl::Status RemoveExcluded() {
+    if (keeps_excluded_) return absl::OkStatus();
+    for (const SegmentFile& file : index_.excluded_segments()) {
+      REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
+      REPOTXN_RETURN_IF_ERROR(Sync(file.path.Parent()));
+    }
+    for (const HistoryNote& note : index_.notes()) {
+      const auto needs_note = [&note](const Descriptor* backup) {
+        return backup->info.incarnation == note.incarnation &&
+               (note.kind == HistoryNote::Kind::kSplit || backup->end.lsn < note.shared);
+      };
+      if (std::ranges::any_of(kept_, needs_note)) continue;
+      REPOTXN_RETURN_IF_ERROR(Remove(HistoryNotePath(note)));
+    }
+    return absl::OkStatus();
+  }
+
   bool IsKeptByCount(int64_t newer_good) const {
     if (!options_.keep_last && !options_.keep_since) return true;
     return newer_good < options_.keep_last.value_or(1);
@@ -359,6 +420,10 @@ class DirectoryPruner {
     for (const Descriptor* backup : kept_) {
       for (const auto& [id, use] : backup->data) needed.insert(id);
     }
+    for (const Descriptor& backup : index_.excluded_backups()) {
+      if (!keeps_excluded_) break;
+      for (const auto& [id, use] : backup.data) needed.insert(id);
+    }
     for (const FileId id : index_.data_files()) {
       if (!needed.contains(id)) REPOTXN_RETURN_IF_ERROR(RemoveWithMark(DataPath(id), id));
     }
@@ -395,13 +460,13 @@ class DirectoryPruner {
   std::vector<const Descriptor*> good_;    // Newest first.
   std::set<const Descriptor*> relied_on_;  // Read in full before another backup is removed.
   bool keeps_unreadable_ = false;
+  bool keeps_excluded_ = true;
   PruneBackupsReport report_;
 };
 
 absl::StatusOr<BackupListing> ListDirectory(Directory* directory) {
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
-  REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index, LoadHistories(directory, DirectoryIndex::Scope::kAll));
   BackupListing listing = index.List();
   REPOTXN_RETURN_IF_ERROR(directory->outage());
   return listing;
@@ -411,8 +476,7 @@ absl::StatusOr<BackupVerifyReport> VerifyDirectory(Directory* directory,
                                                    const BackupControl& control) {
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
-  REPOTXN_ASSIGN_OR_RETURN(auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  REPOTXN_ASSIGN_OR_RETURN(auto index, LoadHistories(directory, DirectoryIndex::Scope::kAll));
   return DirectoryVerifier(directory, std::move(index), control).Run(session.get());
 }
 
@@ -423,8 +487,7 @@ absl::StatusOr<PruneBackupsReport> PruneDirectory(Directory* directory,
   }
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kPrune));
-  REPOTXN_ASSIGN_OR_RETURN(auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  REPOTXN_ASSIGN_OR_RETURN(auto index, LoadHistories(directory, DirectoryIndex::Scope::kAll));
   return DirectoryPruner(directory, session.get(), std::move(index), options).Run();
 }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/history_tree.h"
 #include "services/backup/path_history.h"
 #include "services/backup/restore_plan.h"
 #include "storage/base/check.h"
@@ -127,7 +128,7 @@ absl::StatusOr<LastPresence> FindLastPresence(const std::string& location,
                            OpenBackupDirectory(location, options.control.cancellation));
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+                           LoadHistories(directory.get(), DirectoryIndex::Scope::kAll, options));
   absl::StatusOr<LastPresence> found = PresenceSearch(directory.get(), index, options).Run();
   REPOTXN_RETURN_IF_ERROR(session->Confirm());
   return found;

@@ -83,11 +83,14 @@ absl::Status LogArchiver::Archive(Directory* directory) {
   const std::optional<ArchiveGap> gap = source_->status().archive_gap;
   const bool has_unrecorded_gap = gap && gap->last > recorded_gap_end_ && gap->last == held.lsn &&
                                   gap->reason == GapReasonText(GapReason::kLag);
-  if (is_claimed_ && !has_unrecorded_gap && held.lsn >= round.end.lsn) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(round.identity, source_->ReadIdentity());
+  if (is_claimed_ && !has_unrecorded_gap && held.lsn >= round.end.lsn) {
+    // A copy of an idle store continues its archive without any conflict.
+    return source_->is_only_copy() ? ListNext(round, held.lsn).status() : absl::OkStatus();
+  }
 
   // A directory that still has the newest segment is the one that was claimed.
   const bool was_claimed = std::exchange(is_claimed_, false) && newest_file_.has_value();
-  REPOTXN_ASSIGN_OR_RETURN(round.identity, source_->ReadIdentity());
   if (!was_claimed) REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, round.identity.family));
   REPOTXN_ASSIGN_OR_RETURN(round.session, directory->Begin(DirectorySession::Purpose::kArchive));
   if (has_unrecorded_gap) {
@@ -136,27 +139,41 @@ absl::Status LogArchiver::ArchiveFrom(Round* round, const wal::LogPosition& held
   return MoveHold(skipped->last);
 }
 
+absl::StatusOr<std::vector<SegmentName>> LogArchiver::ListNext(const Round& round, wal::Lsn held) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto texts, round.directory->List(BucketPath(round.identity.incarnation, held.Next()),
+                                              SegmentPrefixSince(newest_file_, held.Next())));
+  std::vector<SegmentName> names;
+  const std::vector<FileId> known = std::exchange(listed_next_, {});
+  for (const std::string& text : texts) {
+    const auto name = ParseSegmentName(text);
+    if (!name || name->first > held.Next() || name->last <= held) continue;
+    names.push_back(*name);
+    listed_next_.push_back(name->id);
+  }
+  if (source_->is_only_copy() && !names.empty() && listed_next_ != known)
+    is_suspicious_.store(true);
+  return names;
+}
+
 absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
     Round* round, const wal::LogPosition& held) {
   Directory* const directory = round->directory;
   const StoreId& incarnation = round->identity.incarnation;
   const storage::StorePath folder = BucketPath(incarnation, held.lsn.Next());
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto names, directory->List(folder, SegmentPrefixSince(newest_file_, held.lsn.Next())));
-  for (const std::string& text : names) {
-    const auto name = ParseSegmentName(text);
-    if (!name || name->first > held.lsn.Next() || name->last <= held.lsn) continue;
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, ListNext(*round, held.lsn));
+  for (const SegmentName& name : names) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_marked,
-                             HasFile(directory, DamagedDirectory() / FileIdText(name->id)));
-    REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file,
-                             LoadSegmentFile(directory, incarnation, *name));
+                             HasFile(directory, DamagedDirectory() / FileIdText(name.id)));
+    REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file, LoadSegmentFile(directory, incarnation, name));
     if (is_marked || !file.has_entries()) continue;
-    const wal::Lsn last = std::min(name->last, round->end.lsn);
+    const wal::Lsn last = std::min(name.last, round->end.lsn);
     const auto marks = ReadSegmentMarks(directory, file);
     const auto ours = ReadLogEntry(last);
     if (!marks.ok() || !ours.ok()) continue;
-    if ((*marks)[last.value() - name->first.value()].chain != ours->chain) {
+    if ((*marks)[last.value() - name.first.value()].chain != ours->chain) {
       is_interrupted_.store(true);  // The store was set back, and reuses these LSNs.
+      is_suspicious_.store(true);
       continue;
     }
     newest_file_ = file.path;

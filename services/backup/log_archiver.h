@@ -12,6 +12,7 @@
 #include <atomic>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_format.h"
@@ -36,6 +37,8 @@ class LogArchiver {
   int64_t LagBytes() const;
   // Whether the archive may have stopped continuing a backup since the last call.
   bool TakeInterruption() { return is_interrupted_.exchange(false); }
+  // Whether it has met a segment that may be from another copy of the store since the last call.
+  bool TakeSuspicion() { return is_suspicious_.exchange(false); }
 
  private:
   struct Round;
@@ -43,6 +46,8 @@ class LogArchiver {
 
   absl::Status CheckNewestFile(Directory* directory, bool has_entries);
   absl::Status ArchiveFrom(Round* round, const wal::LogPosition& held);
+  // The existing segments that have the LSN after `held`.
+  absl::StatusOr<std::vector<SegmentName>> ListNext(const Round& round, wal::Lsn held);
   // Returns the end of an existing segment that has the entry after `held`.
   absl::StatusOr<std::optional<wal::LogPosition>> FindArchived(Round* round,
                                                                const wal::LogPosition& held);
@@ -72,6 +77,7 @@ class LogArchiver {
   BackupSource* const source_;
   const absl::Duration opened_at_;
   std::atomic<bool> is_interrupted_{true};
+  std::atomic<bool> is_suspicious_{false};
 
   // Used by Archive() only.
   uint32_t era_;
@@ -80,6 +86,7 @@ class LogArchiver {
   wal::LogPosition archived_;
   std::optional<storage::StorePath> newest_file_;
   wal::Lsn recorded_gap_end_;
+  std::vector<FileId> listed_next_;
   bool is_claimed_ = false;
 
   storage::Mutex lag_mutex_{storage::MutexRank::kLifecycle};

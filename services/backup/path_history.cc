@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/backup/directory_index.h"
+#include "services/backup/history_tree.h"
 #include "services/backup/restore_filter.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -119,12 +120,13 @@ struct DirectoryForPaths {
 };
 
 absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& location,
-                                                     const BackupControl& control) {
-  REPOTXN_ASSIGN_OR_RETURN(auto directory, OpenBackupDirectory(location, control.cancellation));
+                                                     const RestoreOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(auto directory,
+                           OpenBackupDirectory(location, options.control.cancellation));
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
   REPOTXN_ASSIGN_OR_RETURN(auto session, directory->Begin(DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(auto index,
-                           DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+                           LoadHistories(directory.get(), DirectoryIndex::Scope::kAll, options));
   return DirectoryForPaths{std::move(directory), std::move(session), std::move(index)};
 }
 
@@ -133,8 +135,7 @@ absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& location
 absl::StatusOr<std::optional<RepositorySpan>> FindEarlierHolder(const std::string& directory,
                                                                 const RestoreOptions& options,
                                                                 const RestoreReport& restored) {
-  REPOTXN_ASSIGN_OR_RETURN(const DirectoryForPaths opened,
-                           OpenForPathHistory(directory, options.control));
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryForPaths opened, OpenForPathHistory(directory, options));
   const std::vector<RestorePlan> plans =
       PlansOfHistory(opened.index, restored.source_incarnation, restored.lsn);
   ProgressMeter meter(options.control);
@@ -210,7 +211,8 @@ std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
 
 absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& directory,
                                                            const BackupControl& control) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto opened, backup::OpenForPathHistory(directory, control));
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenForPathHistory(directory, {.control = control}));
   backup::ProgressMeter meter(control);
   REPOTXN_RETURN_IF_ERROR(meter.Begin("listing repositories"));
   RepositoryListing listing;

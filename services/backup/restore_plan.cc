@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/data_files.h"
 #include "services/backup/entry_stream.h"
+#include "services/backup/history_tree.h"
 #include "storage/status_macros.h"
 #include "wal/format/format_level.h"
 
@@ -31,6 +32,7 @@ class RestorePlanner {
     if (backup->format_level > wal::kNewestFormatLevel) {
       return absl::UnimplementedError("the backup is of a store with a newer format level");
     }
+    REPOTXN_RETURN_IF_ERROR(CheckOneHistory(backup->info.incarnation));
     plan_.route = {backup, {}, backup->end, backup->info.time};
     plan_.lsn = backup->end.lsn;
     plan_.time = backup->info.time;
@@ -50,6 +52,18 @@ class RestorePlanner {
   bool IsEarlyEnough(const Descriptor& backup) const {
     return backup.end.lsn <= options_.lsn.value_or(wal::Lsn::Max()) &&
            backup.info.time <= options_.time.value_or(absl::InfiniteFuture());
+  }
+
+  absl::Status CheckOneHistory(const StoreId& incarnation) const {
+    if (!options_.backup.empty() && !options_.lsn && !options_.time) return absl::OkStatus();
+    for (const HistorySplit& split : index_.splits()) {
+      const bool is_shared = (options_.lsn && *options_.lsn <= split.shared) ||
+                             (options_.time && *options_.time < split.first_time);
+      if (split.incarnation != incarnation || is_shared) continue;
+      return absl::FailedPreconditionError(
+          absl::StrCat("cannot restore ", Wanted(), ": ", DescribeSplit(split)));
+    }
+    return absl::OkStatus();
   }
 
   std::string Wanted() const {

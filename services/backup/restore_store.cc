@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/history_tree.h"
 #include "services/backup/restore_plan.h"
 #include "services/backup/restore_sources.h"
 #include "services/backup/restore_target.h"
@@ -204,7 +205,7 @@ absl::StatusOr<RestoreReport> RestoreInSession(Directory* directory, DirectorySe
                                                RestoreTarget* output,
                                                const RestoreOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+                           LoadHistories(directory, DirectoryIndex::Scope::kAll, options));
   REPOTXN_ASSIGN_OR_RETURN(const auto plan, PlanRestore(directory, index, options));
   REPOTXN_ASSIGN_OR_RETURN(const auto sources, ChooseSources(directory, index, plan, options));
   // A plan from an incomplete view of the directory might stop short of the newest state.

@@ -85,6 +85,7 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
                                : absl::FormatTime("a backup is overdue: the newest is from %FT%TZ",
                                                   newest, absl::UTCTimeZone())});
   }
+  if (!backup.diverged.empty()) reasons.push_back({"backup_diverged", backup.diverged});
   if (backup.displaced_by) {
     reasons.push_back(
         {"backup_displaced",

@@ -358,7 +358,7 @@ TEST(BackupArchive, WritesABackupAfterTheDirectoryWasUnmounted) {
   EXPECT_EQ(Restored(&scene.directory), scene.now());
 }
 
-TEST(BackupArchive, WritesABackupAfterTheStoreWasSetBack) {
+TEST(BackupArchive, AStoreThatWasSetBackSupersedesItsFormerHistory) {
   Scene scene;
   scene.Backup();
   scene.PutFile();
@@ -372,7 +372,7 @@ TEST(BackupArchive, WritesABackupAfterTheStoreWasSetBack) {
     scene.PutFile(20);
     scene.world.clock().Advance(absl::Minutes(1));
   }
-  ASSERT_OK(scene.backups().ArchiveNow());
+  ASSERT_OK(scene.backups().Create(&scene.directory, {.supersede = true}));
   EXPECT_EQ(Restored(&scene.directory), scene.now());
 }
 

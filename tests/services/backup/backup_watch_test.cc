@@ -11,6 +11,7 @@
 #include "services/backup.h"
 #include "services/rebuild_catalogue.h"
 #include "tests/support/temp_directory.h"
+#include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/activity.h"
 
@@ -31,11 +32,12 @@ class Site : public World {
   explicit Site(MemoryFileSystem* directory, uint64_t seed = 1)
       : World(seed), directory_(directory) {}
 
-  void Start() {
+  void Start(bool archives = true) {
     StoreOptions options = Options();
     options.segment_bytes = 64 << 10;
-    options.archive_directory = "/dev/null/archive";
+    if (archives) options.archive_directory = "/dev/null/archive";
     ASSERT_OK(Open(options));
+    if (!archives) store().backups()->Watch("/dev/null/archive", absl::ZeroDuration());
     Mount(directory_);
   }
   void Mount(MemoryFileSystem* directory) { store().backups()->SetArchiveFileSystem(directory); }
@@ -43,8 +45,8 @@ class Site : public World {
     clock().Advance(time);
     EXPECT_OK(store().RunBackgroundWork());
   }
-  void Commit() {
-    const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
+  void Commit(const std::string& value = "v") {
+    const auto put = [&](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", value); };
     EXPECT_OK(store().Run({}, put).status);
   }
   BackupInfo Backup() { return store().backups()->Create(directory_, {}).value(); }
@@ -218,6 +220,156 @@ TEST_F(BackupWatchTest, RepositoriesThatGitCannotReadAreAReason) {
   std::ofstream(git) << "#!/bin/sh\necho git version 2.45.0\n";
   EXPECT_THAT(site_.Reasons(), IsEmpty());
   EXPECT_OK(objects::SetGitProgram(usual));
+}
+
+// A store, and an image of it that was taken after a backup. The parameter turns archiving on.
+class ClonedStoreTest : public ::testing::TestWithParam<bool> {
+ protected:
+  ClonedStoreTest() {
+    real_.Start(GetParam());
+    real_.Commit("shared");
+    shared_ = real_.Backup();
+    real_.Wait();
+    // This entry is not archived yet, so the histories part in the middle of a segment.
+    real_.Commit("imaged");
+    image_.owned_fs() = real_.fs().CrashClone({testing::CrashSurvival::kEverything});
+    image_.clock().SetWallClock(real_.clock().Now());
+    image_.Start(GetParam());
+  }
+
+  // Commits, and gets that into the directory.
+  static void Save(Site& site, const std::string& value, int commits = 1) {
+    for (int i = 0; i < commits; ++i) site.Commit(value);
+    site.Wait();
+    if (!GetParam()) site.Backup();
+  }
+  void Supersede(Site& site) {
+    site.Wait(absl::Hours(1));
+    ASSERT_OK(site.store().backups()->Create(&directory_, {.supersede = true}));
+  }
+  // The restored value, or the code of the error.
+  std::string Restored(const RestoreOptions& options = {}) {
+    World target(9);
+    const absl::Status status = RestoreBackup(&directory_, &target.fs(), options).status();
+    if (!status.ok()) return absl::StatusCodeToString(status.code());
+    EXPECT_OK(target.Open(World::Options()));
+    return target.store().Begin({}).value()->GetKey(KeySpace::OfStore(), "k").value().value();
+  }
+  std::vector<std::string> RestoredHistories() {
+    std::vector<std::string> values;
+    const BackupListing listing = ListBackups(&directory_).value();
+    for (const auto& each : listing.histories) values.push_back(Restored({.history = each.name}));
+    return values;
+  }
+  void ExpectSplit() {
+    real_.Wait();
+    EXPECT_THAT(real_.Reasons(), ElementsAre("backup_diverged"));
+    EXPECT_FALSE(VerifyBackups(&directory_, {}).value().ok());
+    EXPECT_EQ(Restored(), "FAILED_PRECONDITION");
+    EXPECT_EQ(Restored({.time = real_.clock().Now() + absl::Hours(9)}), "FAILED_PRECONDITION");
+    EXPECT_EQ(Restored({.lsn = shared_.lsn}), "shared");
+    EXPECT_EQ(Restored({.time = shared_.time}), "shared");
+    EXPECT_THAT(PruneBackups(&directory_, {.keep_last = 1}),
+                StatusIs(absl::StatusCode::kFailedPrecondition));
+  }
+  void ExpectHealth(const std::string& value) {
+    real_.Wait();
+    EXPECT_THAT(real_.Reasons(), IsEmpty());
+    EXPECT_TRUE(VerifyBackups(&directory_, {}).value().ok());
+    EXPECT_EQ(Restored(), value);
+  }
+
+  MemoryFileSystem directory_;
+  Site real_{&directory_}, image_{&directory_, 2};
+  BackupInfo shared_;
+};
+
+INSTANTIATE_TEST_SUITE_P(Archive, ClonedStoreTest, ::testing::Bool());
+
+TEST_P(ClonedStoreTest, BothHistoriesStayUntilOneIsChosen) {
+  Save(real_, "real");
+  Save(image_, "trial", 5);
+  const BackupInfo trial = image_.Backup();
+  ExpectSplit();
+  EXPECT_THAT(RestoredHistories(), ::testing::IsSupersetOf({"real", "trial"}));
+  EXPECT_EQ(Restored({.history = "other"}), "NOT_FOUND");
+
+  Supersede(real_);
+  ExpectHealth("real");
+  Save(real_, "later");
+  ExpectHealth("later");
+  EXPECT_THAT(PruneBackups(&directory_, {.keep_last = 9}).value().removed, IsEmpty());
+  EXPECT_EQ(Restored({.backup = trial.id}), "trial");
+  EXPECT_THAT(RestoredHistories(), ElementsAre("trial"));
+  EXPECT_EQ(PruneBackups(&directory_, {.keep_last = 1}).value().warnings.size(), 1U);
+  EXPECT_THAT(RestoredHistories(), IsEmpty());
+  ExpectHealth("later");
+}
+
+TEST_P(ClonedStoreTest, AnIdleStoreNoticesThatItsImageHasGoneOn) {
+  Save(real_, "", 0);
+  Save(image_, "trial");
+  ExpectSplit();
+  EXPECT_THAT(RestoredHistories(), ElementsAre("imaged", "trial"));
+  Supersede(real_);
+  ExpectHealth("imaged");
+}
+
+TEST_P(ClonedStoreTest, AStoppedStoreNoticesATrialThatItHasOvertaken) {
+  real_.Drop();
+  Save(image_, "trial");
+  real_.Start(GetParam());
+  for (int i = 0; i < 3; ++i) real_.Commit("real");
+  real_.Drop();
+  real_.Start(GetParam());
+  Save(real_, "real");
+  ExpectSplit();
+  Supersede(real_);
+  ExpectHealth("real");
+}
+
+TEST_P(ClonedStoreTest, AWrongChoiceIsNoticedAndCanBeUndone) {
+  Save(real_, "real");
+  Save(image_, "trial", 2);
+  Supersede(image_);
+  EXPECT_EQ(Restored(), "trial");
+  ExpectSplit();
+  Supersede(real_);
+  ExpectHealth("real");
+}
+
+TEST_P(ClonedStoreTest, ARestoreOfOneHistoryReplacesBoth) {
+  Save(real_, "real", 2);
+  Save(image_, "trial");
+  Site successor(&directory_, 3);
+  successor.RestoreAndStart(real_.clock().Now() + absl::Hours(1),
+                            {.history = ListBackups(&directory_).value().histories.back().name});
+  successor.Wait();
+  EXPECT_THAT(successor.Reasons(), IsEmpty());
+  EXPECT_TRUE(VerifyBackups(&directory_, {}).value().ok());
+  EXPECT_EQ(PruneBackups(&directory_, {.keep_last = 1}).value().warnings.size(), 1U);
+  EXPECT_EQ(Restored(), "real");
+}
+
+TEST(EmptyNodeBackupTest, OnlyTheOwnerKnowsThatTheStoreIsEmpty) {
+  MemoryFileSystem directory;
+  testing::Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  EXPECT_THAT(nodes.world(1).store().backups()->Create(&directory, {}),
+              StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_THAT(directory.List(storage::StorePath()).value(), IsEmpty());
+  EXPECT_OK(nodes.world(0).store().backups()->Create(&directory, {}));
+}
+
+TEST(EmptyNodeBackupTest, AnEmptyBackupAfterARealOneDoesNotCount) {
+  MemoryFileSystem directory;
+  testing::Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  nodes.Create(0, "r");
+  const BackupInfo real = nodes.world(0).store().backups()->Create(&directory, {}).value();
+  ASSERT_OK(nodes.world(1).store().backups()->Create(&directory, {.is_caught_up = true}));
+  EXPECT_THAT(ListBackups(&directory).value().backups,
+              ElementsAre(Field(&BackupInfo::id, real.id)));
 }
 
 }  // namespace backup_watch_test
