@@ -203,6 +203,15 @@ add_test(NAME Upgrade.ReleasedBackupsExportAndClusterOpen COMMAND ${released}/93
 set_tests_properties(Upgrade.ReleasedProgramBuildsAndRuns Upgrade.ReleasedForgeBuildsAndRuns
   Upgrade.ReleasedStoresOpen Upgrade.ReleasedBackupsExportAndClusterOpen
   PROPERTIES LABELS upgrade TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT BIN=${CMAKE_BINARY_DIR})
+add_test(NAME Upgrade.ReleasedBucketsAndNetworksOpen COMMAND ${released}/75546c39/check)
+set_tests_properties(Upgrade.ReleasedBucketsAndNetworksOpen
+  PROPERTIES LABELS upgrade TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT BIN=${CMAKE_BINARY_DIR})
+set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
+  PROPERTIES RESOURCE_LOCK released_cluster_ports)
+if(NOT REPOTXN_SANITIZE)
+  add_test(NAME Upgrade.ReleasedCAndGoProgramsRun COMMAND ${released}/75546c39/check-programs ${CMAKE_BINARY_DIR})
+  set_tests_properties(Upgrade.ReleasedCAndGoProgramsRun PROPERTIES LABELS upgrade TIMEOUT 600)
+endif()
 
 # End to end: stock Git against the server's process. Small forms; the defaults of the programs are the full ones.
 if(TARGET repotxnd AND TARGET repotxn)

@@ -27,7 +27,7 @@ await() {
 }
 serve() { launch "$1" 127.0.0.1:0 "${@:2}"; await "$1"; }
 
-# etcd and three nodes in cluster/. The ports are fixed, because etcd's data holds them.
+# serve_cluster [OPTION...]: etcd and three nodes in cluster/. The ports are fixed, because etcd's data holds them.
 serve_cluster() {
   local node nodes='' n=0
   mkdir -p cluster
@@ -42,7 +42,7 @@ serve_cluster() {
   for node in a b c; do
     echo "{\"store\": \"0f5c2a9e7b1d4c6380a1e5f7d9b3c246\", \"node\": \"$node\", \"nodes\": {$nodes}," \
       '"etcd": {"endpoints": ["127.0.0.1:11379"]}, "lease": "6s"}' >"$node.json"
-    launch "cluster/$node" "127.0.0.1:1147$n" --cluster "$node.json"; n=$((n + 1))
+    launch "cluster/$node" "127.0.0.1:1147$n" --cluster "$node.json" "$@"; n=$((n + 1))
   done
   for node in a b c; do await "cluster/$node"; done
 }
