@@ -68,8 +68,11 @@ absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(Directory* dir
     return wal::EraOfIncarnation(root_->store_id(), incarnation);
   };
   const std::optional<uint32_t> era = era_of(identity.incarnation);
-  const bool has_predecessor = identity.is_restored || era > 0U;
-  if (!claims.current() && !has_predecessor) return std::nullopt;
+  // A cluster always claims, so that an image of the single server that it has grown from yields
+  // to it as a drill does.
+  const bool is_outgrown = !era && claims.Includes(root_->store_id());
+  const bool has_predecessor = identity.is_restored || era > 0U || is_outgrown;
+  if (!claims.current() && !has_predecessor && !is_replica()) return std::nullopt;
   // Among the histories of one cluster the later wins, whichever a lagging node still has.
   const auto claimed_era = claims.current() && era ? era_of(*claims.current()) : std::nullopt;
   if (claimed_era > era) return claims.current();

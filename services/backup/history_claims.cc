@@ -54,7 +54,7 @@ std::optional<HistoryClaim> HistoryClaims::FirstOf(const StoreId& incarnation) c
 
 absl::Status HistoryClaims::Renew(Directory* directory, const Claimant& claimant) {
   const StoreId& own = claimant.incarnation;
-  if (current() == own || (claims_.empty() && !claimant.is_restored)) return absl::OkStatus();
+  if (current() == own) return absl::OkStatus();
   const uint32_t next = claims_.empty() ? 1 : claims_.rbegin()->first + 1;
   if (!Includes(own)) {
     if (!claimant.is_restored) REPOTXN_RETURN_IF_ERROR(Add(directory, {0, own}));

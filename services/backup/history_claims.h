@@ -40,7 +40,7 @@ class HistoryClaims {
   // Errors: those of the directory.
   static absl::StatusOr<HistoryClaims> Load(Directory* directory);
 
-  // Unset if no restored store has written.
+  // Unset if no restored store and no cluster has written.
   std::optional<StoreId> current() const;
   // False for the history of a release that made no claims.
   bool Includes(const StoreId& incarnation) const { return FirstOf(incarnation).has_value(); }
