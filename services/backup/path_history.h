@@ -26,6 +26,19 @@ std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
                                                const RestoreOptions& options,
                                                const RestoreReport& restored);
 
+struct LastPresence {
+  RestoreOptions options;  // With the backup and the LSN.
+  std::vector<std::string> warnings;
+};
+
+// Finds the highest LSN at which a repository had the path `options.only_repository`, in the newest
+// history that has one. `options` must not name a point.
+//
+// Errors: kNotFound if there is none; kDataLoss or kOutOfRange if the archive lacks later entries,
+// which may have changed the repository; those of RestoreBackup() for any backup on the way back.
+absl::StatusOr<LastPresence> FindLastPresence(const std::string& location,
+                                              const RestoreOptions& options);
+
 }  // namespace repotxn::txn::backup
 
 #endif  // REPOTXN_TXN_BACKUP_PATH_HISTORY_H_

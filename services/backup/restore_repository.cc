@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup/last_presence.h"
 #include "services/backup/path_history.h"
 #include "services/backup/restored_keys.h"
 #include "services/intake/scratch_directory.h"
