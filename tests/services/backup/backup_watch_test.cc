@@ -365,7 +365,8 @@ TEST(EmptyNodeBackupTest, AnEmptyBackupAfterARealOneDoesNotCount) {
   MemoryFileSystem directory;
   testing::Replicas nodes(3);
   ASSERT_OK(nodes.Found());
-  nodes.Create(0, "r");
+  const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
+  ASSERT_OK(nodes.world(0).store().Run({}, put).status);
   const BackupInfo real = nodes.world(0).store().backups()->Create(&directory, {}).value();
   ASSERT_OK(nodes.world(1).store().backups()->Create(&directory, {.is_caught_up = true}));
   EXPECT_THAT(ListBackups(&directory).value().backups,
