@@ -55,7 +55,10 @@ class ClusterNode final : public ClusterRole {
     return reads_.Serve(route, request, demand, body, out, local);
   }
   bool CatchUp() override {
+    const bool has_owner = !node_->owner().IsNone();
     const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(lease());
+    // The log also looks empty while the node that has the store has yet to found it.
+    if (point.ok() && point->lsn == wal::Lsn::Zero() && !has_owner) return false;
     return point.ok() && node_->reads()->AwaitApplied(point->lsn, lease()) && point->is_confirmed;
   }
   void NoteWriteFailure(const absl::Status& failure, int64_t bytes) override {
