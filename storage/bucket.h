@@ -10,7 +10,7 @@
 // Errors, for every call. Transient failures are retried first, for BucketOptions::patience.
 //   kNotFound            the bucket answered that it has no such object.
 //   kInvalidArgument     a malformed name or range.
-//   kPermissionDenied    the credentials were refused.
+//   kPermissionDenied    the credentials were refused, or Get() may not read this object.
 //   kFailedPrecondition  the bucket itself does not exist, or is in another region.
 //   kResourceExhausted   the bucket is full.
 //   kCancelled           the token was cancelled.

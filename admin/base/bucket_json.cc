@@ -23,7 +23,9 @@ Json CacheStatusJson(const txn::CacheStatus& status) {
           {"evicted_bytes", status.evicted_bytes},
           {"deleted_bytes", status.deleted_bytes},
           {"bucket_calls", status.bucket_calls},
-          {"bucket_errors", status.bucket_errors}};
+          {"bucket_errors", status.bucket_errors},
+          {"is_claimed", status.is_claimed},
+          {"unclaimed_bytes", status.unclaimed_bytes}};
 }
 
 }  // namespace repotxn::admin

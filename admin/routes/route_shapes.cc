@@ -168,7 +168,8 @@ ShapeTable BucketShapes() {
             "problems!:[string] is_reachable!:bool is_measured!:bool cache_bytes_max!:int "
             "cached_bytes!:int cached_repositories!:int backlog_bytes!:int waiting!:int hits!:int "
             "misses!:int uploaded_bytes!:int downloaded_bytes!:int evicted_bytes!:int "
-            "deleted_bytes!:int bucket_calls!:int bucket_errors!:int path is_cached:bool node"}},
+            "deleted_bytes!:int bucket_calls!:int bucket_errors!:int is_claimed:bool "
+            "unclaimed_bytes:int path is_cached:bool node"}},
       {"POST bucket/upload", {"uploadPacks", "uploaded_bytes!:int"}},
       {"POST bucket/evict", {"evictRepository", "path! evicted_bytes!:int node", "repository!"}},
       {"POST bucket/attach", {"attachBucket", attachment}},

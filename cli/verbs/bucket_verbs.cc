@@ -37,11 +37,19 @@ std::string HitRateText(const Json& status) {
                   : absl::StrFormat("%.1f %% (%.0f of %.0f)", 100 * hits / all, hits, all);
 }
 
+std::string ClaimText(const Json& status) {
+  if (status.at("unclaimed_bytes") != 0)
+    return BucketSize(status, "unclaimed_bytes") + " wait for `bucket claim` to be deleted";
+  return status.at("is_claimed").get<bool>() ? "held" : "none; inherited objects stay";
+}
+
 void WriteBucketStatus(const Json& body, std::ostream& out) {
   TextRows rows = BucketSummaryRows(body);
   if (body.contains("node")) rows.insert(rows.begin(), {"this node", BucketField(body, "node")});
   if (!body.value("prefix", "").empty()) {
     rows.push_back({"objects", BucketPlace(body)});
+    // A server of an earlier release does not report it.
+    if (body.contains("is_claimed")) rows.push_back({"claim", ClaimText(body)});
     rows.push_back({"waiting requests", BucketField(body, "waiting")});
     rows.push_back(
         {"since the start", absl::StrCat(BucketSize(body, "uploaded_bytes"), " uploaded, ",
@@ -78,7 +86,8 @@ void WriteBucketAttached(const Json& body, std::ostream& out) {
 
 void WriteBucketClaimed(const Json& body, std::ostream& out) {
   if (body.at("claimed").get<bool>()) {
-    out << "claimed " << BucketPlace(body) << "\n";
+    out << "claimed " << BucketPlace(body) << "\n"
+        << "Inherited objects are deleted only until the store is closed.\n";
     return;
   }
   out << "This store would delete all that it does not need from " << BucketPlace(body) << "\n"
@@ -152,7 +161,7 @@ VerbGroup BucketVerbs() {
        VerbTarget::kStoreOrServer,
        RunBucketAttach},
       {{{"bucket", "claim"},
-        "let a moved or copied store delete from the bucket; other copies lose data",
+        "let this process delete what others have uploaded; other copies lose data",
         {},
         0,
         {"confirm"}},

@@ -341,6 +341,7 @@ void AppendBucketMetrics(const txn::CacheStatus& status, std::string* out) {
       {"bucket_cached_bytes", "gauge", "Packs and indexes on this node's disk.", number(status.cached_bytes)},
       {"bucket_cached_repositories", "gauge", "Repositories with a pack on this node's disk.", number(status.cached_repositories)},
       {"bucket_backlog_bytes", "gauge", "Packs and indexes that are not uploaded yet.", number(status.backlog_bytes)},
+      {"bucket_unclaimed_bytes", "gauge", "Unneeded objects that wait for `bucket claim`.", number(status.unclaimed_bytes)},
       {"bucket_requests_waiting", "gauge", "Requests that wait for a download.", number(status.waiting)},
       {"bucket_cache_hits_total", "counter", "Fetches and pushes that needed no download.", number(status.hits)},
       {"bucket_cache_misses_total", "counter", "Fetches and pushes that needed a download.", number(status.misses)},

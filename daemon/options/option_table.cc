@@ -148,6 +148,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "age at which a pack is uploaded, unless the cache needs its space earlier"},
       {"bucket-grace", RetentionValue(&store.bucket.grace, kNumber),
        "how long a pack stays in the bucket after it has left the store"},
+      {"bucket-claim-at-start", SwitchValue(&store.bucket.claims_at_start),
+       "delete inherited objects without `bucket claim`; never boot an image of such a host"},
   });
   add_group("network", {
       {"tls-cert", FileValue(&o.tls_cert),

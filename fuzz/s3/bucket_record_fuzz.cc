@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 
+#include "services/cache/bundle_transfer.h"
 #include "storage/base/checksum.h"
 #include "tests/support/require.h"
 #include "txn/format/bundle.h"
@@ -25,5 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       Require(txn::Encode(*attachment) == bytes && !attachment->sessions.empty());
   }
   Require(!txn::SplitBucketRow(input) || txn::IsBucketRow(input));
+  if (const auto name = txn::cache::ParseBundleName(input))
+    Require(name->session.find_first_of("/-") == std::string::npos);
   return 0;
 }

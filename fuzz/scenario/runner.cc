@@ -108,6 +108,8 @@ class Runner {
     environment.open_metadata = [this] { return disk_.metadata().Open(); };
     txn::StoreOptions options = ScenarioOptions();
     if (CurrentSettings().has_bucket) options.bucket.bucket = disk_.bucket().Connect(&faults());
+    options.bucket.claims_at_start = ++starts_ % 3 == 0;
+    disk_.bucket().NoteStart(options.bucket.claims_at_start);
     auto store = txn::Store::Open(environment, options);
     if (faults().Excuses(store.status())) {
       recorder_.Explain(store.status());
@@ -292,9 +294,14 @@ class Runner {
     // With Git a crash copies the directory, and a copy deletes nothing until it has claimed the
     // bucket.
     if (ObserveApi() && step.verb == Verb::kCrash && disk_.has_git() &&
-        CurrentSettings().has_bucket &&
-        store_->cache()->Status().state != txn::CacheStatus::State::kDetached)
-      recorder_.Require(store_->cache()->Claim(), "claiming the bucket", line_);
+        CurrentSettings().has_bucket)
+      ClaimBucket();
+  }
+
+  void ClaimBucket() {
+    if (store_->cache()->Status().state == txn::CacheStatus::State::kDetached) return;
+    disk_.bucket().facts().inherited.clear();
+    recorder_.Require(store_->cache()->Claim(), "claiming the bucket", line_);
   }
 
   void Finish() {
@@ -346,6 +353,8 @@ class Runner {
     // A round clears the problems that an outage has left in the status.
     const bool has_bucket = CurrentSettings().has_bucket;
     if (has_bucket) {
+      // A store that has uploaded everything itself must clean up without a claim.
+      if (starts_ > 1 && !store_->cache()->Status().is_claimed) ClaimBucket();
       recorder_.Advance(absl::Minutes(1));
       recorder_.Require(store_->cache()->RunRound(), "coming to rest", 0);
     }
@@ -407,6 +416,7 @@ class Runner {
   std::optional<Session> session_;
   std::optional<Finding> violation_;
   int line_ = 0;
+  int starts_ = 0;
   RunResult result_;
   bool has_crashed_ = false;
   bool has_faults_ = false;

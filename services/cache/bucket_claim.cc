@@ -17,6 +17,8 @@ namespace {
 
 // The claim of an earlier session may still be on its way, and must not pass for a stranger's.
 constexpr size_t kRememberedSessions = 8;
+// The sessions of one process begin with the same random digits, which mark its objects.
+constexpr size_t kProcessDigits = 16;
 
 // A copy must meet a new claim of the running store well before its first grace period ends.
 absl::Duration SessionLength(const BucketCacheOptions& options) {
@@ -98,7 +100,8 @@ absl::StatusOr<Attachment> BucketClaim::Renew(const Attachment& before, Want wan
     if (before.sessions.size() - i < kRememberedSessions || claims.contains(before.sessions[i]))
       after.sessions.push_back(before.sessions[i]);
   }
-  after.sessions.push_back(NewToken(*records_->root().random()));
+  const std::string process = session_.substr(0, kProcessDigits);
+  after.sessions.push_back(process + NewToken(*records_->root().random()).substr(process.size()));
   after.state = Attachment::State::kAttached;
   after.renewed_at = records_->root().clock()->Now();
   after.url = bucket_->url();
@@ -171,8 +174,14 @@ absl::Status BucketClaim::CheckSoleUse(const Attachment& attachment,
                    "; once no other copy needs the bucket, run `bucket claim`"));
 }
 
-absl::Status BucketClaim::CheckMayDelete(const Attachment& attachment,
-                                         const storage::CancellationToken& cancel) {
+bool BucketClaim::IsOwn(absl::string_view object) const {
+  if (REPOTXN_PLANT("cache.delete_inherited")) return true;
+  const auto name = ParseBundleName(object);
+  return name && !session_.empty() && name->session.starts_with(session_.substr(0, kProcessDigits));
+}
+
+absl::Status BucketClaim::CheckMayExpunge(const Attachment& attachment,
+                                          const storage::CancellationToken& cancel) {
   // The time is read first, so that the claims are listed after the probation has ended.
   const absl::Duration left = probation_.left();
   REPOTXN_RETURN_IF_ERROR(CheckSoleUse(attachment, cancel));

@@ -6,16 +6,19 @@
 // of an earlier session is garbage for good.
 //
 // A store that was restored from a backup has a generation of its own. A plain copy of a directory
-// has the same one, and would delete what the other still needs. Two checks stop that. The copy is
-// not at the recorded *home*, which is a directory or a cluster's place in the sequencer, unless it
-// is an image of whole machines. And once both run, each finds a claim that its own log does not
-// know. Then neither deletes until an operator chooses. services/cache/probation.h gives them the
-// time for that.
+// has the same one, and would delete what the other still needs. No local state tells the image
+// of a machine from a restart, so the right to delete is kept in memory. A process deletes the
+// objects of its own sessions, and *inherited* ones only after an operator has granted that.
 //
-// Thread-compatible. The arguments must outlive it.
+// Two checks stop every deletion, until an operator chooses. A copy is not at the recorded *home*,
+// which is a directory or a cluster's place in the sequencer, unless it is an image. And once two
+// copies run, each finds a claim that its own log does not know.
+//
+// Thread-compatible, except where noted. The arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_
 #define REPOTXN_SERVICES_CACHE_BUCKET_CLAIM_H_
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -53,9 +56,20 @@ class BucketClaim {
   // kFailedPrecondition if another copy of the store may use the same objects.
   absl::Status CheckSoleUse(const Attachment& attachment, const storage::CancellationToken& cancel);
   // The same, and also during a probation.
-  absl::Status CheckMayDelete(const Attachment& attachment,
-                              const storage::CancellationToken& cancel);
-  bool is_on_probation() const { return probation_.left() > absl::ZeroDuration(); }
+  absl::Status CheckMayExpunge(const Attachment& attachment,
+                               const storage::CancellationToken& cancel);
+
+  // Whether this process has uploaded the object.
+  bool IsOwn(absl::string_view object) const;
+  // Ask this before CheckSoleUse(), so that the claims are listed after a probation has ended.
+  bool MayDeleteInherited() const {
+    return is_claimed() && probation_.left() == absl::ZeroDuration();
+  }
+  // An operator has claimed the bucket, here or on another node. These three are thread-safe.
+  void Grant() { is_granted_.store(true); }
+  bool is_granted() const { return is_granted_.load(); }
+  bool is_claimed() const { return is_granted() || records_->options().claims_at_start; }
+
   // Removes the records of a bucket that is detached.
   absl::Status DropRecords();
 
@@ -77,6 +91,7 @@ class BucketClaim {
   Probation probation_;
   Strangers strangers_ = Strangers::kNone;
   std::string session_;  // The last that this object has logged.
+  std::atomic<bool> is_granted_{false};
   bool has_claim_ = false;
 };
 

@@ -5,6 +5,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
 #include "storage/bucket/bucket_file.h"
 #include "storage/log.h"
@@ -20,6 +21,15 @@ constexpr absl::Duration kUploadRoundMax = absl::Seconds(30);
 constexpr absl::Duration kUploadRoundBeforeRepairMax = absl::Seconds(1);
 constexpr absl::Duration kFailedUploadPause = absl::Minutes(1);
 constexpr size_t kCacheProblemsListedMax = 10;
+
+FileDamage FindingOfCopy(const std::string& stem, const std::string& object,
+                         const absl::Status& fault) {
+  // The wording of a refusal's kind already has the first words of its message.
+  return MakeDamage(
+      IsRefusedObject(fault) ? DamageKind::kCopyUnreadable : DamageKind::kCopyLost,
+      IsPackStem(stem) ? objects::PackFileName(stem, objects::PathKind::kPack) : stem,
+      absl::StrCat(absl::StripPrefix(fault.message(), kIsUnreadable), " (", object, ")"));
+}
 
 }  // namespace
 
@@ -110,9 +120,10 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
 absl::Status BucketKeeper::Collect(const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
                            claim_.Ensure(BucketClaim::Want::kSession, cancel));
-  // The status shows another copy of the store even while there is nothing to delete.
-  REPOTXN_RETURN_IF_ERROR(claim_.CheckSoleUse(attachment, cancel));
   absl::Status status = collector_.DeleteDue(attachment, cancel);
+  // A sweep would begin a session in each round, only to meet the same obstacle.
+  if (absl::IsFailedPrecondition(status) || (!status.ok() && !bucket_->outage().ok()))
+    return status;
   const absl::Duration period =
       std::clamp(records_->options().grace, absl::Seconds(10), absl::Hours(24));
   if (absl::AbsDuration(records_->root().clock()->Now() - attachment.swept_at) >= period)
@@ -127,6 +138,7 @@ absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationTo
   absl::Status status = InTurn(cancel, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, claim_.IsWanted());
     if (!is_wanted || !records_->refusal().ok()) {
+      collector_.ResetUnclaimed();
       const storage::MutexLock lock(&mutex_);
       upload_failure_ = deletion_failure_ = absl::OkStatus();
       failed_uploads_.clear();
@@ -158,7 +170,7 @@ absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationTo
   for (const RepositoryId& id : suspects) {
     const auto checked = CheckCopies(id, PackGate::Check::kRepair, nullptr, cancel);
     if (!checked.ok()) Suspect(id);
-    if (checked.ok() && !checked->damage.empty()) note_loss(id, checked->damage);
+    if (checked.ok() && records_->refusal().ok()) note_loss(id, checked->damage);
     status.Update(checked.status());
   }
   return status;
@@ -183,6 +195,10 @@ absl::Status BucketKeeper::Ensure(BucketClaim::Want want,
                                   const storage::CancellationToken& cancel) {
   return InTurn(cancel, [&] {
     REPOTXN_RETURN_IF_ERROR(claim_.Ensure(want, cancel).status());
+    if (want == BucketClaim::Want::kSoleUse) {
+      claim_.Grant();
+      collector_.ResetUnclaimed();
+    }
     collect_at_ = absl::ZeroDuration();
     const storage::MutexLock lock(&mutex_);
     deletion_failure_ = absl::OkStatus();
@@ -212,24 +228,38 @@ absl::Status BucketKeeper::Detach(const CacheControl& control) {
   });
 }
 
+absl::Status BucketKeeper::Replace(const RepositoryId& id, const Bundle& bad,
+                                   const absl::Status& fault,
+                                   const storage::CancellationToken& cancel) {
+  storage::Clock* const clock = records_->root().clock();
+  return InTurn(cancel, [&]() -> absl::Status {
+    // While new objects are refused too, the whole cache would be uploaded over and over.
+    if (IsRefusedObject(fault) && clock->Monotonic() < replace_refused_at_) return fault;
+    REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
+                             claim_.Ensure(BucketClaim::Want::kSession, cancel));
+    absl::Status replaced = uploader_.Replace(attachment, id, bad, cancel);
+    if (IsRefusedObject(replaced)) replace_refused_at_ = clock->Monotonic() + kFailedUploadPause;
+    return replaced;
+  });
+}
+
 absl::StatusOr<std::optional<FileDamage>> BucketKeeper::Mend(
     const RepositoryId& id, const Bundle& bad, const absl::Status& fault, PackGate::Check check,
     const storage::CancellationToken& cancel) {
   const std::string stem = bad.stem();
-  FileDamage finding =
-      MakeDamage(DamageKind::kCopyLost,
-                 IsPackStem(stem) ? objects::PackFileName(stem, objects::PathKind::kPack) : stem,
-                 absl::StrCat(fault.message(), " (", bad.object, ")"));
+  FileDamage finding = FindingOfCopy(stem, bad.object, fault);
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
-  evictor_->Doubt(bad.object);
+  if (!IsRefusedObject(fault)) evictor_->Doubt(bad.object);
   if (check < PackGate::Check::kRepair) return finding;
-  const absl::Status replaced = InTurn(cancel, [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
-                             claim_.Ensure(BucketClaim::Want::kSession, cancel));
-    return uploader_.Replace(attachment, id, bad, cancel);
-  });
+  const absl::Status replaced = Replace(id, bad, fault, cancel);
+  if (IsRefusedObject(fault) && !replaced.ok() && !absl::IsCancelled(replaced)) {
+    if (check != PackGate::Check::kAccept) return finding;
+    return absl::FailedPreconditionError(
+        absl::StrCat(finding.file, " is not lost and cannot be given up: ", finding.problem));
+  }
   if (!absl::IsDataLoss(replaced)) {
     REPOTXN_RETURN_IF_ERROR(replaced);
+    bucket_->Forget(bad.object);
     storage::LogWarning(absl::StrCat("uploaded ", stem, " of repository ", id.ToHex(),
                                      " again: ", finding.problem));
     return std::nullopt;
@@ -248,27 +278,43 @@ absl::StatusOr<std::optional<FileDamage>> BucketKeeper::Mend(
   return finding;
 }
 
+absl::StatusOr<std::vector<FileDamage>> BucketKeeper::CheckStranded(
+    const RepositoryId& id, const Holdings& holdings, const storage::CancellationToken& cancel) {
+  std::vector<FileDamage> damage;
+  for (const auto& [stem, local] : holdings.local) {
+    if (!holdings.IsStranded(stem)) continue;
+    REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
+    const absl::StatusOr<Bundle> marker = records_->files().ReadMarker(id, stem);
+    const absl::Status fault =
+        marker.ok() ? ProbeObject(*bucket_, *marker, cancel) : marker.status();
+    if (fault.ok()) continue;
+    // The pack may have been removed or uploaded during the check.
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
+    if (!now.IsStranded(stem)) continue;
+    if (!IsFaultOfObject(fault)) return fault;
+    damage.push_back(FindingOfCopy(stem, marker.ok() ? marker->object : "unknown", fault));
+  }
+  return damage;
+}
+
 absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
     const RepositoryId& id, PackGate::Check check, const PackGate::Pacer& pacer,
     const storage::CancellationToken& cancel) {
   PackGate::Checked checked;
   const bool reads = check != PackGate::Check::kSizes;
+  if (reads && !records_->refusal().ok()) return checked;
+  REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, records_->ReadHoldings(id));
+  REPOTXN_ASSIGN_OR_RETURN(checked.damage, CheckStranded(id, holdings, cancel));
   REPOTXN_ASSIGN_OR_RETURN(const auto attachment, records_->ReadAttachment());
-  if (!attachment || attachment->state == Attachment::State::kDetached ||
-      (reads && !records_->refusal().ok()))
+  if (!attachment || attachment->state == Attachment::State::kDetached || holdings.uploaded.empty())
     return checked;
-  REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_->ReadUploaded(id));
-  std::map<std::string, storage::BucketObject> listed;
-  if (!reads && !uploaded.empty()) {
-    REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
-    REPOTXN_ASSIGN_OR_RETURN(listed, bucket_->ListOf(*attachment, id, cancel));
-  }
-  for (const auto& [stem, bundle] : uploaded) {
-    const storage::BucketObject& seen = listed[bundle.object];
-    if (seen.size == bundle.bytes() && seen.modified == bundle.stored_at) continue;
-    const absl::Status fault = VerifyObject(*bucket_, bundle, cancel, pacer);
+  if (!reads) REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, bucket_->ListOf(*attachment, id, cancel));
+  const StoreBucket::Proof proof{reads, pacer, [&] { peers_->Suspect(id); }};
+  for (const auto& [stem, bundle] : holdings.uploaded) {
+    const absl::Status fault = bucket_->Prove(id, bundle, listed, proof, cancel);
     if (fault.ok()) continue;
-    if (!absl::IsDataLoss(fault)) return fault;
+    if (!IsFaultOfObject(fault)) return fault;
     // The pack may have been removed, or its object replaced, during the check.
     REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
     if (now.Uploaded(stem) == nullptr || now.Uploaded(stem)->object != bundle.object) continue;
@@ -293,6 +339,8 @@ bool BucketKeeper::are_uploads_working() const {
 void BucketKeeper::AddTo(CacheStatus* status) const {
   status->uploaded_bytes = uploader_.uploaded_bytes();
   status->deleted_bytes = collector_.deleted_bytes();
+  status->is_claimed = claim_.is_claimed();
+  status->unclaimed_bytes = collector_.unclaimed_bytes();
   const auto add = [status](std::string text) {
     if (status->problems.size() < kCacheProblemsListedMax)
       status->problems.push_back(std::move(text));

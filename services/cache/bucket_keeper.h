@@ -13,6 +13,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
@@ -45,9 +46,16 @@ class BucketKeeper {
   void Hurry() { is_hurried_.store(true); }
   // The next round checks and repairs the repository's objects.
   void Suspect(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Gets what a round could not repair. Suspects wait until it is set.
+  // Gets what a round could not repair, which may be nothing. Suspects wait until it is set.
   using LossSink = std::function<void(const RepositoryId&, std::vector<FileDamage>)>;
   void SetLossSink(LossSink sink) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // See BucketClaim::Grant().
+  void Grant() { claim_.Grant(); }
+  // Passes that on, so that it outlasts this node.
+  void ShareGrant(const storage::CancellationToken& cancel) {
+    if (claim_.is_granted()) peers_->GrantToMembers(cancel);
+  }
 
   // As the methods of BucketCache, PackGate and Collector.
   absl::StatusOr<int64_t> Upload(const CacheControl& control);
@@ -72,6 +80,13 @@ class BucketKeeper {
   // These two need the turn.
   absl::Status UploadDue(bool waits_to_settle, bool is_paced, const CacheControl& control);
   absl::Status Collect(const storage::CancellationToken& cancel);
+  // Checks the packs of Holdings::IsStranded(), which cannot be repaired or given up.
+  absl::StatusOr<std::vector<FileDamage>> CheckStranded(const RepositoryId& id,
+                                                        const Holdings& holdings,
+                                                        const storage::CancellationToken& cancel);
+  // As Uploader::Replace(), for an object that has failed a check with `fault`.
+  absl::Status Replace(const RepositoryId& id, const Bundle& bad, const absl::Status& fault,
+                       const storage::CancellationToken& cancel);
   // Repairs an object that has failed a check. Returns the finding, or nothing if there is none
   // now.
   absl::StatusOr<std::optional<FileDamage>> Mend(const RepositoryId& id, const Bundle& bad,
@@ -90,7 +105,7 @@ class BucketKeeper {
   BucketClaim claim_;
   Uploader uploader_;
   Collector collector_;
-  absl::Duration collect_at_;
+  absl::Duration collect_at_, replace_refused_at_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar turn_ended_;

@@ -32,6 +32,10 @@ bool Holdings::Awaits(const std::string& stem) const {
          (!inventory || !IsPackStem(stem) || !FilesInInventory(*inventory, stem).empty());
 }
 
+bool Holdings::IsStranded(const std::string& stem) const {
+  return IsPackStem(stem) && Awaits(stem) && local.at(stem).is_evicted;
+}
+
 void RecordEdit::Put(absl::string_view key, std::string value) {
   keys_[std::string(key)] = std::move(value);
 }
@@ -191,6 +195,23 @@ absl::Status BucketRecords::ReplaceAttachment(const std::optional<Attachment>& b
     if ((now ? Encode(*now) : "") != (before ? Encode(*before) : ""))
       return absl::AbortedError("another node has taken over the bucket meanwhile");
     edit->Put(kAttachmentKey, Encode(after));
+    return absl::OkStatus();
+  });
+}
+
+absl::Status BucketRecords::Redate(const RepositoryId& id, const Bundle& checked,
+                                   absl::Time stored_at) {
+  REPOTXN_RETURN_IF_ERROR(refusal());
+  const std::string key = UploadedKey(id, checked.stem());
+  Bundle redated = checked;
+  redated.stored_at = stored_at;
+  return Commit([&](wal::Lsn at, RecordEdit* edit) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, ReadHoldings(id, at));
+    const Bundle* const recorded = holdings.Uploaded(checked.stem());
+    if (recorded == nullptr || *recorded != checked) return absl::OkStatus();
+    edit->RelyOnKeys(key);
+    edit->RelyOn(id, checked);
+    edit->Put(key, Encode(redated));
     return absl::OkStatus();
   });
 }

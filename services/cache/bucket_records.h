@@ -33,6 +33,8 @@ struct Holdings {
   const Bundle* Uploaded(const std::string& stem) const;
   // Whether `stem` is on this disk or evicted, belongs to the repository, and is not uploaded.
   bool Awaits(const std::string& stem) const;
+  // Whether `stem` is an evicted pack that only its marker names, as after a rebuilt catalogue.
+  bool IsStranded(const std::string& stem) const;
 };
 
 // The operations of one entry, and what they rely on.
@@ -79,6 +81,8 @@ class BucketRecords {
   absl::Status Commit(absl::FunctionRef<absl::Status(wal::Lsn at, RecordEdit*)> fill);
   // kAborted unless the attachment is still `before`.
   absl::Status ReplaceAttachment(const std::optional<Attachment>& before, const Attachment& after);
+  // Records a new time of the object of `checked`, unless its record has changed meanwhile.
+  absl::Status Redate(const RepositoryId& id, const Bundle& checked, absl::Time stored_at);
   // Why this node cannot commit, or OK.
   absl::Status refusal() const { return pipeline_->refusal(); }
 

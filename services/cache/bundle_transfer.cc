@@ -7,23 +7,55 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "objects/read/file_check.h"
 #include "storage/base/check.h"
+#include "storage/base/status_payload.h"
 #include "storage/bucket/bucket_file.h"
 #include "storage/fs/file_digest.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn::cache {
+namespace {
+
+constexpr absl::string_view kRefusedObjectPayload = "repotxn/refused-object";
+
+absl::Status AbsenceAsLoss(const absl::Status& read) {
+  if (absl::IsNotFound(read)) return absl::DataLossError("is missing");
+  return absl::IsOutOfRange(read) ? absl::DataLossError("is too short") : read;
+}
+
+}  // namespace
+
+absl::Status RefusedObjectError(absl::string_view message) {
+  return storage::WithFields(absl::UnavailableError(message), kRefusedObjectPayload,
+                             {{"refused", "object"}});
+}
+
+bool IsRefusedObject(const absl::Status& status) {
+  return status.GetPayload(kRefusedObjectPayload).has_value();
+}
+
+bool IsFaultOfObject(const absl::Status& status) {
+  return absl::IsDataLoss(status) || IsRefusedObject(status);
+}
+
+std::optional<BundleName> ParseBundleName(absl::string_view object) {
+  const std::vector<std::string> parts = absl::StrSplit(object, '/');
+  if (parts.size() != 4) return std::nullopt;
+  const auto id = RepositoryId::FromHex(parts[2]);
+  if (!id.ok()) return std::nullopt;
+  return BundleName{parts[1], *id, parts[3].substr(0, parts[3].find('-'))};
+}
 
 Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& cancel) {
   return [bucket, cancel](const Bundle& bundle, Sink sink) {
     absl::Status taken;
     const auto take = [&](absl::string_view bytes) { return taken = sink(bytes); };
-    absl::Status status = bucket->Get(bundle.object, 0, bundle.bytes(), take, cancel);
+    const absl::Status status = bucket->Get(bundle.object, 0, bundle.bytes(), take, cancel);
     REPOTXN_RETURN_IF_ERROR(taken);
-    if (absl::IsNotFound(status)) return absl::DataLossError("is missing");
-    return absl::IsOutOfRange(status) ? absl::DataLossError("is too short") : status;
+    return AbsenceAsLoss(status);
   };
 }
 
@@ -83,6 +115,12 @@ absl::Status VerifyObject(storage::Bucket& bucket, const Bundle& bundle,
   return absl::IsDataLoss(status) ? read() : status;
 }
 
+absl::Status ProbeObject(storage::Bucket& bucket, const Bundle& bundle,
+                         const storage::CancellationToken& cancel) {
+  const auto drop = [](absl::string_view) { return absl::OkStatus(); };
+  return AbsenceAsLoss(bucket.Get(bundle.object, bundle.bytes() - 1, 1, drop, cancel));
+}
+
 std::string NewToken(storage::Random& random) { return storage::NewId<StoreId>(random).ToHex(); }
 
 absl::StatusOr<Attachment> NewAttachment(storage::Bucket& bucket, storage::Random& random,
@@ -131,9 +169,11 @@ absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& a
   absl::Status verified = stored.status();
   if (stored.ok() && !REPOTXN_PLANT("cache.unverified_upload"))
     verified = VerifyObject(bucket, bundle, cancel);
-  if (absl::IsDataLoss(verified) || absl::IsNotFound(verified)) {
+  if (IsFaultOfObject(verified) || absl::IsNotFound(verified)) {
     // Nothing names the object, and a bucket that damages every upload would collect them.
     REPOTXN_RETURN_IF_ERROR(bucket.Delete(bundle.object, cancel));
+    if (IsRefusedObject(verified))
+      return RefusedObjectError(absl::StrCat("the new object ", verified.message()));
     return absl::UnavailableError(
         absl::StrCat(bucket.url(), " did not return ", bundle.object, " as it was uploaded"));
   }

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -21,6 +22,21 @@ using Sink = storage::Bucket::Sink;
 // Passes all bytes of a bundle to a sink.
 using Source = std::function<absl::Status(const Bundle& bundle, Sink sink)>;
 
+// The bucket works, but does not return this object, as with a disabled key or in an archive tier.
+// The code is kUnavailable, because nothing is lost.
+absl::Status RefusedObjectError(absl::string_view message);
+bool IsRefusedObject(const absl::Status& status);
+// Whether a read has found its object refused, missing or damaged, as opposed to an outage.
+bool IsFaultOfObject(const absl::Status& status);
+
+// The parts of a name that UploadBundle() has made.
+struct BundleName {
+  std::string generation;
+  RepositoryId id;
+  std::string session;
+};
+std::optional<BundleName> ParseBundleName(absl::string_view object);
+
 // The arguments must outlive the result. A missing or short object is kDataLoss.
 Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& cancel);
 Source FromDisk(storage::FileSystem* fs, const RepositoryId& id);
@@ -33,6 +49,9 @@ absl::Status ReadChecked(
 absl::Status VerifyObject(storage::Bucket& bucket, const Bundle& bundle,
                           const storage::CancellationToken& cancel,
                           const std::function<absl::Status(int64_t)>& pacer = nullptr);
+// Reads only its last byte. A missing or short object is kDataLoss.
+absl::Status ProbeObject(storage::Bucket& bucket, const Bundle& bundle,
+                         const storage::CancellationToken& cancel);
 
 // 32 random hexadecimal digits.
 std::string NewToken(storage::Random& random);

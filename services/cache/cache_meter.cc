@@ -23,6 +23,7 @@ Usage UsageOf(const Holdings& holdings, absl::Duration settle_time) {
     if (holdings.Uploaded(stem) != nullptr) usage.evictable += local.bytes;
     if (!holdings.Awaits(stem)) continue;
     usage.backlog += local.bytes;
+    if (holdings.IsStranded(stem)) ++usage.stranded;
     // The entry that logs an inventory has the repository measured again.
     usage.is_stuck = !holdings.inventory;
     if (holdings.inventory) usage.due = std::min(usage.due, local.info.modified + settle_time);

@@ -21,9 +21,12 @@ constexpr absl::string_view kReadBundleMethod = "bucket.read";
 constexpr absl::string_view kSuspectMethod = "bucket.suspect";
 constexpr absl::string_view kUnusedMethod = "bucket.unused";
 constexpr absl::string_view kFillMethod = "bucket.fill";
+constexpr absl::string_view kGrantMethod = "bucket.grant";
 constexpr absl::string_view kCacheMethods[] = {kReadBundleMethod, kSuspectMethod, kUnusedMethod,
-                                               kFillMethod};
+                                               kFillMethod, kGrantMethod};
 constexpr absl::Duration kCachePeerTimeout = absl::Seconds(5);
+// A silent member must not hold up the others, or the end of this node.
+constexpr absl::Duration kGrantTimeout = absl::Seconds(1);
 
 }  // namespace
 
@@ -87,6 +90,19 @@ void CachePeers::Suspect(const RepositoryId& id) {
   if (const auto told = Ask(record->owner, kSuspectMethod, id.bytes(), {}); !told.ok())
     storage::LogWarning(absl::StrCat("cannot tell the owner of a bad object in the bucket: ",
                                      told.status().message()));
+}
+
+void CachePeers::GrantToMembers(const storage::CancellationToken& cancel) {
+  if (replica_ == nullptr) return;
+  auto record = replica_->log()->record();
+  if (!record) record = replica_->log()->ReadRecord().value_or(std::nullopt);
+  if (!record) return;
+  for (const wal::NodeName& node : record->replicas) {
+    if (node == replica_->log()->self() || cancel.stop_requested()) continue;
+    // A member that is down or of an older release is told again in the next round.
+    link_->Call(node, kGrantMethod, records_->root().incarnation().bytes(), {}, {}, kGrantTimeout)
+        .IgnoreError();
+  }
 }
 
 absl::StatusOr<bool> CachePeers::IsUnusedHere(absl::string_view row) {
@@ -182,6 +198,10 @@ absl::StatusOr<std::string> CachePeers::Answer(const wal::PeerRequest& request,
   if (!absl::ConsumePrefix(&header, records_->root().incarnation().bytes()))
     return absl::UnavailableError("it has another history of the log");
   std::string answer;
+  if (request.method == kGrantMethod) {
+    hooks_.grant();
+    return answer;
+  }
   if (request.method == kUnusedMethod) {
     auto rows =
         CopyStreamReader::OfRows([&](absl::string_view row, absl::string_view) -> absl::Status {

@@ -6,6 +6,7 @@
 //   bucket.suspect  a repository id, whose objects the owner should check
 //   bucket.unused   rows of retired objects, as in a store copy; the reply has '1' or '0' for each
 //   bucket.fill     an LSN, from which on nothing is evicted; the node brings all its packs back
+//   bucket.grant    nothing more; an operator has claimed the bucket for this cluster
 //
 // Thread-safe. The arguments must outlive it. `replica` and `link` are null on a single node.
 #ifndef REPOTXN_SERVICES_CACHE_CACHE_PEERS_H_
@@ -32,6 +33,7 @@ class CachePeers {
   struct Hooks {
     std::function<void(const RepositoryId&)> suspect;
     std::function<absl::Status(const CacheControl&)> fill;
+    std::function<void()> grant;
   };
 
   CachePeers(BucketRecords* records, Checkpointer* checkpointer, Replica* replica,
@@ -56,6 +58,9 @@ class CachePeers {
   // answer.
   absl::StatusOr<std::vector<Row>> Unused(std::vector<Row> retired);
   absl::Status FillAll(const CacheControl& control);
+  // Passes an operator's claim to the members that answer. No node can ask for it, because an image
+  // of that node could too.
+  void GrantToMembers(const storage::CancellationToken& cancel);
 
  private:
   // Members, and nodes that join or only read.

@@ -33,7 +33,8 @@ CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer*
       tags_(&records_, ref_packer),
       peers_(&records_, checkpointer, replica, replication != nullptr ? replication->link : nullptr,
              {.suspect = [this](const RepositoryId& id) { keeper_.Suspect(id); },
-              .fill = std::bind_front(&CacheService::BringAllBack, this)}),
+              .fill = std::bind_front(&CacheService::BringAllBack, this),
+              .grant = [this] { keeper_.Grant(); }}),
       evictor_(&records_, &bucket_, table_.get(), &meter_, checkpointer, materializer,
                {.before_eviction = std::bind_front(&TagPacker::Pack, &tags_),
                 .suspect = std::bind_front(&CachePeers::Suspect, &peers_),
@@ -94,7 +95,7 @@ void CacheService::StartIfInUse() {
   disk_worker_.Start([this] {
     RunLoop(disk_worker_, [this] {
       if (!meter_.has_passed()) disk_worker_.Wake();
-      return TendDisk(closing_.get_token());
+      return TendDisk(/*is_paced=*/true, closing_.get_token());
     });
   });
   bucket_worker_.Start([this] {
@@ -103,12 +104,20 @@ void CacheService::StartIfInUse() {
       return keeper_.RunRound(/*is_paced=*/true, closing_.get_token());
     });
   });
+  if (!peers_.is_cluster()) return;
+  // A member that has restarted needs the claim before the next one stops, so this waits for no
+  // transfer.
+  grant_worker_.Start([this] {
+    while (grant_worker_.Sleep(records_.options().interval))
+      keeper_.ShareGrant(closing_.get_token());
+  });
 }
 
 void CacheService::Stop() {
   if (closing_.request_stop()) peers_.Stop();
   disk_worker_.Stop();
   bucket_worker_.Stop();
+  grant_worker_.Stop();
   downloads_.Stop();
   const storage::MutexLock lock(&mutex_);
   while (calls_ > 0) call_ended_.Wait(&mutex_);
@@ -122,11 +131,10 @@ void CacheService::NoteEntry(const EntryEffects& effects, wal::Lsn lsn) {
   if (added > 0 && limit > 0 && (unmeasured_bytes_ += added) > limit / 16) disk_worker_.Wake();
 }
 
-absl::Status CacheService::TendDisk(const storage::CancellationToken& cancel) {
+absl::Status CacheService::TendDisk(bool is_paced, const storage::CancellationToken& cancel) {
   unmeasured_bytes_ = 0;
   absl::Status status = meter_.Advance();
-  // This ends an outage, which no request tries during it.
-  if (!bucket_.outage().ok()) REPOTXN_RETURN_IF_ERROR(bucket_.CheckIsOurs(cancel));
+  REPOTXN_RETURN_IF_ERROR(probe_.RunRound(is_paced, cancel));
   // A change of the ref format peels tags. The materializer must not wait for the bucket, so it has
   // set the repository aside.
   RepositoryTable* const repositories = records_.state().repositories();
@@ -154,7 +162,8 @@ absl::Status CacheService::RunRound() {
     absl::Status status = meter_.MeasureAll(cancel);
     tags_.PackSettled();
     status.Update(keeper_.RunRound(/*is_paced=*/false, cancel));
-    status.Update(TendDisk(cancel));
+    status.Update(TendDisk(/*is_paced=*/false, cancel));
+    keeper_.ShareGrant(cancel);
     return status;
   });
 }
@@ -184,6 +193,11 @@ CacheStatus CacheService::Status() {
       status.problems.emplace_back(measured.message());
   }
   const CacheTable::Totals totals = table_->totals();
+  if (status.state == State::kNone && totals.stranded > 0) {
+    status.problems.push_back(absl::StrCat("the store has no record of the bucket that holds ",
+                                           totals.stranded,
+                                           " of its packs: name it with --bucket"));
+  }
   status.is_measured = meter_.has_passed();
   status.cache_bytes_max = records_.options().cache_bytes;
   status.cached_bytes = totals.bytes;
@@ -272,7 +286,9 @@ absl::Status CacheService::Attach() {
 
 absl::Status CacheService::Claim() {
   return Enter({}, [this](const auto& cancel) {
-    return keeper_.Ensure(BucketClaim::Want::kSoleUse, cancel);
+    REPOTXN_RETURN_IF_ERROR(keeper_.Ensure(BucketClaim::Want::kSoleUse, cancel));
+    keeper_.ShareGrant(cancel);
+    return absl::OkStatus();
   });
 }
 

@@ -17,6 +17,7 @@
 #include "services/bucket_cache.h"
 #include "services/cache/bucket_keeper.h"
 #include "services/cache/download_queue.h"
+#include "services/cache/read_probe.h"
 #include "services/cache/tag_packer.h"
 
 namespace repotxn::txn::cache {
@@ -66,8 +67,9 @@ class CacheService final : public BucketCache, public PackGate {
   template <typename Call>
   auto Enter(const storage::CancellationToken& cancel, Call call) -> decltype(call(cancel));
   absl::StatusOr<std::vector<RepositoryId>> ChainOf(const RepositoryPath& path);
-  // This node's part of a round: measuring and evicting.
-  absl::Status TendDisk(const storage::CancellationToken& cancel) ABSL_LOCKS_EXCLUDED(mutex_);
+  // This node's part of a round: probing, measuring and evicting.
+  absl::Status TendDisk(bool is_paced, const storage::CancellationToken& cancel)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   // Downloads a repository and removes its markers.
   absl::StatusOr<PackHold> BringBack(const RepositoryId& id,
                                      const storage::CancellationToken& cancel);
@@ -85,6 +87,7 @@ class CacheService final : public BucketCache, public PackGate {
   CacheMeter meter_{&records_, table_.get()};
   TagPacker tags_;
   CachePeers peers_;
+  ReadProbe probe_{&records_, &bucket_, &peers_};
   Evictor evictor_;
   Downloader downloader_{&records_, &bucket_, table_.get(), &meter_, &evictor_, &peers_};
   DownloadQueue downloads_{&records_, &bucket_, table_, &downloader_, closing_.get_token()};
@@ -95,7 +98,7 @@ class CacheService final : public BucketCache, public PackGate {
   storage::CondVar call_ended_;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Status eviction_failure_ ABSL_GUARDED_BY(mutex_);
-  storage::Worker disk_worker_, bucket_worker_;
+  storage::Worker disk_worker_, bucket_worker_, grant_worker_;
 };
 
 }  // namespace repotxn::txn::cache

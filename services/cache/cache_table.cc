@@ -13,6 +13,7 @@ void CacheTable::Change(const RepositoryId& id, absl::FunctionRef<void(Entry&)> 
   REPOTXN_DCHECK(entry.holds >= 0);
   totals_.bytes += entry.usage.bytes - before.usage.bytes;
   totals_.backlog += entry.usage.backlog - before.usage.backlog;
+  totals_.stranded += entry.usage.stranded - before.usage.stranded;
   totals_.repositories += (entry.usage.bytes > 0) - (before.usage.bytes > 0);
   const auto move = [&id](Order& order, absl::Time from, absl::Time to) {
     if (from == to) return;
@@ -27,7 +28,8 @@ void CacheTable::Change(const RepositoryId& id, absl::FunctionRef<void(Entry&)> 
   move(due_, before.usage.due, entry.usage.due);
   if (entry.holds == 0 && !entry.is_evicting && entry.usage.bytes == 0 && !entry.usage.is_stuck &&
       entry.usage.due == absl::InfiniteFuture() && !(entry.used && unmeasured_.contains(id))) {
-    REPOTXN_DCHECK(entry.usage.backlog == 0 && entry.usage.evictable == 0);
+    REPOTXN_DCHECK(entry.usage.backlog == 0 && entry.usage.evictable == 0 &&
+                   entry.usage.stranded == 0);
     entries_.erase(id);
   }
 }

@@ -30,6 +30,7 @@ struct Usage {
   absl::Time due = absl::InfiniteFuture();
   // It has something to upload, but no inventory to check that against.
   bool is_stuck = false;
+  int64_t stranded = 0;  // Packs; see Holdings::IsStranded().
 };
 
 class CacheTable {
@@ -62,7 +63,7 @@ class CacheTable {
   void EndEviction(const RepositoryId& id);
 
   struct Totals {
-    int64_t bytes = 0, backlog = 0, repositories = 0, reserved = 0;
+    int64_t bytes = 0, backlog = 0, repositories = 0, reserved = 0, stranded = 0;
   };
   Totals totals() const;
   // Reserves `bytes` if they fit into both the cache size and the free space of the disk.

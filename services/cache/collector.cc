@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "objects/format/index_search.h"
 #include "storage/status_macros.h"
 
@@ -50,31 +49,31 @@ absl::Status Collector::RetireUnrecorded(const Attachment& attachment, const Lis
   });
 }
 
-absl::Status Collector::Sweep(const storage::CancellationToken& cancel,
-                              std::set<std::string>* other_prefixes) {
+absl::Status Collector::Sweep(const storage::CancellationToken& cancel, BucketSearch* expunge) {
   REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
                            claim_->Ensure(BucketClaim::Want::kNewSession, cancel));
+  const bool removes_unfinished = expunge != nullptr || claim_->MayDeleteInherited();
   REPOTXN_RETURN_IF_ERROR(claim_->CheckSoleUse(attachment, cancel));
   Listed listed;
   const auto visit = [&](const storage::BucketObject& object) {
-    const std::vector<absl::string_view> parts = absl::StrSplit(object.name, '/');
-    if (parts.size() != 4) return absl::OkStatus();
-    const auto id = RepositoryId::FromHex(parts[2]);
-    if (!id.ok() || absl::StartsWith(parts[3], attachment.sessions.back())) return absl::OkStatus();
-    if (parts[1] == attachment.generation) {
-      listed.emplace_back(*id, object);
-    } else if (other_prefixes != nullptr) {
-      other_prefixes->insert(absl::StrCat(bucket_->url(), "/packs/", parts[1], "/"));
+    const auto name = ParseBundleName(object.name);
+    if (!name || name->session == attachment.sessions.back()) return absl::OkStatus();
+    if (name->generation == attachment.generation) {
+      listed.emplace_back(name->id, object);
+    } else if (expunge != nullptr) {
+      expunge->other_prefixes.insert(
+          absl::StrCat(bucket_->url(), "/packs/", name->generation, "/"));
     }
     return listed.size() < kSweptAtOnce ? absl::OkStatus()
                                         : RetireUnrecorded(attachment, std::exchange(listed, {}));
   };
   REPOTXN_RETURN_IF_ERROR(
-      bucket_->List(other_prefixes != nullptr ? "packs/" : attachment.prefix(), visit, cancel));
+      bucket_->List(expunge != nullptr ? "packs/" : attachment.prefix(), visit, cancel));
   REPOTXN_RETURN_IF_ERROR(RetireUnrecorded(attachment, listed));
   // This node uploads nothing meanwhile, and those of earlier sessions cannot be recorded.
-  REPOTXN_RETURN_IF_ERROR(
-      bucket_->DeleteAbandonedUploads(attachment.prefix(), absl::InfiniteFuture(), cancel));
+  if (removes_unfinished)
+    REPOTXN_RETURN_IF_ERROR(
+        bucket_->DeleteAbandonedUploads(attachment.prefix(), absl::InfiniteFuture(), cancel));
   Attachment swept = attachment;
   swept.swept_at = records_->root().clock()->Now();
   return records_->ReplaceAttachment(attachment, swept);
@@ -85,7 +84,7 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
                                                    const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> unused, peers_->Unused(rows));
   if (unused.empty()) return rows;
-  REPOTXN_RETURN_IF_ERROR(claim_->CheckMayDelete(attachment, cancel));
+  REPOTXN_RETURN_IF_ERROR(claim_->CheckSoleUse(attachment, cancel));
   std::vector<std::string> keys(unused.size());
   const size_t threads = records_->root().options().background_thread ? kDeletionsAtOnce : 1;
   const absl::Status deleted =
@@ -112,17 +111,29 @@ absl::StatusOr<std::vector<Row>> Collector::Delete(const Attachment& attachment,
 
 absl::Status Collector::DeleteDue(const Attachment& attachment,
                                   const storage::CancellationToken& cancel) {
-  if (claim_->is_on_probation()) return absl::OkStatus();
+  const bool deletes_inherited = claim_->MayDeleteInherited();
+  absl::Status sole_use = claim_->CheckSoleUse(attachment, cancel);
+  if (!absl::IsFailedPrecondition(sole_use)) REPOTXN_RETURN_IF_ERROR(sole_use);
+  int64_t unclaimed = 0;
   const absl::Time cutoff = records_->root().clock()->Now() - records_->options().grace;
-  return records_->VisitPages(
+  const absl::Status visited = records_->VisitPages(
       RowOfBucketKey(kRetiredKeys), [&](const std::vector<Row>& rows) -> absl::Status {
         std::vector<Row> due;
         for (const Row& row : rows) {
           REPOTXN_ASSIGN_OR_RETURN(const Retired retired, DecodeRetired(row.value));
-          if (retired.since <= cutoff) due.push_back(row);
+          if (retired.since > cutoff) continue;
+          REPOTXN_ASSIGN_OR_RETURN(const auto key, KeyOfRecord(row));
+          if (sole_use.ok() && (deletes_inherited || claim_->IsOwn(key.second))) {
+            due.push_back(row);
+          } else if (!sole_use.ok() || !claim_->is_claimed()) {
+            unclaimed += retired.bytes;
+          }
         }
         return Delete(attachment, std::move(due), cancel).status();
       });
+  REPOTXN_RETURN_IF_ERROR(visited);
+  unclaimed_bytes_.store(unclaimed);
+  return sole_use;
 }
 
 absl::StatusOr<bool> Collector::Holds(BucketSearch* search, const std::string& object,
@@ -143,14 +154,13 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
                                const storage::CancellationToken& cancel) {
   search->repositories.clear();
   search->left.clear();
-  if (deletes && !search->has_swept)
-    REPOTXN_RETURN_IF_ERROR(Sweep(cancel, &search->other_prefixes));
+  if (deletes && !search->has_swept) REPOTXN_RETURN_IF_ERROR(Sweep(cancel, search));
   search->has_swept |= deletes;
   REPOTXN_ASSIGN_OR_RETURN(
       const Attachment attachment,
       deletes ? claim_->Ensure(BucketClaim::Want::kSession, cancel) : records_->ReadAttached());
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
-  const absl::Status may_delete = claim_->CheckMayDelete(attachment, cancel);
+  const absl::Status may_delete = claim_->CheckMayExpunge(attachment, cancel);
   if (!absl::IsFailedPrecondition(may_delete)) REPOTXN_RETURN_IF_ERROR(may_delete);
   search->obstacle = std::string(may_delete.message());
   std::optional<RepositoryId> previous;

@@ -41,16 +41,20 @@ class Collector {
       : records_(records), bucket_(bucket), claim_(claim), uploader_(uploader), peers_(peers) {}
 
   // Begins a session, lists the bucket, and retires the objects without a record: those of failed
-  // uploads, and replaced derived files. Also removes unfinished uploads.
-  absl::Status Sweep(const storage::CancellationToken& cancel,
-                     std::set<std::string>* other_prefixes = nullptr);
-  // Deletes the objects whose grace period has passed.
+  // uploads, and replaced derived files. Unfinished uploads count as inherited, and are removed if
+  // those may be, or for an `expunge`.
+  absl::Status Sweep(const storage::CancellationToken& cancel, BucketSearch* expunge = nullptr);
+  // Deletes the objects whose grace period has passed, as far as this process may. Fails like
+  // BucketClaim::CheckSoleUse(), even if there are none.
   absl::Status DeleteDue(const Attachment& attachment, const storage::CancellationToken& cancel);
   // Reads the indexes of the packs that are not on this disk. If `deletes`, the retired ones that
   // have the objects get no grace period.
   absl::Status Search(BucketSearch* search, bool deletes, const storage::CancellationToken& cancel);
 
   int64_t deleted_bytes() const { return deleted_bytes_.load(); }
+  // What the last DeleteDue() has left for want of a claim.
+  int64_t unclaimed_bytes() const { return unclaimed_bytes_.load(); }
+  void ResetUnclaimed() { unclaimed_bytes_.store(0); }
 
  private:
   using Listed = std::vector<std::pair<RepositoryId, storage::BucketObject>>;
@@ -68,7 +72,7 @@ class Collector {
   BucketClaim* const claim_;
   Uploader* const uploader_;
   CachePeers* const peers_;
-  std::atomic<int64_t> deleted_bytes_{0};
+  std::atomic<int64_t> deleted_bytes_{0}, unclaimed_bytes_{0};
 };
 
 }  // namespace repotxn::txn::cache

@@ -44,16 +44,24 @@ absl::Status Downloader::WriteAnyCopy(const RepositoryId& id, const std::vector<
                                       const storage::CancellationToken& cancel) {
   absl::Status loss;
   for (const Bundle& copy : copies) {
+    bool is_damaged = false;
     // The damage may have happened on the way.
     for (int attempt = 0; attempt < 2; ++attempt) {
       absl::Status status =
           WriteBundle(records_->files(), directory, copy, FromBucket(bucket_, cancel), done);
-      if (!absl::IsDataLoss(status)) return status;
-      loss.Update(absl::DataLossError(
-          absl::StrCat("the bucket's copy of ", copy.stem(), " ", status.message())));
+      if (!IsFaultOfObject(status)) return status;
+      const std::string text =
+          absl::StrCat("the bucket's copy of ", copy.stem(), " ", status.message());
+      if (IsRefusedObject(status)) {
+        // This copy may be intact, so the files are not lost, whatever became of the others.
+        loss = absl::UnavailableError(text);
+        break;
+      }
+      loss.Update(absl::DataLossError(text));
+      is_damaged = true;
     }
     REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
-    evictor_->Doubt(copy.object);
+    if (is_damaged) evictor_->Doubt(copy.object);
     peers_->Suspect(id);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Source> disks, peers_->Disks(id, cancel));

@@ -20,6 +20,8 @@ constexpr absl::Duration kRoomPoll = absl::Milliseconds(100);
 // How long a download waits for others to end, before it exceeds the cache size, or gives up.
 constexpr absl::Duration kCacheRoomPatience = absl::Seconds(2);
 constexpr absl::Duration kDiskRoomPatience = absl::Seconds(30);
+// The bucket may refuse all objects, and one round must not try the whole cache then.
+constexpr int kRefusedEvictionsMax = 16;
 constexpr int64_t kLastFreeBytes = 4 << 20;
 constexpr int64_t kNoCacheLimit = std::numeric_limits<int64_t>::max();
 
@@ -50,22 +52,22 @@ absl::Status Evictor::KeepConfirmed(const RepositoryId& id, Holdings* holdings,
     const auto drop = [](size_t, absl::string_view) { return absl::OkStatus(); };
     if (!IsPackStem(stem) && !ReadChecked(bundle, FromDisk(&records_->files(), id), drop).ok())
       continue;
-    const auto found = listed.find(bundle.object);
-    const bool is_unchanged = found != listed.end() && found->second.size == bundle.bytes() &&
-                              found->second.modified == bundle.stored_at &&
-                              !IsDoubted(bundle.object);
-    const absl::Status status = is_unchanged || REPOTXN_PLANT("cache.evict_unconfirmed")
+    const StoreBucket::Proof proof{.reads_all = IsDoubted(bundle.object),
+                                   .tell_owner = [&] { hooks_.suspect(id); }};
+    const absl::Status status = REPOTXN_PLANT("cache.evict_unconfirmed")
                                     ? absl::OkStatus()
-                                    : VerifyObject(*bucket_, bundle, cancel);
+                                    : bucket_->Prove(id, bundle, listed, proof, cancel);
     if (status.ok()) holdings->uploaded.emplace(stem, bundle);
-    if (absl::IsDataLoss(status)) {
+    if (IsFaultOfObject(status)) {
       // No snapshot is held, so the pack may have been removed and its object deleted meanwhile.
       REPOTXN_ASSIGN_OR_RETURN(const Bundles now, records_->ReadUploaded(id));
       if (!now.contains(stem) || now.at(stem).object != bundle.object) continue;
       REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
       hooks_.suspect(id);
-      first_failure.Update(absl::UnavailableError(absl::StrCat(
-          "the bucket's copy of ", stem, " ", status.message(), ", and has to be uploaded again")));
+      const std::string text = absl::StrCat("the bucket's copy of ", stem, " ", status.message());
+      first_failure.Update(IsRefusedObject(status)
+                               ? RefusedObjectError(text)
+                               : absl::UnavailableError(text + ", and has to be uploaded again"));
     } else {
       REPOTXN_RETURN_IF_ERROR(status);
     }
@@ -155,6 +157,7 @@ bool Evictor::Fits(int64_t bytes) {
 absl::Status Evictor::MakeRoom(int64_t bytes, const storage::CancellationToken& cancel) {
   absl::Status first_failure;
   const absl::Time begun = records_->root().clock()->Now();
+  int refusals = 0;
   while (!Fits(bytes) && records_->ReadAttached().ok()) {
     REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
     const std::optional<RepositoryId> id = table_->ChooseVictim(begun);
@@ -171,6 +174,7 @@ absl::Status Evictor::MakeRoom(int64_t bytes, const storage::CancellationToken& 
     first_failure.Update({freed.status().code(),
                           absl::StrCat(records_->NameOf(*id), ": ", freed.status().message())});
     if (!bucket_->outage().ok()) break;
+    if (IsRefusedObject(freed.status()) && ++refusals == kRefusedEvictionsMax) break;
   }
   return first_failure;
 }

@@ -1,6 +1,5 @@
-// Frees space on this node by removing files that are in the bucket. Before it does, it asks the
-// bucket for them: the copy on this disk may be the last one. So nothing is evicted during an
-// outage.
+// Frees space on this node by removing files that are in the bucket. Before it does, it reads from
+// their object: the copy on this disk may be the last one. So nothing is evicted during an outage.
 //
 // Thread-safe; callers hold no mutex. The arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_EVICTOR_H_
@@ -26,7 +25,7 @@ class Evictor {
   struct Hooks {
     // Called while the repository still has its packs.
     std::function<void(const RepositoryId&)> before_eviction;
-    // An object of the repository is missing or damaged in the bucket.
+    // The owner should check the objects of the repository.
     std::function<void(const RepositoryId&)> suspect;
     // Only uploads can make more room.
     std::function<void()> want_uploads;
@@ -52,7 +51,7 @@ class Evictor {
   // Without the headroom of the log and the metadata store. A last resort may use most of that.
   int64_t FreeBytes(bool is_last_resort = false);
   bool IsOverfull() { return !Fits(0); }
-  // The object is read before its files are evicted, whatever the listing says.
+  // The whole object is read before its files are evicted, whatever the listing says.
   void Doubt(const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t evicted_bytes() const { return evicted_bytes_.load(); }

@@ -1,4 +1,5 @@
-// The time after a crash in which a store deletes nothing from its bucket.
+// The time after a crash in which a store deletes no inherited object from its bucket, even for an
+// expunge or under BucketCacheOptions::claims_at_start.
 //
 // The image of a running machine looks as if it had crashed, and its log knows the claim of its
 // source (services/cache/bucket_claim.h). So its own claim has to stand in the bucket for a while,

@@ -1,13 +1,22 @@
 #include "services/cache/store_bucket.h"
 
+#include <algorithm>
 #include <optional>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/bucket/bucket_rules.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::cache {
+namespace {
+
+// Further ones are left to the scrubber.
+constexpr size_t kRefusalsRememberedMax = 4096;
+constexpr size_t kRefusalsListedMax = 5;
+
+}  // namespace
 
 bool StoreBucket::is_configured() const {
   return records_->options().bucket != nullptr || !records_->options().url.empty();
@@ -36,12 +45,23 @@ std::string StoreBucket::url() const {
   return attachment && !is_configured() ? attachment->url : records_->options().url;
 }
 
-absl::Status StoreBucket::NoteRead(absl::Status status) {
+absl::Status StoreBucket::NoteRead(absl::Status status, const std::string& object) {
   ++calls_;
   if (absl::IsCancelled(status)) return status;
-  const bool has_answered = status.ok() || absl::IsNotFound(status) || absl::IsOutOfRange(status);
-  if (!has_answered) ++errors_;
+  const bool is_refused = IsRefusedObject(status);
+  const bool has_answered =
+      status.ok() || absl::IsNotFound(status) || absl::IsOutOfRange(status) || is_refused;
+  if (!has_answered || is_refused) ++errors_;
   const storage::MutexLock lock(&mutex_);
+  if (const auto known = refused_.find(object); known != refused_.end()) {
+    if (has_answered) known->second.reason = is_refused ? std::string(status.message()) : "";
+  } else if (is_refused && refused_.size() < kRefusalsRememberedMax) {
+    if (const auto name = ParseBundleName(object))
+      refused_[object] = {name->id, std::string(status.message())};
+  }
+  if (!object.empty()) object_of_outage_ = has_answered ? "" : object;
+  // A listing does not show that reads work again.
+  if (has_answered && !object_of_outage_.empty()) return status;
   if (outage_.ok() && !has_answered)
     storage::LogError(absl::StrCat("cannot read the bucket: ", status.message()));
   if (!outage_.ok() && has_answered) storage::LogInfo("the bucket answers again");
@@ -52,6 +72,31 @@ absl::Status StoreBucket::NoteRead(absl::Status status) {
 absl::Status StoreBucket::outage() const {
   const storage::MutexLock lock(&mutex_);
   return outage_;
+}
+
+std::string StoreBucket::object_of_outage() const {
+  const storage::MutexLock lock(&mutex_);
+  return object_of_outage_;
+}
+
+std::map<std::string, RepositoryId> StoreBucket::NextRefused(size_t count) {
+  std::map<std::string, RepositoryId> objects;
+  const storage::MutexLock lock(&mutex_);
+  while (objects.size() < std::min(count, refused_.size())) {
+    auto next = refused_.upper_bound(last_retried_);
+    if (next == refused_.end()) next = refused_.begin();
+    last_retried_ = next->first;
+    objects.emplace(next->first, next->second.id);
+  }
+  return objects;
+}
+
+void StoreBucket::Forget(const std::string& object) {
+  const storage::MutexLock lock(&mutex_);
+  refused_.erase(object);
+  if (object.empty() || object != object_of_outage_) return;
+  object_of_outage_.clear();
+  outage_ = absl::OkStatus();
 }
 
 absl::StatusOr<std::unique_ptr<storage::BucketUpload>> StoreBucket::Put(
@@ -66,9 +111,15 @@ absl::Status StoreBucket::Get(absl::string_view name, int64_t offset, int64_t si
   const auto bucket = Open();
   absl::Status taken;
   const auto take = [&](absl::string_view bytes) { return taken = sink(bytes); };
-  const absl::Status status =
+  absl::Status status =
       bucket.ok() ? (*bucket)->Get(name, offset, size, take, cancel) : bucket.status();
-  taken.Update(NoteRead(taken.ok() ? status : absl::OkStatus()));
+  if (taken.ok() && absl::IsPermissionDenied(status) && !storage::BlamesCredentials(status)) {
+    // If the same credentials can list the object, the refusal may concern no other.
+    const auto skip = [](const storage::BucketObject&) { return absl::OkStatus(); };
+    if (List(name, skip, cancel).ok())
+      status = RefusedObjectError(absl::StrCat(kIsUnreadable, status.message()));
+  }
+  taken.Update(NoteRead(taken.ok() ? status : absl::OkStatus(), std::string(name)));
   return taken;
 }
 
@@ -78,14 +129,16 @@ absl::Status StoreBucket::List(absl::string_view prefix, Visitor visit,
   absl::Status taken;
   const auto take = [&](const storage::BucketObject& object) { return taken = visit(object); };
   const absl::Status status = bucket.ok() ? (*bucket)->List(prefix, take, cancel) : bucket.status();
-  taken.Update(NoteRead(taken.ok() ? status : absl::OkStatus()));
+  taken.Update(NoteRead(taken.ok() ? status : absl::OkStatus(), ""));
   return taken;
 }
 
 absl::Status StoreBucket::Delete(absl::string_view name, const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const auto bucket, Open());
   ++calls_;
-  return bucket->Delete(name, cancel);
+  REPOTXN_RETURN_IF_ERROR(bucket->Delete(name, cancel));
+  Forget(std::string(name));
+  return absl::OkStatus();
 }
 
 absl::Status StoreBucket::DeleteAbandonedUploads(absl::string_view prefix, absl::Time before,
@@ -118,16 +171,31 @@ absl::Status StoreBucket::CheckIsOurs(const storage::CancellationToken& cancel) 
       attachment->url, "; check --bucket and --bucket-endpoint"));
 }
 
-absl::StatusOr<std::map<std::string, storage::BucketObject>> StoreBucket::ListOf(
-    const Attachment& attachment, const RepositoryId& id,
-    const storage::CancellationToken& cancel) {
-  std::map<std::string, storage::BucketObject> objects;
+absl::StatusOr<StoreBucket::Listing> StoreBucket::ListOf(const Attachment& attachment,
+                                                         const RepositoryId& id,
+                                                         const storage::CancellationToken& cancel) {
+  Listing objects;
   const auto add = [&objects](const storage::BucketObject& object) {
     objects.emplace(object.name, object);
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(List(absl::StrCat(attachment.prefix(), id.ToHex(), "/"), add, cancel));
   return objects;
+}
+
+absl::Status StoreBucket::Prove(const RepositoryId& id, const Bundle& bundle, const Listing& listed,
+                                const Proof& proof, const storage::CancellationToken& cancel) {
+  const auto seen = listed.find(bundle.object);
+  const bool has_size = seen != listed.end() && seen->second.size == bundle.bytes();
+  const bool has_new_time = has_size && seen->second.modified != bundle.stored_at;
+  if (has_size && !has_new_time && !proof.reads_all) return ProbeObject(*this, bundle, cancel);
+  REPOTXN_RETURN_IF_ERROR(VerifyObject(*this, bundle, cancel, proof.pacer));
+  // The listing came first, so its time cannot be that of a change after the check. The copy is
+  // proven even if that time stays unrecorded, which only costs another check.
+  if (has_new_time && !records_->Redate(id, bundle, seen->second.modified).ok() &&
+      !records_->refusal().ok())
+    proof.tell_owner();
+  return absl::OkStatus();
 }
 
 void StoreBucket::AddTo(CacheStatus* status) const {
@@ -139,6 +207,16 @@ void StoreBucket::AddTo(CacheStatus* status) const {
   if (!failure.ok())
     status->problems.push_back(
         absl::StrCat("evicted repositories are unavailable: ", failure.message()));
+  std::map<RepositoryId, std::string> reasons;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [object, refusal] : refused_) {
+      if (reasons.size() == kRefusalsListedMax) break;
+      if (!refusal.reason.empty()) reasons.emplace(refusal.id, refusal.reason);
+    }
+  }
+  for (const auto& [id, reason] : reasons)
+    status->problems.push_back(absl::StrCat("an object of ", records_->NameOf(id), " ", reason));
 }
 
 }  // namespace repotxn::txn::cache

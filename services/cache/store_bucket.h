@@ -1,10 +1,12 @@
 // The bucket of a store: the one in its options, or else the one that is attached. It is opened at
-// first use, and remembers whether it answers. Thread-safe. `records` must outlive it.
+// first use, and remembers whether it answers and which objects it refuses. For those, Get()
+// returns a RefusedObjectError(). Thread-safe. `records` must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_STORE_BUCKET_H_
 #define REPOTXN_SERVICES_CACHE_STORE_BUCKET_H_
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -14,9 +16,13 @@
 #include "absl/status/statusor.h"
 #include "services/bucket_cache.h"
 #include "services/cache/bucket_records.h"
+#include "services/cache/bundle_transfer.h"
 #include "storage/bucket.h"
 
 namespace repotxn::txn::cache {
+
+// How the message of a refused Get() begins, so that it can follow the name of the object.
+inline constexpr absl::string_view kIsUnreadable = "is unreadable: ";
 
 class StoreBucket final : public storage::Bucket {
  public:
@@ -29,6 +35,12 @@ class StoreBucket final : public storage::Bucket {
   absl::Status probed_outage() const {
     return records_->has_rounds() ? outage() : absl::OkStatus();
   }
+  // The object whose read has failed, if any. Only a read ends such an outage.
+  std::string object_of_outage() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Up to `count` objects that were refused, with their repositories. Calls go round all of them.
+  std::map<std::string, RepositoryId> NextRefused(size_t count) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The failed reads of this object no longer matter.
+  void Forget(const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
   // The sessions that have claims.
   absl::StatusOr<std::set<std::string>> ListClaims(const Attachment& attachment,
                                                    const storage::CancellationToken& cancel);
@@ -36,9 +48,19 @@ class StoreBucket final : public storage::Bucket {
   // missing objects then mean a wrong URL or endpoint, and no loss.
   absl::Status CheckIsOurs(const storage::CancellationToken& cancel);
   // The objects of a repository, by name.
-  absl::StatusOr<std::map<std::string, storage::BucketObject>> ListOf(
-      const Attachment& attachment, const RepositoryId& id,
-      const storage::CancellationToken& cancel);
+  using Listing = std::map<std::string, storage::BucketObject>;
+  absl::StatusOr<Listing> ListOf(const Attachment& attachment, const RepositoryId& id,
+                                 const storage::CancellationToken& cancel);
+  struct Proof {
+    bool reads_all = false;
+    std::function<absl::Status(int64_t)> pacer{};
+    // Called if the object has a new time, which this node cannot record.
+    std::function<void()> tell_owner{};
+  };
+  // Proves by a read that the bucket has `bundle`. One byte will do if `listed` agrees with the
+  // record. Otherwise all is checked, and a new time recorded. See IsFaultOfObject() for errors.
+  absl::Status Prove(const RepositoryId& id, const Bundle& bundle, const Listing& listed,
+                     const Proof& proof, const storage::CancellationToken& cancel);
   void AddTo(CacheStatus* status) const;
 
   std::string url() const override;
@@ -53,8 +75,14 @@ class StoreBucket final : public storage::Bucket {
                                       const storage::CancellationToken& cancel) override;
 
  private:
+  struct Refusal {
+    RepositoryId id;
+    std::string reason;  // Empty once the bucket has answered otherwise.
+  };
+
   absl::StatusOr<std::shared_ptr<storage::Bucket>> Open() const ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::Status NoteRead(absl::Status status) ABSL_LOCKS_EXCLUDED(mutex_);
+  // `object` is empty for a listing.
+  absl::Status NoteRead(absl::Status status, const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
 
   BucketRecords* const records_;
   std::atomic<int64_t> calls_{0}, errors_{0};
@@ -63,6 +91,9 @@ class StoreBucket final : public storage::Bucket {
   mutable std::map<std::pair<std::string, std::string>, std::shared_ptr<storage::Bucket>> opened_
       ABSL_GUARDED_BY(mutex_);
   absl::Status outage_ ABSL_GUARDED_BY(mutex_);
+  std::string object_of_outage_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, Refusal> refused_ ABSL_GUARDED_BY(mutex_);  // By object.
+  std::string last_retried_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn::cache

@@ -112,6 +112,16 @@ void CheckBucketHealth(const CacheStatus& cache, std::vector<HealthReason>& reas
                        "evicted, so the disk may fill up; see `bucket status`",
                        true});
   }
+  // A small cache is the sign of a small store, for which less is much.
+  constexpr int64_t kManyUnclaimedBytes = int64_t{1} << 30;
+  if (cache.unclaimed_bytes > kManyUnclaimedBytes ||
+      (cache.cache_bytes_max > 0 && cache.unclaimed_bytes > cache.cache_bytes_max)) {
+    reasons.push_back({"bucket_unclaimed",
+                       absl::StrCat("the bucket keeps ", cache.unclaimed_bytes,
+                                    " bytes that this store no longer needs; unless another copy "
+                                    "of the store does, run `bucket claim`"),
+                       true});
+  }
 }
 
 void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,

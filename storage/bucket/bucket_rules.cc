@@ -2,15 +2,18 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "storage/base/status_payload.h"
 
 namespace repotxn::storage {
 namespace {
 
+constexpr absl::string_view kCredentialsPayload = "repotxn/bucket-credentials";
 constexpr size_t kObjectNameBytesMax = 512;
 constexpr size_t kObjectPartBytesMax = 200;
 
@@ -64,5 +67,13 @@ absl::Status ObjectTooShortError(absl::string_view url, absl::string_view name, 
 }
 
 absl::Status UploadEndedError() { return absl::InvalidArgumentError("the upload has ended"); }
+
+absl::Status BlameCredentials(absl::Status status) {
+  return WithFields(std::move(status), kCredentialsPayload, {{"refused", "credentials"}});
+}
+
+bool BlamesCredentials(const absl::Status& status) {
+  return status.GetPayload(kCredentialsPayload).has_value();
+}
 
 }  // namespace repotxn::storage

@@ -22,6 +22,10 @@ absl::Status NoSuchObjectError(absl::string_view url, absl::string_view name);
 absl::Status ObjectTooShortError(absl::string_view url, absl::string_view name, int64_t end);
 absl::Status UploadEndedError();
 
+// Marks a kPermissionDenied that is known to concern the credentials, and not one object.
+absl::Status BlameCredentials(absl::Status status);
+bool BlamesCredentials(const absl::Status& status);
+
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_BUCKET_BUCKET_RULES_H_

@@ -224,6 +224,10 @@ S3Outcome S3Attempt::Conclude() {
     code = absl::StatusCode::kUnavailable;
   } else if (code == absl::StatusCode::kPermissionDenied) {
     outcome.is_transient = client_.CurrentCredentials() != credentials_;
+  } else if (code == absl::StatusCode::kUnavailable && request_.is_download() &&
+             !outcome.is_transient && !outcome.code.empty() && http_status() / 100 == 4) {
+    // Each service has its own errors for an object whose encryption key is disabled or gone.
+    code = absl::StatusCode::kPermissionDenied;
   }
   if (const absl::string_view region = Header("x-amz-bucket-region");
       !region.empty() && region != client_.region()) {

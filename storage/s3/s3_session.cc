@@ -17,6 +17,11 @@ namespace {
 // This bounds the delay of a cancellation if libcurl had no descriptors for its wake-up.
 constexpr absl::Duration kS3PollMax = absl::Milliseconds(500);
 
+// AccessDenied is not among them, since a policy may deny single objects.
+constexpr absl::string_view kS3CredentialErrors[] = {
+    "ExpiredToken",         "InvalidAccessKeyId",    "InvalidToken",
+    "RequestTimeTooSkewed", "SignatureDoesNotMatch", "TokenRefreshRequired"};
+
 // Doubles from 25 ms to 1.6 s. Up to half is taken off at random, to spread the retries of nodes.
 absl::Duration S3Backoff(int earlier_failures) {
   const absl::Duration full = absl::Milliseconds(25 << std::min(earlier_failures, 6));
@@ -119,7 +124,8 @@ absl::Status S3Session::WatchAttempt(Exchange& exchange) {
     return absl::OkStatus();
   }
   error_code_ = outcome.code;
-  return client_.Located(exchange.request.name, outcome.status);
+  const absl::Status error = client_.Located(exchange.request.name, outcome.status);
+  return std::ranges::count(kS3CredentialErrors, error_code_) > 0 ? BlameCredentials(error) : error;
 }
 
 absl::StatusOr<S3Reply> S3Session::TakeOldest() {

@@ -79,6 +79,8 @@ absl::Status CheckPacksExist(const NamedPacks& named, const Disk& disk, bool on_
 }
 
 absl::Status CheckPacksOfState(txn::Store& store, const Disk& disk) {
+  if (const std::string& object = disk.bucket().facts().deleted_unclaimed; !object.empty())
+    return absl::DataLossError(absl::StrCat(object, " was inherited, and deleted without a claim"));
   const bool is_detached = disk.bucket().facts().may_be_detached &&
                            store.cache()->Status().state == txn::CacheStatus::State::kDetached;
   REPOTXN_ASSIGN_OR_RETURN(const auto all, ListNamedPacks(store, disk));

@@ -6,7 +6,10 @@ namespace repotxn::scenario {
 
 std::shared_ptr<storage::Bucket> ScenarioBucket::Connect(Faults* faults) {
   const auto hook = [this, faults](bool is_reply) {
-    return [this, faults, is_reply](auto, auto) {
+    return [this, faults, is_reply](testing::MemoryBucket::Call call, absl::string_view name) {
+      if (!is_own_call_ && call == testing::MemoryBucket::Call::kDelete &&
+          facts_.inherited.contains(std::string(name)))
+        facts_.deleted_unclaimed = std::string(name);
       return is_own_call_ ? absl::OkStatus() : faults->OnBucketCall(is_reply);
     };
   };
@@ -15,6 +18,14 @@ std::shared_ptr<storage::Bucket> ScenarioBucket::Connect(Faults* faults) {
     memory_->SetAfterHook(hook(true));
   }
   return memory_;
+}
+
+void ScenarioBucket::NoteStart(bool claims) {
+  facts_.inherited.clear();
+  if (claims) return;
+  for (const auto& [name, bytes] : objects()) {
+    if (name.find("/claims/") == std::string::npos) facts_.inherited.insert(name);
+  }
 }
 
 absl::Status ScenarioBucket::CopyTo(ScenarioBucket* copy) {

@@ -3,6 +3,8 @@
 #define REPOTXN_FUZZ_SCENARIO_BUCKET_SCENARIO_BUCKET_H_
 
 #include <memory>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "fuzz/scenario/bucket/stored_packs.h"
@@ -20,6 +22,9 @@ class ScenarioBucket final : private storage::Clock {
     bool was_attached = false;
     bool may_be_detached = false;
     bool was_damaged = false;
+    // What the open store may not delete without a claim or an expunge, and one that it has.
+    std::set<std::string> inherited;
+    std::string deleted_unclaimed;
   };
 
   // The result must not be used after this object or `faults`, which may be null.
@@ -31,6 +36,8 @@ class ScenarioBucket final : private storage::Clock {
 
   BucketObjects objects() const { return memory_->objects(); }
   Facts& facts() { return facts_; }
+  // A store is about to open, and inherits the present objects.
+  void NoteStart(bool claims);
 
  private:
   // Each write has a time of its own, although the scenario's clock stands still.

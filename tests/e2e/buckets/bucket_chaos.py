@@ -54,6 +54,10 @@ def packs_on(node):
     return list(pathlib.Path(node.store, "repositories/@id").glob("*/*/objects/pack/*.pack"))
 
 
+def claim(node):
+    await_post(node, "bucket/claim", {"confirm": cache_status(node)["prefix"].split("/")[1][:12]})
+
+
 class BucketFaults(Faults):
     def __init__(self, s3, proxy, flags, *arguments):
         super().__init__(*arguments)
@@ -82,6 +86,8 @@ class BucketFaults(Faults):
         self.create("purged", 1000)
         self.s3.await_writes(NAME)
         await_post(self.cluster.nodes[0], "bucket/upload")
+        # The members pass this on, so that later owners delete what they inherit.
+        claim(self.cluster.nodes[0])
         # Fetches pin the packs that a repack replaces for longer than a short run takes.
         e2e.request(self.workload.balancer.url, "DELETE", "repositories/purged", None)
         await_post(self.cluster.nodes[0], "purge", {"repository": "purged"})
@@ -131,7 +137,7 @@ class BucketFaults(Faults):
             yield effect
         # The manual asks for these steps after a move of etcd.
         if effect.detail:
-            await_post(node, "bucket/claim", {"confirm": cache_status(node)["prefix"].split("/")[1][:12]})
+            claim(node)
             with self.wiped_disk(self.reader):
                 pass
 

@@ -51,6 +51,7 @@ class BucketCacheTest : public ::testing::Test {
   }
 
   absl::Status ReadAfterACopyHasMerged() {
+    options_.bucket.claims_at_start = true;
     UploadAndEvict(store(), "a");
     World copy(2);
     copy.owned_fs() = world_.fs().CrashClone({CrashSurvival::kNothing});
@@ -65,6 +66,7 @@ class BucketCacheTest : public ::testing::Test {
   // The image is taken within a session, so its log knows the store's claim. Its clock runs ahead,
   // which makes its packs due as early as an expunge would.
   absl::Status ReadAfterAnImageHasRestarted() {
+    options_.bucket.claims_at_start = true;
     options_.bucket.grace = absl::Hours(24);
     Reopen();
     UploadAndEvict(store(), "a");
@@ -150,8 +152,10 @@ TEST_F(BucketCacheTest, EvictsTheLeastRecentlyUsedThatNobodyHolds) {
   const auto held = store().KeepFilesOf(Path("a")).value();
   EXPECT_THAT(cache().Evict(Path("a")), StatusIs(absl::StatusCode::kAborted));
   ASSERT_OK(ReadTaggedBlob(store(), "c", "one"));
-  bucket_->SetHook([&](BucketCall call, absl::string_view) {
-    EXPECT_FALSE(call == BucketCall::kGet && cache().IsCached(Path("c")).value())
+  const std::string wanted = store().Begin({}).value()->OpenRepository(Path("b"))->ToHex();
+  bucket_->SetHook([&](BucketCall call, absl::string_view name) {
+    EXPECT_FALSE(call == BucketCall::kGet && absl::StrContains(name, wanted) &&
+                 cache().IsCached(Path("c")).value())
         << "no room was made first";
     return absl::OkStatus();
   });
@@ -224,6 +228,7 @@ TEST_F(BucketCacheTest, DeletesAfterTheGracePeriodAndTheLastReader) {
   ASSERT_OK(store().PurgeRepository(id_));
   // Only the sweep can find it after a restart.
   Reopen();
+  ASSERT_OK(cache().Claim());
   world_.clock().Advance(absl::Hours(2));
   ASSERT_OK(Collect(store()));
   EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
@@ -365,6 +370,111 @@ TEST_F(BucketCacheTest, AnImageOfTheDiskDeletesNothingThatTheStoreNeeds) {
   EXPECT_THAT(bucket_->objects(), SizeIs(3));
 }
 
+TEST_F(BucketCacheTest, AnImageOfAStoppedStoreDeletesOnlyItsOwnUploads) {
+  UploadAndEvict(store(), "a");
+  ASSERT_OK(cache().Claim());
+  ASSERT_OK(store().Close());
+  world_.Drop();
+  const auto needed = BundlesIn(*bucket_);
+  World image(2);
+  image.owned_fs() = world_.fs().CrashClone({CrashSurvival::kNothing});
+  ASSERT_OK(image.Open(options_));
+  for (const char* text : {"three", "four"}) {
+    AddTaggedBlob(image.store(), "a", text);
+    ASSERT_OK(image.store().cache()->Upload({}));
+    MergeAllPacks(image.store(), id_);
+    image.clock().Advance(absl::Hours(48));
+    ASSERT_OK(Collect(image.store()));
+  }
+  EXPECT_THAT(BundlesIn(*bucket_), ::testing::AllOf(SizeIs(3), ::testing::IsSupersetOf(needed)));
+  ASSERT_OK(world_.Open(options_));
+  EXPECT_OK(ReadTaggedBlob(store(), "a", "one"));
+}
+
+TEST_F(BucketCacheTest, ShowsWhatWaitsForAClaim) {
+  const int64_t inherited = cache().Upload({}).value();
+  // The sweep finds this one, as it would a later upload of an image's source.
+  bucket_->Overwrite(absl::StrCat(cache().Status().prefix, id_.ToHex(), "/other-1-pack"), "12345");
+  options_.bucket.cache_bytes = inherited;
+  Reopen();
+  MergeAllPacks(store(), id_);
+  world_.clock().Advance(absl::Minutes(1));
+  ASSERT_OK(Collect(store()));
+  const auto warning = Contains(::testing::Field(&txn::HealthReason::code, "bucket_unclaimed"));
+  EXPECT_EQ(cache().Status().unclaimed_bytes, inherited + 5);
+  EXPECT_THAT(txn::CheckHealth(store()), warning);
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(4));
+
+  ASSERT_OK(cache().Claim());
+  ASSERT_OK(Collect(store()));
+  EXPECT_THAT(txn::CheckHealth(store()), ::testing::Not(warning));
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+}
+
+TEST_F(BucketCacheTest, EvictsNothingThatTheBucketOnlyLists) {
+  ASSERT_OK(cache().Upload({}));
+  bucket_->SetHook(RefusesReads(""));
+  EXPECT_THAT(cache().Evict(Path("a")), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_THAT(store().Scrub({})->damaged, SizeIs(1));
+  EXPECT_EQ(cache().Status().evicted_bytes, 0);
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(2));
+
+  // A single refused object is replaced from the disk.
+  bucket_->SetHook(RefusesReads(BundlesIn(*bucket_)[0]));
+  world_.clock().Advance(absl::Minutes(2));
+  EXPECT_EQ(store().Scrub({})->files_repaired, 1);
+  EXPECT_THAT(cache().Status().problems, IsEmpty());
+  UploadAndEvict(store(), "a");
+  EXPECT_OK(ReadTaggedBlob(store(), "a", "one"));
+}
+
+TEST_F(BucketCacheTest, ARefusedObjectIsAFindingOfItsRepositoryUntilItIsReturned) {
+  UploadAndEvict(store(), "a");
+  bucket_->SetHook(RefusesReads(BundlesIn(*bucket_)[0]));
+  EXPECT_THAT(ReadTaggedBlob(store(), "a", "one"), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_TRUE(cache().Status().is_reachable);
+  ASSERT_OK(cache().RunRound());
+  EXPECT_THAT(cache().Status().problems, Contains(HasSubstr("an object of a is unreadable")));
+  EXPECT_EQ(store().ScrubStatus().damaged.at(0).damage.at(0).kind,
+            txn::DamageKind::kCopyUnreadable);
+
+  bucket_->SetHook(nullptr);
+  ASSERT_OK(Collect(store()));
+  EXPECT_THAT(cache().Status().problems, IsEmpty());
+  EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
+}
+
+TEST_F(BucketCacheTest, ThrottledReadsAndRefusedCredentialsAreOutages) {
+  UploadAndEvict(store(), "a");
+  const MemoryBucket::Hook faults[] = {
+      [](BucketCall, absl::string_view) { return absl::PermissionDeniedError("unknown key"); },
+      [](BucketCall call, absl::string_view) {
+        return call == BucketCall::kGet ? absl::UnavailableError("slow down") : absl::OkStatus();
+      }};
+  for (const MemoryBucket::Hook& fault : faults) {
+    bucket_->SetHook(fault);
+    EXPECT_FALSE(ReadTaggedBlob(store(), "a", "one").ok());
+    EXPECT_FALSE(cache().RunRound().ok());
+    EXPECT_FALSE(cache().Status().is_reachable);
+    EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
+    bucket_->SetHook(nullptr);
+    EXPECT_OK(cache().RunRound());
+    EXPECT_THAT(cache().Status().problems, IsEmpty());
+  }
+}
+
+TEST_F(BucketCacheTest, RecordsTheNewTimeOfAnIntactObjectOnce) {
+  ASSERT_OK(cache().Upload({}));
+  const std::string object = BundlesIn(*bucket_)[0];
+  bucket_->Overwrite(object, bucket_->objects().at(object));
+  const wal::Lsn before = store().committed_lsn();
+  for (int round = 0; round < 2; ++round) {
+    EXPECT_THAT(store().Scrub({})->damaged, IsEmpty());
+    EXPECT_EQ(store().committed_lsn(), before.Next());
+    Reopen();
+  }
+}
+
 TEST_F(BucketCacheTest, ACopyIsMissedWhenClaimsAreIgnored) {
   const PlantedBug bug("cache.ignore_claims");
   EXPECT_THAT(ReadAfterACopyHasMerged(), StatusIs(absl::StatusCode::kDataLoss));
@@ -379,7 +489,8 @@ TEST_F(BucketCacheTest, AnImageIsMissedWhenThereIsNoProbation) {
   EXPECT_THAT(ReadAfterAnImageHasRestarted(), StatusIs(absl::StatusCode::kDataLoss));
 }
 
-TEST_F(BucketCacheTest, DeletesAgainAQuarterOfAnHourAfterACrashOrAtOnceAfterAClaim) {
+TEST_F(BucketCacheTest, AClaimAtTheStartWaitsAQuarterOfAnHourAfterACrash) {
+  options_.bucket.claims_at_start = true;
   options_.bucket.grace = absl::Hours(1);
   Reopen();
   for (const bool claims : {false, true}) {
@@ -436,6 +547,7 @@ TEST_F(BucketCacheTest, ARestoredStoreWithTheSameBucketLeavesItsSourceAlone) {
                            {.bucket = offloads ? options_.bucket : txn::BucketCacheOptions()}));
     ASSERT_OK(restored.Open(options_));
     EXPECT_EQ(restored.store().cache()->IsCached(Path("a")).value(), !offloads);
+    ASSERT_OK(restored.store().cache()->Claim());
     EXPECT_OK(Collect(restored.store()));
     MergeAllPacks(restored.store(), id_);
     EXPECT_OK(Collect(restored.store()));

@@ -143,7 +143,9 @@ TEST_P(CachedGitTest, ACopiedDirectoryDeletesNothingUntilItClaimsTheBucket) {
   UploadAndEvict(store(), "r");
   world_.Close();
   git().Run("mv store original; cp -a original store");
-  world_.Open(options_);
+  txn::StoreOptions options = options_;
+  options.bucket.claims_at_start = true;
+  world_.Open(options);
   EXPECT_THAT(cache().RunRound().ToString(), HasSubstr("copied or moved"));
   EXPECT_TRUE(Exists(0));
   ASSERT_OK(cache().Claim());
@@ -157,6 +159,11 @@ TEST_P(CachedGitTest, EvictedPacksSurviveTheLossOfTheCatalogue) {
   git().Run("rm -r store/meta");
   const auto fs = storage::OpenPosixFileSystem(git().path() + "/store").value();
   ASSERT_OK(txn::RebuildCatalogue({fs.get()}, GitStore::Options()));
+  world_.Open(GitStore::Options());
+  EXPECT_THAT(cache().Status().problems, ::testing::Contains(HasSubstr("name it with --bucket")));
+  EXPECT_THAT(store().Verify({})->findings, ::testing::Not(IsEmpty()));
+  EXPECT_FALSE(store().Scrub({}).ok());
+  world_.Close();
   world_.Open(options_);
   EXPECT_FALSE(cache().Upload({}).ok());
   ASSERT_OK(store().EstablishInventories());
@@ -183,6 +190,20 @@ TEST_P(CachedGitTest, TheLossOfAnObjectCanBeAccepted) {
   EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
   EXPECT_TRUE(Exists(2));
   EXPECT_FALSE(Exists(4));
+}
+
+TEST_P(CachedGitTest, ARefusedObjectCannotBeGivenUp) {
+  UploadAndEvict(store(), "r");
+  bucket_->SetHook(RefusesReads(""));
+  EXPECT_THAT(store().Verify({})->findings, SizeIs(1));
+  txn::VerifyOptions accept;
+  accept.accept_objects = true;
+  EXPECT_THAT(store().Verify(accept)->findings.at(0).text, HasSubstr("is unreadable"));
+  EXPECT_THAT(store().AcceptDamage(id_, txn::Accepted::kEverything),
+              StatusIs(absl::StatusCode::kFailedPrecondition));
+  bucket_->SetHook(nullptr);
+  EXPECT_THAT(store().Verify({})->findings, IsEmpty());
+  EXPECT_TRUE(Exists(2));
 }
 
 TEST_P(CachedGitTest, ARepositoryLeavesTheStoreWithItsPacks) {

@@ -94,6 +94,15 @@ inline absl::Status BucketIsDown(BucketCall /*call*/, absl::string_view /*name*/
   return absl::UnavailableError("connection refused");
 }
 
+// Refuses to return the objects whose names begin with `prefix`, but still lists them.
+inline MemoryBucket::Hook RefusesReads(std::string prefix) {
+  return [prefix = std::move(prefix)](BucketCall call, absl::string_view name) {
+    return call == BucketCall::kGet && absl::StartsWith(name, prefix)
+               ? absl::PermissionDeniedError("archived")
+               : absl::OkStatus();
+  };
+}
+
 }  // namespace repotxn::testing
 
 #endif  // REPOTXN_TESTS_SERVICES_CACHE_CACHED_STORE_H_

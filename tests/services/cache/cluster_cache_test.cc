@@ -54,6 +54,7 @@ class ClusterCacheTest : public ::testing::Test {
       patient.bucket.settle_time = absl::Hours(1);
       EXPECT_OK(nodes_.Open(1, patient));
       EXPECT_OK(nodes_.replica(1).TakeOver());
+      EXPECT_OK(cache(1).Claim());
       nodes_.world(1).clock().Advance(absl::Minutes(1));
       Collect(1, {0, 1, 2});
       EXPECT_THAT(BundlesIn(*bucket_), SizeIs(2));
@@ -128,6 +129,36 @@ TEST_F(ClusterCacheTest, ACopyInAnotherSequencerDeletesNothingUntilItClaimsTheBu
   ASSERT_OK(cache(1).Claim());
   Collect(1, {0, 1, 2});
   EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+}
+
+TEST_F(ClusterCacheTest, AClaimOutlastsARollingRestartButNotAFullOne) {
+  ASSERT_OK(cache(0).Claim());
+  for (size_t node = 0; node < 3; ++node) {
+    nodes_.Crash(node);
+    ASSERT_OK(nodes_.Open(node, options_));
+    ASSERT_OK(nodes_.Follow(node));
+    EXPECT_FALSE(cache(node).Status().is_claimed);
+    ASSERT_OK(cache((node + 1) % 3).RunRound());
+  }
+  ASSERT_OK(nodes_.replica(2).TakeOver());
+  MergeAllPacks(store(2), id_);
+  Collect(2, {0, 1, 2});
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(1));
+
+  for (size_t node = 0; node < 3; ++node) nodes_.Crash(node);
+  for (size_t node = 0; node < 3; ++node) ASSERT_OK(nodes_.Open(node, options_));
+  ASSERT_OK(nodes_.replica(2).TakeOver());
+  AddTaggedBlob(store(2), "a", "three");
+  MergeAllPacks(store(2), id_);
+  Collect(2, {0, 1, 2});
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(2));
+}
+
+TEST_F(ClusterCacheTest, TakesARefusedObjectFromAnotherDisk) {
+  Evict(1);
+  bucket_->SetHook(RefusesReads(""));
+  EXPECT_OK(ReadTaggedBlob(store(1), "a", "one"));
+  EXPECT_THAT(cache(1).Status().problems, SizeIs(1));
 }
 
 TEST_F(ClusterCacheTest, TakesALostObjectFromAnyDisk) {

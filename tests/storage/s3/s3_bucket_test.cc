@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "storage/bucket/bucket_file.h"
+#include "storage/bucket/bucket_rules.h"
 #include "storage/s3/s3_upload.h"
 #include "tests/storage/bucket/bucket_helpers.h"
 #include "tests/storage/s3/scripted_server.h"
@@ -132,6 +133,21 @@ TEST_F(S3BucketTest, CancellationEndsAWait) {
     return Answer{""};
   });
   EXPECT_THAT(Read(*bucket_, "a", 0, 1, source.get_token()), StatusIs(Code::kCancelled));
+}
+
+TEST_F(S3BucketTest, TellsARefusedObjectFromRefusedCredentialsAndThrottling) {
+  const std::pair<Answer, bool> cases[] = {
+      {Error(403, "AccessDenied"), false},          {Error(403, "InvalidObjectState"), false},
+      {Error(400, "KMS.DisabledException"), false}, {Error(403, "InvalidAccessKeyId"), true},
+      {Error(400, "ExpiredToken"), true},
+  };
+  for (const auto& [answer, blames_credentials] : cases) {
+    const absl::Status status = Read(Serve({answer}), "a", 1, 2).status();
+    EXPECT_THAT(status, StatusIs(Code::kPermissionDenied));
+    EXPECT_EQ(BlamesCredentials(status), blames_credentials) << status;
+  }
+  Serve({Error(400, "KMS.ThrottlingException"), Range("1-2/9", "12")});
+  EXPECT_THAT(Read(*bucket_, "a", 1, 2), IsOkAndHolds("12"));
 }
 
 TEST_F(S3BucketTest, DownloadResumesAfterACutAnErrorAndAStall) {

@@ -1,0 +1,87 @@
+#include "services/cache/read_probe.h"
+
+#include <algorithm>
+
+#include "services/scan/scoped_snapshot.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::cache {
+namespace {
+
+constexpr int kRoundsPerRefusalRetry = 5;
+constexpr int kRoundsPerSampledRead = 60;
+constexpr size_t kRefusalsRetriedAtOnce = 16;
+
+}  // namespace
+
+absl::StatusOr<std::optional<Bundle>> ReadProbe::NextBundle() {
+  std::string last;
+  {
+    const storage::MutexLock lock(&mutex_);
+    last = last_row_;
+  }
+  CommittedState& state = records_->state();
+  for (const std::string& after : {last, std::string()}) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows,
+                             state.rows()->Scan(RowOfBucketKey(kUploadedKeys), after,
+                                                ScopedSnapshot(state.registry()).lsn(), 1));
+    if (rows.empty()) continue;
+    const storage::MutexLock lock(&mutex_);
+    last_row_ = rows.front().key;
+    return DecodeBundle(rows.front().value);
+  }
+  return std::nullopt;
+}
+
+absl::Status ReadProbe::ReadNext(const storage::CancellationToken& cancel) {
+  const std::string failed = bucket_->object_of_outage();
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<Bundle> bundle, NextBundle());
+  // One object that always fails must not prolong the outage for the others.
+  if (bundle && bundle->object == failed) {
+    REPOTXN_ASSIGN_OR_RETURN(bundle, NextBundle());
+  }
+  if (!bundle) {
+    bucket_->Forget(failed);
+    return absl::OkStatus();
+  }
+  absl::Status read = ProbeObject(*bucket_, *bundle, cancel);
+  if (!IsFaultOfObject(read)) return read;
+  if (const auto name = ParseBundleName(bundle->object)) peers_->Suspect(name->id);
+  return absl::OkStatus();
+}
+
+absl::Status ReadProbe::RetryRefused(const storage::CancellationToken& cancel) {
+  for (const auto& [object, id] : bucket_->NextRefused(kRefusalsRetriedAtOnce)) {
+    REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_->ReadUploaded(id));
+    const auto recorded =
+        std::ranges::find(uploaded, object, [](const auto& each) { return each.second.object; });
+    if (recorded != uploaded.end()) {
+      const absl::Status read = ProbeObject(*bucket_, recorded->second, cancel);
+      if (IsRefusedObject(read)) continue;
+      if (!IsFaultOfObject(read)) REPOTXN_RETURN_IF_ERROR(read);
+    }
+    bucket_->Forget(object);
+    // The owner's check withdraws the finding.
+    peers_->Suspect(id);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ReadProbe::RunRound(bool is_paced, const storage::CancellationToken& cancel) {
+  const absl::Duration now = records_->root().clock()->Monotonic();
+  const absl::Duration interval = records_->options().interval;
+  bool retries = false, samples = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    retries = !is_paced || now - retried_at_ >= kRoundsPerRefusalRetry * interval;
+    samples = is_paced && now - sampled_at_ >= kRoundsPerSampledRead * interval;
+    if (retries) retried_at_ = now;
+    if (samples) sampled_at_ = now;
+  }
+  // No request tries the bucket during an outage. A listing ends it, unless a read has failed.
+  if (!bucket_->outage().ok()) REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
+  if (!bucket_->outage().ok() || samples) REPOTXN_RETURN_IF_ERROR(ReadNext(cancel));
+  return retries ? RetryRefused(cancel) : absl::OkStatus();
+}
+
+}  // namespace repotxn::txn::cache
