@@ -22,7 +22,7 @@ from git_servers import GIT_ENVIRONMENT, BenchmarkError, Repotxnd, git
 from http_servers import RepotxnSite
 from repository_bench import MAIN, History, parse_options
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/e2e"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/e2e/support"))
 from s3_server import REGION, FaultProxy, S3Server  # type: ignore[import]  # noqa: E402
 
 BUCKET = "packs"

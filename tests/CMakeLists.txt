@@ -287,7 +287,7 @@ if(TARGET repotxnd AND TARGET repotxn)
     EndToEnd.GitIsToldWhyAPushIsRefused EndToEnd.ContentRoutesAgreeWithGit
     EndToEnd.BucketVerbsWorkOnServerAndStore PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
-    COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
+    COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e
     ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endif()

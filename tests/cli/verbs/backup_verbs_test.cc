@@ -1,5 +1,5 @@
 // The backup verbs on a store, without one and through a server, and the directories that a server
-// refuses. tests/e2e/backup_restore covers load, kills and clusters.
+// refuses. tests/e2e/recovery/backup_restore covers load, kills and clusters.
 #include <filesystem>
 #include <memory>
 #include <sstream>

@@ -1,4 +1,4 @@
-// Imports from an in-memory directory into in-memory stores. tests/e2e/import_export covers what
+// Imports from an in-memory directory into in-memory stores. tests/e2e/server/import_export covers what
 // needs Git.
 #include "services/import.h"
 

@@ -1,5 +1,5 @@
 // Adoption, import and the catalogue's rebuild with reftable repositories, on in-memory disks.
-// tests/e2e/import_export does the same with repositories that Git has written.
+// tests/e2e/server/import_export does the same with repositories that Git has written.
 #include <cstdlib>
 #include <functional>
 #include <map>

@@ -1,4 +1,4 @@
-// Damage at rest and a full disk, on one node. tests/e2e/damage_sweep tries every file.
+// Damage at rest and a full disk, on one node. tests/e2e/recovery/damage_sweep tries every file.
 #include <cerrno>
 
 #include "storage/base/errno_status.h"
