@@ -4,16 +4,22 @@ find_package(benchmark REQUIRED)
 
 # What the programs share: rounds, peers, fixtures.
 file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
-if(REPOTXN_BENCH_SYNTAX_ONLY)
-  add_library(repotxn_bench_syntax OBJECT ${shared} ${benchmarks})
+
+# The job `lint` checks that they compile, which takes a fraction of building them.
+if(REPOTXN_TESTING)
+  add_library(repotxn_bench_syntax OBJECT EXCLUDE_FROM_ALL ${shared} ${benchmarks})
   set_source_files_properties(${benchmarks} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(repotxn_bench_syntax PRIVATE repotxn_daemon repotxn_flags)
   target_compile_definitions(repotxn_bench_syntax PRIVATE REPOTXND_PATH="")
   target_compile_options(repotxn_bench_syntax PRIVATE -fsyntax-only
     $<$<CXX_COMPILER_ID:Clang>:-Wno-unused-command-line-argument>)
+  set_target_properties(repotxn_bench_syntax PROPERTIES OPTIMIZE_DEPENDENCIES ON)
   repotxn_use_pch(repotxn_bench_syntax repotxn_pch)
+endif()
+if(NOT REPOTXN_BENCH)
   return()
 endif()
+
 # The fixtures that start servers are apart, so that the other programs build from the library alone.
 set(servers git_server.cc server_process.cc three_nodes.cc)
 list(TRANSFORM servers PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/support/)

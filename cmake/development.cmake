@@ -47,13 +47,10 @@ if(REPOTXN_SANITIZE)
     add_link_options(-no-pie)
   endif()
   if(REPOTXN_QUICK_SANITIZERS AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-    # Line tables take a fifth of the build. Nothing is inlined at -O0, so stacks still name each function.
-    add_compile_options(-g0)
+    # The preset `test` searches the same code for warnings.
+    add_compile_options(-w)
     if(REPOTXN_SANITIZE MATCHES "address")
       add_compile_options(-fsanitize-address-use-after-return=never)
-    elseif(REPOTXN_SANITIZE STREQUAL "thread")
-      # The build with ASan has searched the same code for warnings.
-      add_compile_options(-w)
     endif()
     if(REPOTXN_SANITIZE MATCHES "undefined")
       add_compile_options(-fsanitize-ignorelist=${CMAKE_CURRENT_LIST_DIR}/ubsan_ignorelist.txt)

@@ -1,35 +1,16 @@
-# With REPOTXN_UNITY_BY_FOLDER, a unity build compiles each folder apart. An edit then recompiles
-# only its neighbors, and a new file does not shift the units of other folders.
-
-# Groups the sources of every target in `directory` and below it. A folder of more than
-# CMAKE_UNITY_BUILD_BATCH_SIZE sources gets several units.
-function(repotxn_group_by_folder directory)
-  get_directory_property(targets DIRECTORY ${directory} BUILDSYSTEM_TARGETS)
-  foreach(target ${targets})
-    get_target_property(is_unity ${target} UNITY_BUILD)
-    if(NOT is_unity)
-      continue()
-    endif()
-    set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
-    get_target_property(sources ${target} SOURCES)
-    list(FILTER sources INCLUDE REGEX "^/.*\\.cc$")
-    foreach(source ${sources})
-      cmake_path(GET source PARENT_PATH folder)
-      cmake_path(RELATIVE_PATH folder BASE_DIRECTORY ${PROJECT_SOURCE_DIR})
-      string(MAKE_C_IDENTIFIER ${folder} folder)
-      list(LENGTH seen_${target}_${folder} count)
-      list(APPEND seen_${target}_${folder} ${source})
-      math(EXPR part "${count} / ${CMAKE_UNITY_BUILD_BATCH_SIZE}")
-      set_source_files_properties(${source} TARGET_DIRECTORY ${target} PROPERTIES UNITY_GROUP ${folder}_${part})
-    endforeach()
-  endforeach()
-  get_directory_property(children DIRECTORY ${directory} SUBDIRECTORIES)
-  foreach(child ${children})
-    repotxn_group_by_folder(${child})
+# Makes a unity build compile each folder of `target` apart, so that an edit recompiles only its
+# neighbors. A whole build takes longer that way.
+function(repotxn_unity_by_folder target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  foreach(source ${sources})
+    cmake_path(GET source PARENT_PATH folder)
+    cmake_path(GET folder FILENAME folder)
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder})
   endforeach()
 endfunction()
 
-option(REPOTXN_UNITY_BY_FOLDER "With CMAKE_UNITY_BUILD, compile each folder as its own unit" OFF)
-if(REPOTXN_UNITY_BY_FOLDER)
-  cmake_language(DEFER CALL repotxn_group_by_folder ${PROJECT_SOURCE_DIR})
+# That pays in the build for everyday work, and in the largest library.
+if(CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT REPOTXN_SANITIZE AND NOT REPOTXN_FUZZ)
+  cmake_language(DEFER CALL repotxn_unity_by_folder repotxn_txn)
 endif()

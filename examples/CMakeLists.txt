@@ -17,6 +17,9 @@ foreach(source ${sources})
     # Its main program needs std::source_location.
     add_library(example_forge OBJECT ${source} forge/ssh.cc)
     target_link_libraries(example_forge PRIVATE repotxn::protocol repotxn_flags)
+    if(repotxn_tests)
+      repotxn_test_files(${PROJECT_SOURCE_DIR}/tests/examples/forge)
+    endif()
     continue()
   endif()
   add_executable(example_${name} ${source})
@@ -32,14 +35,9 @@ foreach(source ${sources})
       COMPILE_OPTIONS "-w;-include;${CMAKE_CURRENT_SOURCE_DIR}/forge/forge.h")
   endif()
 
-  if(REPOTXN_QUICK_SANITIZERS)
-    # CI runs the examples on the release build. scripts/lint takes their flags from this one.
-    set_target_properties(example_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
-  elseif(repotxn_tests)
+  if(repotxn_tests)
     target_compile_options(example_${name} PRIVATE -O0)
-    add_test(NAME Example.${name}
-      COMMAND ${PROJECT_SOURCE_DIR}/tests/examples/${name} $<TARGET_FILE:example_${name}>)
-    set_tests_properties(Example.${name} PROPERTIES LABELS examples TIMEOUT 240 SKIP_RETURN_CODE 77
-      ENVIRONMENT "BIN=${PROJECT_BINARY_DIR};PYTHONDONTWRITEBYTECODE=1")
+    repotxn_test(Example.${name} ${PROJECT_SOURCE_DIR}/tests/examples/${name} $<TARGET_FILE:example_${name}>
+      LABELS examples)
   endif()
 endforeach()

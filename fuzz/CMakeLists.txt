@@ -2,17 +2,6 @@
 # program; otherwise a part of corpus_replay, which runs fuzz/corpus/<format>/ as an ordinary test.
 file(GLOB_RECURSE targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cc)
 
-set(pch repotxn_pch)
-if(REPOTXN_RELEASE_TESTS AND NOT REPOTXN_FUZZ)
-  # The release build compiles this folder for GCC's warnings, with the flags of the tests.
-  # Some variables are used only in debug assertions.
-  add_compile_options(-O0 -Wno-unused-variable -Wno-unused-but-set-variable -Wno-unused-parameter
-    -Wno-unused-function)
-  find_package(GTest REQUIRED)
-  link_libraries(GTest::gmock)
-  set(pch repotxn_test_pch)
-endif()
-
 add_subdirectory(scenario)
 
 if(REPOTXN_FUZZ)
@@ -44,7 +33,7 @@ else()
     string(APPEND formats "REPOTXN_FUZZ_FORMAT(${format})\n")
     add_test(NAME Fuzz.${format}.CorpusReplays
       COMMAND corpus_replay ${format} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${format})
-    set_tests_properties(Fuzz.${format}.CorpusReplays PROPERTIES LABELS fuzz TIMEOUT 120)
+    set_tests_properties(Fuzz.${format}.CorpusReplays PROPERTIES LABELS "fuzz;unit" TIMEOUT 120)
   endforeach()
   file(CONFIGURE OUTPUT fuzz_formats.inc CONTENT "${formats}")
   # One translation unit, so a name at file level stands in one target only. scripts/lint looks for it in Unity/.
@@ -54,5 +43,5 @@ else()
   target_include_directories(corpus_replay PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
   target_link_libraries(corpus_replay PRIVATE repotxn_cli repotxn_daemon repotxn_s3 repotxn_scenario repotxn_flags)
   target_compile_options(corpus_replay PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
-  repotxn_use_pch(corpus_replay ${pch})
+  repotxn_use_pch(corpus_replay repotxn_pch)
 endif()

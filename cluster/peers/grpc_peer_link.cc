@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <stop_token>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -200,6 +201,18 @@ class OutgoingCall {
 
 // --- Calls of other nodes, each on a thread of the server ---
 
+// gRPC is not built with ThreadSanitizer, so every report with one of its frames is suppressed. That would hide the races of
+// our handlers, so under TSan they run on another thread. A report also has the stack that started its thread, which is why a
+// thread in between starts it.
+template <typename Work>
+void RunVisiblyToTsan(const Work& work) {
+#ifdef REPOTXN_TSAN
+  std::thread([&work] { std::thread(work).join(); }).join();
+#else
+  work();
+#endif
+}
+
 class Answering final : public pb::Peer::Service {
  public:
   // `is_proved`: callers have certificates.
@@ -212,10 +225,13 @@ class Answering final : public pb::Peer::Service {
                     grpc::ServerReaderWriter<pb::CallPart, pb::CallPart>* stream) override {
     pb::CallPart part;
     if (!stream->Read(&part)) return grpc::Status::CANCELLED;
-    const absl::StatusOr<std::string> answer = Answer(context, stream, &part);
+    absl::StatusOr<std::string> answer;
     pb::CallPart last;
     pb::CallHead& head = *last.mutable_head();
-    belonging_->Describe(&head);
+    RunVisiblyToTsan([&] {
+      answer = Answer(context, stream, &part);
+      belonging_->Describe(&head);
+    });
     head.set_code(static_cast<int>(answer.status().code()));
     if (answer.ok()) {
       head.set_header(*answer);

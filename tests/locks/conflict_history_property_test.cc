@@ -6,7 +6,10 @@
 #include "gtest/gtest.h"
 #include "storage/base/check.h"
 #include "tests/locks/history_script.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sanitizers.h"
+
+REPOTXN_LABEL("*.AgreesWithNaiveRulesOnRandomHistories*", kSlow);
 
 namespace repotxn::locks {
 namespace {

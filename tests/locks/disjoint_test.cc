@@ -15,7 +15,10 @@
 #include "gtest/gtest.h"
 #include "locks/conflict_history.h"
 #include "tests/locks/scenario.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sanitizers.h"
+
+REPOTXN_LABEL("*.NeverAbortOneAnotherInEitherOrder*", kSlow);
 
 namespace repotxn::locks {
 namespace {

@@ -7,7 +7,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/scripted_clock.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

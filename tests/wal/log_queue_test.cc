@@ -8,9 +8,12 @@
 #include <vector>
 
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/format/segment.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::wal {
 namespace {

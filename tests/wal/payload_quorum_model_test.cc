@@ -6,7 +6,11 @@
 
 #include "absl/strings/str_join.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/wal/state_explorer.h"
+
+REPOTXN_LABEL("All/PayloadQuorumTest.*", kSlow);
+REPOTXN_LABEL("*", kNoSanitizer);
 
 namespace repotxn::wal::payload_quorum {
 namespace {

@@ -4,8 +4,11 @@
 #include <string>
 #include <vector>
 
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/wal/wal_fixtures.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::wal {
 namespace {

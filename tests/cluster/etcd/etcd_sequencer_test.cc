@@ -18,10 +18,13 @@
 #include "cluster/etcd/etcd_messages.h"
 #include "storage/child_process.h"
 #include "storage/clock.h"
+#include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

@@ -9,11 +9,14 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/etcd/etcd_sequencer.h"
 #include "storage/clock.h"
+#include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/support/status_matchers.h"
 #include "wal/replicated/proposal_check.h"
 #include "wal/sequencer.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

@@ -10,9 +10,12 @@
 #include "gtest/gtest.h"
 #include "objects/error_detail.h"
 #include "storage/base/errno_status.h"
+#include "tests/runner/labels.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/replicas.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

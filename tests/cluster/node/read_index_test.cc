@@ -12,11 +12,14 @@
 #include "cluster/health/peer_positions.h"
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/replicas.h"
 #include "wal/format/era.h"
 #include "wal/replicated/replica_view.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

@@ -8,7 +8,10 @@
 
 #include "absl/time/clock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

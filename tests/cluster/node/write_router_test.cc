@@ -14,9 +14,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/base/errno_status.h"
+#include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

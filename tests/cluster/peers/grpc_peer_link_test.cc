@@ -2,14 +2,19 @@
 // has moved, never holds its callers for longer than they want.
 #include "cluster/peers/grpc_peer_link.h"
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 
+#include "storage/base/sync.h"
 #include "tests/cluster/test_certificates.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {
@@ -47,6 +52,29 @@ class GrpcPeerLinkTest : public ::testing::Test {
     return caller.Call(name, "who", "", nullptr, nullptr, timeout);
   }
 };
+
+#ifdef REPOTXN_TSAN
+TEST_F(GrpcPeerLinkTest, NoSuppressionHidesARaceInAHandler) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto race = [] {
+    int64_t unguarded = 0;
+    // A relaxed flag orders the two writes in time, but does not synchronize them.
+    std::atomic<bool> is_written = false;
+    const std::jthread rival([&] {
+      while (!is_written.load(std::memory_order_relaxed)) std::this_thread::yield();
+      ++unguarded;
+    });
+    const auto server = Listen("b");
+    server->Serve("who", [&](const PeerRequest&, const ByteSource&, const ByteSink&) {
+      ++unguarded;
+      is_written.store(true, std::memory_order_relaxed);
+      return std::string();
+    });
+    EXPECT_OK(Ask(*Listen("a"), "b", *server));
+  };
+  EXPECT_DEATH(race(), "ThreadSanitizer: data race");
+}
+#endif
 
 TEST_F(GrpcPeerLinkTest, OnlyNodesOfTheAuthorityAreHeard) {
   const TestAuthority authority, another;

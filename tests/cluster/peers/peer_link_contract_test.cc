@@ -10,10 +10,13 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "storage/status_macros.h"
 #include "tests/cluster/test_certificates.h"
+#include "tests/runner/labels.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "wal/peer_link.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

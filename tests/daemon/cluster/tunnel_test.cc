@@ -14,8 +14,11 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/git_child.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::daemon {
 namespace {

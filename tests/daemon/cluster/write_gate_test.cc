@@ -4,6 +4,9 @@
 #include <thread>
 
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {

@@ -16,9 +16,12 @@
 #include "http/client.h"
 #include "objects/git_child.h"
 #include "tests/daemon/raw_http.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::daemon {
 namespace {

@@ -11,8 +11,11 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/daemon/raw_http.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::daemon {
 namespace {

@@ -13,6 +13,9 @@
 #include "gtest/gtest.h"
 #include "protocol/wire/pkt_line.h"
 #include "tests/daemon/served_store.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::daemon {
 namespace {

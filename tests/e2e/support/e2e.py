@@ -41,12 +41,41 @@ def arguments(description, **integers):
     return parser
 
 
+def crash_reports(path):
+    """What sanitizers and failed assertions have left in a scratch directory."""
+    for directory, children, names in os.walk(path):
+        if "STORE" in names:
+            children.clear()
+        for file in (pathlib.Path(directory, name) for name in names):
+            if file.name.startswith("sanitizer."):
+                text = file.read_text(errors="replace")
+                # A process that is killed during its leak check leaves only a warning.
+                if re.search(r"(ERROR|WARNING|SUMMARY): \w+Sanitizer|runtime error|CHECK failed", text):
+                    yield text
+            elif file.suffix == ".log" and file.is_file():
+                yield from re.findall(r"^\S+:\d+: check failed: .*", file.read_text(errors="replace"), re.M)
+
+
+@contextlib.contextmanager
+def no_crash_in(path):
+    """Fails for such a report. A test that kills and restarts servers, or expects an error, would not notice it."""
+    before = {name: os.environ.get(name, "") for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS")}
+    os.environ.update({name: f"{value}:log_path='{path}/sanitizer'" for name, value in before.items()})
+    try:
+        yield
+    finally:
+        os.environ.update(before)
+        if reports := list(crash_reports(path)):
+            fail("\n".join(reports))
+
+
 @contextlib.contextmanager
 def scratch():
     """A directory that goes at the end; kept, and named, when the test fails."""
     path = tempfile.mkdtemp(prefix="repotxn-e2e-")
     try:
-        yield path
+        with no_crash_in(path):
+            yield path
     except BaseException:
         print(f"kept for inspection: {path}", file=sys.stderr)
         raise

@@ -47,11 +47,14 @@ class FailingDisk:
         for kind in kinds:
             self.control.per_million[KINDS.index(kind)] = int(share * 1e6)
 
+    def new_hits(self, kind: str) -> int:
+        """Returns how many calls of this kind have failed since the last mend()."""
+        return self.control.injected[KINDS.index(kind)] - sum(self.injected[error, kind] for error in PASSING)
+
     def mend(self) -> int:
         """Ends the fault, and returns how many calls it has failed."""
         before = self.injected.total()
         for number, kind in enumerate(KINDS):
             self.control.per_million[number] = 0
-            counted = sum(self.injected[error, kind] for error in PASSING)
-            self.injected[self.control.error, kind] += self.control.injected[number] - counted
+            self.injected[self.control.error, kind] += self.new_hits(kind)
         return self.injected.total() - before

@@ -19,7 +19,11 @@
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/objects/text_file.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

@@ -4,7 +4,11 @@
 #include <gtest/gtest.h>
 
 #include "tests/objects/git_sandbox.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

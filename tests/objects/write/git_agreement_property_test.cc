@@ -7,7 +7,11 @@
 
 #include "objects/read/object_lookup.h"
 #include "tests/objects/git_sandbox.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

@@ -9,7 +9,11 @@
 #include "objects/write/repository_skeleton.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

@@ -5,8 +5,12 @@
 
 #include "objects/write/repository_skeleton.h"
 #include "tests/objects/git_sandbox.h"
+#include "tests/runner/labels.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

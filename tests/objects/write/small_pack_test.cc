@@ -19,8 +19,12 @@
 #include "objects/write/quarantine.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
+#include "tests/runner/labels.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::objects {
 namespace {

@@ -10,9 +10,12 @@
 #include "objects/format/pack_file.h"
 #include "protocol/fetch/delta_encoder.h"
 #include "protocol/fetch/request_memory.h"
+#include "tests/runner/labels.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::protocol {
 namespace {

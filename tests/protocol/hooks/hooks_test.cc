@@ -9,8 +9,11 @@
 #include "protocol/server.h"
 #include "protocol/wire/pkt_line.h"
 #include "tests/daemon/git_client.h"
+#include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::protocol {
 namespace {

@@ -7,7 +7,10 @@
 #include "services/backup.h"
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/replicas.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::protocol {
 namespace {

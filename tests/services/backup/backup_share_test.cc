@@ -18,7 +18,10 @@
 #include "services/backup/directory_session.h"
 #include "services/export.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace backup_share_test {

@@ -8,10 +8,13 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup.h"
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/support/notification.h"
 #include "txn/activity.h"
 #include "txn/format/layout.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

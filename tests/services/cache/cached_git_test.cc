@@ -7,8 +7,11 @@
 #include "services/expunge.h"
 #include "services/rebuild_catalogue.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/txn/repack_world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

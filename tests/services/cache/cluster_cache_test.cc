@@ -2,8 +2,11 @@
 #include <string>
 
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/txn/replicas.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

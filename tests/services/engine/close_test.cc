@@ -2,9 +2,12 @@
 #include <atomic>
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/world.h"
 #include "txn/state/store_root.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -9,9 +9,12 @@
 
 #include "objects/git_stream.h"
 #include "services/backup.h"
+#include "tests/runner/labels.h"
 #include "tests/support/in_fork.h"
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

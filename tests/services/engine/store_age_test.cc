@@ -1,6 +1,9 @@
 // Parts of a store from different times: a directory that came back from a copy, a disk that went backwards. And what
 // must not matter: how much of the metadata store, which is not synced between checkpoints, a crash leaves.
+#include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -11,9 +11,13 @@
 #include "gtest/gtest.h"
 #include "services/backup.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
 #include "txn/verify.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -14,11 +14,14 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::txn {
 namespace {

@@ -13,7 +13,11 @@
 #include "objects/repack/pack_bitmap.h"
 #include "objects/repack/rewrite_check.h"
 #include "storage/status_macros.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -9,10 +9,13 @@
 #include "services/adoption_remedy.h"
 #include "services/intake/adoption_repairs.h"
 #include "tests/objects/git_sandbox.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "txn/adoption.h"
 #include "txn/ref_history.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -4,7 +4,10 @@
 #include <map>
 
 #include "tests/objects/git_sandbox.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -2,9 +2,12 @@
 #include <cerrno>
 
 #include "storage/base/errno_status.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/world.h"
 #include "txn/staging/staged_objects.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

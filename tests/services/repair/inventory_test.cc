@@ -2,11 +2,15 @@
 #include "txn/format/inventory.h"
 
 #include "services/backup.h"
+#include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
 #include "txn/state/inventory_table.h"
 #include "txn/state/stored_level.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -5,11 +5,14 @@
 
 #include "absl/strings/str_join.h"
 #include "objects/config/ref_format_config.h"
+#include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
 #include "tests/txn/replicas.h"
 #include "txn/verify.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

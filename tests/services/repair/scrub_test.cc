@@ -9,9 +9,13 @@
 #include "services/repair/scrubber.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "wal/log/recovery.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -15,12 +15,15 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/replica.h"
+#include "tests/runner/labels.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/txn/git_store.h"
 #include "txn/capture.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/write_snapshot.h"
+
+REPOTXN_LABEL("Race/*", kSlow);
 
 namespace repotxn::testing {
 namespace {

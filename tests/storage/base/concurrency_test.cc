@@ -11,9 +11,12 @@
 #include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/log.h"
+#include "tests/runner/labels.h"
 #include "tests/support/manual_executor.h"
 #include "tests/support/notification.h"
 #include "tests/support/scripted_clock.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::storage {
 namespace {

@@ -7,6 +7,9 @@
 
 #include "gtest/gtest.h"
 #include "storage/id128.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::storage {
 namespace {

@@ -4,6 +4,9 @@
 #include <vector>
 
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::storage {
 namespace {

@@ -9,6 +9,9 @@
 
 #include "gtest/gtest.h"
 #include "storage/clock.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::storage {
 namespace {

@@ -9,9 +9,13 @@
 #include "storage/bucket/bucket_file.h"
 #include "storage/random.h"
 #include "storage/s3.h"
+#include "tests/runner/labels.h"
 #include "tests/storage/bucket/bucket_helpers.h"
 #include "tests/support/memory_bucket.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("S3Service/*", kStartedByScript);
 
 namespace repotxn::storage::bucket_test {
 namespace {

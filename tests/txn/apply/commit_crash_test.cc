@@ -1,9 +1,12 @@
 #include <optional>
 
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "txn/staging/staged_objects.h"
+
+REPOTXN_LABEL("*.ConvergesWhereverMaterializingDies*", kAlsoReftable);
 
 namespace repotxn::testing {
 namespace {

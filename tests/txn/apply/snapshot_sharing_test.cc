@@ -12,10 +12,13 @@
 #include "storage/base/sync.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 #include "txn/store.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -8,9 +8,12 @@
 #include "absl/strings/str_format.h"
 #include "objects/git_child.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sanitizers.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -1,9 +1,13 @@
 #include <atomic>
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("CancellationTest.*", kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

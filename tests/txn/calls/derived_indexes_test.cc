@@ -13,7 +13,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/repack/derived_files.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+
+REPOTXN_LABEL("*.StayWholeBesidePushesMergesAndClones*", kThreads);
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -7,8 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/format/indexed_pack.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_calls_world.h"
 #include "txn/hook_directory.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

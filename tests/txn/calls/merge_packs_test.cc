@@ -10,8 +10,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 #include "txn/staging/staged_objects.h"
+
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -12,7 +12,13 @@
 #include "absl/time/clock.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("ForkNetworkTest.*", kAlsoWithoutSmallPacks);
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -13,8 +13,13 @@
 #include "gtest/gtest.h"
 #include "objects/object_type.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

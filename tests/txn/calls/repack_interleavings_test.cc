@@ -16,7 +16,13 @@
 #include "objects/error_detail.h"
 #include "storage/base/check.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/repack_world.h"
+
+REPOTXN_LABEL("*.NothingThatWasAcknowledgedIsBrokenByManyAtOnce*", kThreads);
+REPOTXN_LABEL("*/Sha1", kAlsoWithoutSmallPacks);
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -16,10 +16,18 @@
 #include "objects/error_detail.h"
 #include "storage/base/check.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/txn/repack_world.h"
 #include "txn/staging/staged_objects.h"
+
+REPOTXN_LABEL("*.ARemovalEndsHoweverManyWriteMeanwhile*", kThreads);
+REPOTXN_LABEL("*.ARemovalWaitsForAWriteThatIsOnItsWay*", kThreads);
+REPOTXN_LABEL("*.NoRaceOfAPushWithTheRemoval*", kThreads);
+REPOTXN_LABEL("*/Sha1", kAlsoWithoutSmallPacks);
+REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
+REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

@@ -6,8 +6,11 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("RepositoryLifeTest.*", kAlsoReftable);
 
 namespace repotxn::txn {
 namespace {

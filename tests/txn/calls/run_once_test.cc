@@ -1,4 +1,7 @@
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("RunOnceTest.*", kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

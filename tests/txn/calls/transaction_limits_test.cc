@@ -3,9 +3,12 @@
 
 #include "locks/verdict.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
 #include "txn/object_staging.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -2,7 +2,10 @@
 
 #include "locks/verdict.h"
 #include "refs/ref_error.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("TransactionTest.*", kAlsoReftable | kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

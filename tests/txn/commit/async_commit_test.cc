@@ -6,10 +6,13 @@
 #include <thread>
 #include <vector>
 
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -1,7 +1,11 @@
 #include <atomic>
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("ConcurrencyTest.*", kAlsoReftable | kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

@@ -6,9 +6,12 @@
 
 #include "storage/child_process.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sanitizers.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*.AllocatesTheSameWhateverTheHistoryHolds*", kSlow);
 
 namespace repotxn::testing {
 namespace {

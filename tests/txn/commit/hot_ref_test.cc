@@ -2,8 +2,12 @@
 #include <atomic>
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("HotRefTest.*", kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

@@ -1,7 +1,10 @@
 #include "storage/base/sync.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
 #include "txn/commit/live_transactions.h"
 #include "txn/format/transaction_id.h"
+
+REPOTXN_LABEL("OutcomeTest.*", kAlsoReftable | kAlsoWithoutIntentQueue);
 
 namespace repotxn::testing {
 namespace {

@@ -6,7 +6,10 @@
 
 #include "gtest/gtest.h"
 #include "storage/clock.h"
+#include "tests/runner/labels.h"
 #include "tests/support/scripted_clock.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::txn {
 namespace {

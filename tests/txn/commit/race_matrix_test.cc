@@ -13,9 +13,13 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sampling.h"
 #include "tests/support/sanitizers.h"
 #include "tests/txn/race_operations.h"
+
+REPOTXN_LABEL("Race/*", kSlow);
+REPOTXN_LABEL("RefFormatRaceTest.*", kSlow);
 
 namespace repotxn::testing {
 namespace {

@@ -5,8 +5,11 @@
 #include <vector>
 
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::txn {
 namespace {

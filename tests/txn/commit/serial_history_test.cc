@@ -16,7 +16,11 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/child/git_program.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
+
+REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("Seeds/*/[3-9]", kSlow | kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

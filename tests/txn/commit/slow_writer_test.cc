@@ -3,7 +3,10 @@
 #include <functional>
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

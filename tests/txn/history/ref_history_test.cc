@@ -13,10 +13,13 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/repack_world.h"
 #include "tests/txn/replicas.h"
 #include "txn/history/history_row.h"
+
+REPOTXN_LABEL("RefHistoryTest.*", kAlsoReftable);
 
 namespace repotxn::testing::ref_history {
 namespace {

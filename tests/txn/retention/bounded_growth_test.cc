@@ -7,6 +7,7 @@
 #include "locks/verdict.h"
 #include "services/housekeeping/housekeeping.h"
 #include "services/repair/reconcile_scan.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/txn/repack_world.h"
@@ -14,6 +15,8 @@
 #include "txn/commit/partition.h"
 #include "txn/format/transaction_id.h"
 #include "txn/state/repository_table.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

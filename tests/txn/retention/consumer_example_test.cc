@@ -4,7 +4,10 @@
 #include <thread>
 #include <vector>
 
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::txn {
 namespace {

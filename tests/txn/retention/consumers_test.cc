@@ -10,9 +10,12 @@
 
 #include "absl/strings/str_split.h"
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -10,8 +10,11 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
+
+REPOTXN_LABEL("GitScenarioTest.*", kAlsoWithoutSmallPacks);
 
 namespace repotxn::testing {
 namespace {

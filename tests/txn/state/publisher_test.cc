@@ -2,10 +2,13 @@
 
 #include <thread>
 
+#include "tests/runner/labels.h"
 #include "tests/txn/world.h"
 #include "txn/commit/committer.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/log/local_replicator.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::testing {
 namespace {
