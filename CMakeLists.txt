@@ -3,7 +3,7 @@
 # One library a folder, in the order of the floor plan (docs/internals/architecture.md): a folder links and includes only
 # what stands above it in this list. Sources are all *.cc of a folder, tests all *_test.cc below tests/<folder>.
 cmake_minimum_required(VERSION 3.25)
-project(repotxn VERSION 0.2.0 LANGUAGES CXX)
+project(repotxn VERSION 0.3.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
