@@ -9,9 +9,12 @@
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
 #include "services/replica/promised_epoch.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/replicas.h"
 #include "txn/format/layout.h"
+
+REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {
