@@ -59,6 +59,12 @@ wal::Lsn BackupSource::NewestStarted() const {
   return std::max({state_->committed_lsn(), pipeline_->queue()->durable_lsn(), role_->LogHead()});
 }
 
+wal::Lsn BackupSource::ConfirmClusterEnd() const {
+  if (!pipeline_->refusal().ok() || !log()->ReadBarrier().ok()) return wal::Lsn::Max();
+  // A follower may apply an entry before the owner learns that it is committed.
+  return std::max(NewestStarted(), pipeline_->queue()->reserved_lsn());
+}
+
 absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(Directory* directory,
                                                                   bool insists) const {
   REPOTXN_RETURN_IF_ERROR(RecoverFamily(directory));

@@ -64,6 +64,9 @@ class BackupSource {
       const storage::BucketOptions& options = {}) const;
   // No later entry has touched a repository so far. It may not be visible yet.
   wal::Lsn NewestStarted() const;
+  // No node of the cluster had a later entry when the call began. Only the owner can tell, by
+  // asking the sequencer. Any other node returns Lsn::Max().
+  wal::Lsn ConfirmClusterEnd() const;
 
   // Renews the claim of the store's history to `directory` (services/backup/history_claims.h).
   // Returns the history that it yields to. kFailedPrecondition if the directory is another store's.

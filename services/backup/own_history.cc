@@ -182,10 +182,13 @@ absl::StatusOr<OwnHistory::Survey> OwnHistory::TakeSurvey(Directory* directory,
 
   // The other nodes of a cluster write here too, and may be ahead of this one.
   const bool is_alone = source_->is_only_copy();
+  wal::Lsn end = survey.head.lsn;
+  if (!is_alone && !tree.points().empty() && tree.points().rbegin()->first.lsn > end) {
+    end = source_->ConfirmClusterEnd();
+  }
+  const wal::Lsn complete_after = is_alone ? known.complete_after : wal::Lsn::Max();
   survey.verdict.split = tree.FindSplit();
-  survey.JudgeTips(tree, own,
-                   is_alone ? ForeignPoints(tree, own, survey.head.lsn, known.complete_after)
-                            : ForeignPoints(tree, own, wal::Lsn::Max(), wal::Lsn::Max()));
+  survey.JudgeTips(tree, own, ForeignPoints(tree, own, end, complete_after));
   survey.JudgeNotes(tree, own, index.notes());
   for (const auto& [position, point] : tree.points()) {
     if (point.backup.empty()) continue;

@@ -351,6 +351,30 @@ TEST_P(ClonedStoreTest, ARestoreOfOneHistoryReplacesBoth) {
   EXPECT_EQ(Restored(), "real");
 }
 
+TEST(ClonedClusterTest, TheOwnerNoticesABackupBeyondItsLog) {
+  MemoryFileSystem directory;
+  const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
+  const auto is_one_history_after_backup = [&](World& node) {
+    EXPECT_OK(node.store().backups()->Create(&directory, {}));
+    return VerifyBackups(&directory, {}).value().ok();
+  };
+  // The same seed gives both the same ids.
+  testing::Replicas real(3), image(3);
+  for (testing::Replicas* nodes : {&real, &image}) {
+    ASSERT_OK(nodes->Found());
+    ASSERT_OK(nodes->world(0).store().Run({}, put).status);
+    ASSERT_OK(nodes->FollowAll());
+    ASSERT_OK(nodes->world(0).store().Run({}, put).status);
+  }
+  EXPECT_TRUE(is_one_history_after_backup(real.world(0)));
+  EXPECT_TRUE(is_one_history_after_backup(real.world(1))) << "a follower may lag";
+
+  ASSERT_OK(image.world(0).store().Run({}, put).status);
+  ASSERT_OK(image.FollowAll());
+  ASSERT_OK(image.world(2).store().backups()->Create(&directory, {}));
+  EXPECT_FALSE(is_one_history_after_backup(real.world(0)));
+}
+
 TEST(EmptyNodeBackupTest, OnlyTheOwnerKnowsThatTheStoreIsEmpty) {
   MemoryFileSystem directory;
   testing::Replicas nodes(3);
