@@ -12,7 +12,7 @@ repotxn_e2e(ClusterOutlivesFaults cluster/cluster_faults
   --only restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node,${member_faults} LABELS slow)
 repotxn_e2e(ClusterOutlivesFaultsOfItsBucket cluster/cluster_chaos --bucket --seed 1 --seconds 0 --lease 2
   --only bucket_outage,lost_replies,damaged_object LABELS slow)
-repotxn_e2e(ClusterIsSetUpMovedAndRejoined cluster/cluster_identity)
+repotxn_e2e(ClusterIsSetUpMovedAndRejoined cluster/cluster_identity LABELS slow)
 repotxn_e2e(AcceptedLossIsWhatWasTold cluster/cluster_loss)
 repotxn_e2e(SlowOrSecuredEtcdWorks cluster/cluster_etcd --only secure,etcd-1s)
 repotxn_e2e(EtcdStaysWithinItsQuota cluster/cluster_space)
@@ -22,9 +22,9 @@ repotxn_e2e(DamagedNodeRepairsItself cluster/cluster_damage --sweep bytes
   --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
 repotxn_e2e(WellFormedDamageLosesNoPush cluster/cluster_damage --sweep well-formed
   --only "owner.stopped.files.source.old-loose|lagging.stopped.reftable.fork.*lost-last")
-repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster/cluster_reads --rounds 20)
+repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster/cluster_reads --rounds 20 LABELS slow)
 repotxn_e2e(AnyNodeAnswersAsTheOwnerDoes cluster/cluster_front)
-repotxn_e2e(WaitingWritesFindTheOwnerOrAreDropped cluster/cluster_waiting_writes)
+repotxn_e2e(WaitingWritesFindTheOwnerOrAreDropped cluster/cluster_waiting_writes LABELS slow)
 repotxn_e2e(EventsAndPauseOutliveFailovers cluster/cluster_settings)
 repotxn_e2e(NoFileOfAClusterKeepsAnExpungedSecret cluster/expunge)
 repotxn_e2e(ForkNetworksAreReplicatedAndRestored cluster/fork_networks LABELS smoke)
@@ -35,7 +35,7 @@ repotxn_test(EndToEnd.HistoryCheckerFindsPlantedViolations cluster/cluster_histo
 repotxn_e2e(BucketKeysStayInTheServer buckets/keys)
 repotxn_e2e(BucketVerbsWorkOnServerAndStore buckets/verbs LABELS smoke)
 repotxn_e2e(StoreOutgrowsItsDisk buckets/small_disk)
-repotxn_e2e(ClusterWaitsForItsBucketOrSaysWhy buckets/cluster_waits)
+repotxn_e2e(ClusterWaitsForItsBucketOrSaysWhy buckets/cluster_waits LABELS slow)
 
 repotxn_e2e(KillsLoseNothingAcknowledged recovery/kill_loop --kills 10 --acknowledged-min 20 LABELS smoke)
 repotxn_e2e(DamageIsNamedAndDoesNotSpread recovery/damage_sweep --sweep bytes --stride 47)
@@ -44,9 +44,9 @@ repotxn_e2e(WellFormedDamageIsNamedAndEnds recovery/damage_sweep --sweep well-fo
 repotxn_e2e(LostFileOfANetworkSpoilsNoBackup recovery/network_loss_sweep --stride 13)
 repotxn_e2e(BackupsRestoreTheRecordedState recovery/backup_restore --only node --pushes 30 --restores 2 --kills 1)
 repotxn_e2e(ClusterIsFoundedFromAFollowersBackup recovery/backup_restore --only cluster)
-repotxn_e2e(LostServerIsRestoredFromItsBucket recovery/backup_restore --only bucket)
+repotxn_e2e(LostServerIsRestoredFromItsBucket recovery/backup_restore --only bucket LABELS slow)
 
-repotxn_e2e(NobodyFailsBesideHousekeeping housekeeping/housekeeping_soak --seconds 20)
+repotxn_e2e(NobodyFailsBesideHousekeeping housekeeping/housekeeping_soak --seconds 20 LABELS slow)
 repotxn_e2e(KillsInsideHousekeepingLoseNothing housekeeping/housekeeping_kill --kills 8)
 repotxn_e2e(UnattendedStoreComesToRest housekeeping/unattended_soak --seconds 6 --restarts 1 --retention 1 --pause-ms 400)
 
@@ -62,7 +62,7 @@ repotxn_e2e(ContentRoutesAgreeWithGit git/content)
 repotxn_e2e(ReftablesAreServedAndMigrated git/reftable --clients 3 --rounds 6 --kills 2)
 
 repotxn_e2e(ReadmeExampleWorksAsTyped server/first_use --source-dir ${PROJECT_SOURCE_DIR} LABELS smoke)
-repotxn_e2e(HistoryBenchmarkReportsEveryRow server/history_benchmark)
+repotxn_e2e(HistoryBenchmarkReportsEveryRow server/history_benchmark LABELS slow)
 repotxn_e2e(TlsWorksDirectlyAndThroughNginx server/network)
 repotxn_e2e(LongCommandsCanBeInterrupted server/long_commands)
 repotxn_e2e(StatusPageAndAbortsWork server/status_page)
