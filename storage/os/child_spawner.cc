@@ -36,12 +36,20 @@ constexpr int kWaitForPidDescriptor = 3;
 
 // --- In the child: system calls only. Each step gives false with errno set. ---
 
+#ifdef REPOTXN_TSAN
+// ThreadSanitizer keeps the handlers in memory, which the child shares with us. Its sigaction() would reset ours too.
+extern "C" int __sigaction(int, const struct sigaction*, struct sigaction*);
+#define SetChildAction __sigaction
+#else
+#define SetChildAction sigaction
+#endif
+
 bool ResetSignals() {
   struct sigaction action = {};
   action.sa_handler = SIG_DFL;
   for (int signal = 1; signal < NSIG; ++signal) {
     // Those that cannot be set, SIGKILL and the threading library's own, stay as they are.
-    if (sigaction(signal, &action, nullptr) != 0 && errno != EINVAL) return false;
+    if (SetChildAction(signal, &action, nullptr) != 0 && errno != EINVAL) return false;
   }
   sigset_t none;
   sigemptyset(&none);

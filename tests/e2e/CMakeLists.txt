@@ -6,12 +6,18 @@ function(repotxn_e2e name program)
   repotxn_test(EndToEnd.${name} ${program} --binary-dir ${PROJECT_BINARY_DIR} ${ARGN} LABELS e2e e2e/${subject})
 endfunction()
 
-repotxn_e2e(ClusterRecoversWithoutAnOperator cluster/cluster_chaos --seed 1 --seconds 0 --lease 2 LABELS slow TIMEOUT 600)
-set(member_faults replace_node,members_race,drain_owner)
+set(chaos cluster/cluster_chaos --seed 1 --seconds 0 --lease 2)
+if(REPOTXN_SANITIZE)
+  # A lease must outlast a node's slowest step, which a sanitizer makes several times as long.
+  list(APPEND chaos --lease 5 --patience 90)
+endif()
+# The clients of these three take all the CPU time that they get, and would starve each other's nodes.
+repotxn_e2e(ClusterRecoversWithoutAnOperator ${chaos} LABELS slow PROCESSORS 2 TIMEOUT 900)
+repotxn_e2e(ClusterOutlivesFaultsOfItsBucket ${chaos} --bucket --only bucket_outage,lost_replies,damaged_object
+  LABELS slow PROCESSORS 2)
 repotxn_e2e(ClusterOutlivesFaults cluster/cluster_faults
-  --only restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node,${member_faults} LABELS slow)
-repotxn_e2e(ClusterOutlivesFaultsOfItsBucket cluster/cluster_chaos --bucket --seed 1 --seconds 0 --lease 2
-  --only bucket_outage,lost_replies,damaged_object LABELS slow)
+  --only restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node,replace_node,members_race,drain_owner
+  LABELS slow PROCESSORS 2)
 repotxn_e2e(ClusterIsSetUpMovedAndRejoined cluster/cluster_identity LABELS slow)
 repotxn_e2e(AcceptedLossIsWhatWasTold cluster/cluster_loss)
 repotxn_e2e(SlowOrSecuredEtcdWorks cluster/cluster_etcd --only secure,etcd-1s)
