@@ -2,11 +2,15 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <optional>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "locks/key_space.h"
 #include "storage/base/check.h"
+#include "storage/kv/metadata_store.h"
 
 namespace repotxn::locks {
 namespace {
@@ -44,6 +48,11 @@ absl::string_view FirstComponents(absl::string_view path, int depth) {
   }
 }
 
+// The keys of `space`, or of the whole partition if that is empty.
+LockKey RangeOfSpace(wal::PartitionId partition, absl::string_view space) {
+  return LockKey::KeyRange(partition, space, space.empty() ? std::string() : storage::PrefixEnd(space));
+}
+
 // An exclusive range has to be one that the history can hold.
 void WidenExclusive(Lock* lock) {
   if (lock->mode != LockMode::kExclusive) return;
@@ -51,8 +60,7 @@ void WidenExclusive(Lock* lock) {
     const size_t slash = lock->key.bytes.rfind('/');
     lock->key.bytes.resize(slash == std::string::npos ? 0 : slash + 1);
   } else if (lock->key.kind == KeyKind::kKeyRange) {
-    lock->key.bytes.clear();
-    lock->key.end.clear();
+    lock->key = RangeOfSpace(lock->key.partition, SpaceOfLock(lock->key));
   }
 }
 
@@ -168,9 +176,9 @@ Lock Escalate(Lock lock, Level level) {
       break;
     case KeyKind::kKey:
     case KeyKind::kKeyRange:
-      key.kind = KeyKind::kKeyRange;
-      key.bytes.clear();
-      key.end.clear();
+      key = RangeOfSpace(key.partition, level == Level::kWhole ? absl::string_view() : SpaceOfLock(key));
+      // Blind writes depend on nothing, however many they are.
+      if (lock.meets == Meets::kNothing) return lock;
       break;
     default:
       return lock;
@@ -178,6 +186,48 @@ Lock Escalate(Lock lock, Level level) {
   lock.meets = Meets::kAll;
   if (lock.mode == LockMode::kExclusive) lock.effect = Effect::kChange;
   return lock;
+}
+
+// Divides sorted locks into those that escalate together: the refs of a repository, its files, the blind writes of a key
+// space, and the other locks of that space.
+std::vector<std::vector<Lock>> EscalationGroups(std::vector<Lock> locks) {
+  std::map<std::tuple<KeyKind, std::string, bool>, size_t> places;
+  std::vector<std::vector<Lock>> groups;
+  for (Lock& lock : locks) {
+    const LockKey& key = lock.key;
+    const bool is_key = key.kind == KeyKind::kKey || key.kind == KeyKind::kKeyRange;
+    const bool is_ref = key.kind == KeyKind::kRef || key.kind == KeyKind::kRefPrefix;
+    const auto name = is_key ? std::tuple(KeyKind::kKey, std::string(SpaceOfLock(key)), lock.meets == Meets::kNothing)
+                             : std::tuple(is_ref ? KeyKind::kRef : KeyKind::kEntry, std::string(key.id.bytes()), false);
+    const auto [place, is_new] = places.try_emplace(name, groups.size());
+    if (is_new) groups.emplace_back();
+    groups[place->second].push_back(std::move(lock));
+  }
+  return groups;
+}
+
+// Widens the largest group by one level until at most `keys_max` locks are left, so that small groups stay exact.
+std::vector<Lock> EscalateLargest(std::vector<Lock> locks, size_t keys_max) {
+  size_t count = locks.size();
+  std::vector<std::vector<Lock>> groups = EscalationGroups(std::move(locks));
+  std::multimap<size_t, std::pair<std::vector<Lock>*, Level>, std::greater<>> by_size;
+  for (std::vector<Lock>& group : groups) by_size.insert({group.size(), {&group, Level::kDirectory}});
+  while (count > keys_max && !by_size.empty()) {
+    const auto [group, level] = by_size.begin()->second;
+    by_size.erase(by_size.begin());
+    count -= group->size();
+    for (Lock& lock : *group) {
+      lock = Escalate(std::move(lock), level);
+      WidenExclusive(&lock);
+    }
+    SortAndMerge(group);
+    count += group->size();
+    if (level != Level::kWhole) by_size.insert({group->size(), {group, static_cast<Level>(static_cast<int>(level) + 1)}});
+  }
+  std::vector<Lock> widened;
+  for (std::vector<Lock>& group : groups) std::move(group.begin(), group.end(), std::back_inserter(widened));
+  SortAndMerge(&widened);
+  return widened;
 }
 
 }  // namespace
@@ -218,16 +268,10 @@ Footprint::Footprint(std::vector<Lock> locks) : locks_(std::move(locks)) {
   SortAndMerge(&locks_);
   // The scenario fuzzer lowers the bound, because its transactions are small.
   const size_t keys_max = REPOTXN_PLANT("locks.escalate_early") ? 4 : kKeysMax;
-  for (const Level level : {Level::kDirectory, Level::kTwoComponents, Level::kOneComponent,
-                            Level::kWhole}) {
-    if (locks_.size() <= keys_max) break;
+  if (locks_.size() > keys_max) {
     REPOTXN_PROBE("locks.footprint_escalates");
     escalated_ = true;
-    for (Lock& lock : locks_) {
-      lock = Escalate(std::move(lock), level);
-      WidenExclusive(&lock);
-    }
-    SortAndMerge(&locks_);
+    locks_ = EscalateLargest(std::move(locks_), keys_max);
   }
   Hash();
 }

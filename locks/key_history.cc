@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "locks/key_space.h"
 #include "storage/base/check.h"
 
 namespace repotxn::locks {
@@ -30,6 +31,8 @@ Place PlaceOf(KeyKind kind) {
 
 // A link row stands under its member and its pool too; of a key, the hash of all keys is for checks alone.
 absl::Span<const PrefixHash> Written(KeyKind kind, absl::Span<const PrefixHash> hashes) {
+  // A range stands under its key space, or else under all keys, and under "any key space".
+  if (kind == KeyKind::kKeyRange) return hashes.last(2);
   return kind == KeyKind::kLink ? hashes : hashes.last(1);
 }
 
@@ -39,9 +42,13 @@ Met CheckKey(const LsnTable& table, const KeyIndex& index, const Lock& lock,
              absl::Span<const PrefixHash> hashes, wal::Lsn snapshot_lsn) {
   const KeyKind kind = lock.key.kind;
   const Place place = PlaceOf(kind);
-  wal::Lsn lsn = table.GetLsn(place.domain, hashes.back());
-  if (kind == KeyKind::kKey && table.Has(Domain::kAllKeysWrite)) {
-    lsn = std::max(lsn, table.GetLsn(Domain::kAllKeysWrite, hashes.front()));
+  // A range within one key space does not meet the ranges of other spaces.
+  const bool is_narrow_range = kind == KeyKind::kKeyRange && !SpaceOfLock(lock.key).empty();
+  wal::Lsn lsn = is_narrow_range ? wal::Lsn::Zero() : table.GetLsn(place.domain, hashes.back());
+  if ((kind == KeyKind::kKey || is_narrow_range) && table.Has(Domain::kAllKeysWrite)) {
+    for (const PrefixHash& above : hashes.first(hashes.size() - 1)) {
+      lsn = std::max(lsn, table.GetLsn(Domain::kAllKeysWrite, above));
+    }
   }
   if (kind == KeyKind::kKeyRange) {
     const LockKey& key = lock.key;

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "absl/random/random.h"
+#include "locks/key_space.h"
 
 namespace repotxn::locks {
 namespace {
@@ -22,6 +23,7 @@ enum class NameSpace : uint64_t {
   kMember,
   kPool,
   kRequests,
+  kAnyKeySpace,
 };
 
 struct Seed {
@@ -93,13 +95,13 @@ void ForEachPrefixHash(const HashedName& name,
       const PrefixHash objects = Start(NameSpace::kObjects, name.id);
       return visit(name.bytes.empty() ? objects : Extend(objects, name.bytes));
     }
-    case KeyKind::kKey: {
+    case KeyKind::kKey:
+    case KeyKind::kKeyRange: {
       const PrefixHash all = Start(NameSpace::kKeys, RepositoryId());
       visit(all);
-      return visit(Extend(all, name.bytes));
+      if (const absl::string_view space = SpaceOfKey(name.bytes); !space.empty()) visit(Extend(all, space));
+      return visit(name.kind == KeyKind::kKey ? Extend(all, name.bytes) : Start(NameSpace::kAnyKeySpace, RepositoryId()));
     }
-    case KeyKind::kKeyRange:
-      return visit(Start(NameSpace::kKeys, RepositoryId()));
     case KeyKind::kLink: {
       const auto pool = RepositoryId::FromBytes(name.bytes);
       visit(Start(NameSpace::kMember, name.id));

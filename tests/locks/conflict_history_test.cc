@@ -134,6 +134,26 @@ TEST_F(ConflictHistoryTest, WalksRefsWrittenSinceInOrder) {
             (std::vector<std::string>{"12 refs/b", "14 HEAD", "14 refs/a"}));
 }
 
+TEST_F(ConflictHistoryTest, WrittenKeySpaceMeetsOnlyReadsThatReachIntoIt) {
+  const std::string stem = "r" + std::string(RepositoryId::kBytes - 1, 'x');
+  const std::string a = stem + "a", b = stem + "b", c = stem + "c";
+  const auto meets = [this](const LockKey& key) { return !history_.Check(Footprint({Lock::Shared(key)}), Lsn(10)).ok(); };
+  history_.Record(Footprint({Lock::Blind(LockKey::KeyRange(0, b, c))}), Lsn(11), TransactionId());
+
+  EXPECT_TRUE(meets(LockKey::Key(0, b + "k")));
+  EXPECT_TRUE(meets(LockKey::KeyRange(0, b + "k", b + "l")));
+  EXPECT_TRUE(meets(LockKey::KeyRange(0, a, c)));
+  EXPECT_TRUE(meets(LockKey::KeyRange(0, a, "")));
+  EXPECT_TRUE(meets(LockKey::KeyRange(0, "", "")));
+  const LockKey outside[] = {LockKey::Key(0, a + "k"), LockKey::Key(0, "pk"), LockKey::KeyRange(0, a, b)};
+  for (const LockKey& key : outside) EXPECT_FALSE(meets(key)) << key.ToString();
+
+  history_.Record(Footprint({Lock::Blind(LockKey::KeyRange(0, "", ""))}), Lsn(12), TransactionId());
+  for (const LockKey& key : outside) EXPECT_TRUE(meets(key)) << key.ToString();
+  history_.SetOldestSnapshot(Lsn(12));
+  EXPECT_FALSE(history_.Evict(SIZE_MAX));
+}
+
 TEST_F(ConflictHistoryTest, WalkGivesPrefixOfAnEscalatedEntry) {
   std::vector<Lock> locks;
   for (size_t i = 0; i <= Footprint::kKeysMax; ++i) {

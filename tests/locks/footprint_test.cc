@@ -111,7 +111,18 @@ TEST_F(FootprintTest, EscalatesKeysToAllOfThePartition) {
   const Footprint footprint(std::move(locks));
 
   ASSERT_EQ(footprint.locks().size(), 1u);
-  EXPECT_EQ(footprint.locks()[0], Lock::Exclusive(LockKey::KeyRange(7, "", "")));
+  EXPECT_EQ(footprint.locks()[0], Lock::Blind(LockKey::KeyRange(7, "", "")));
+}
+
+TEST_F(FootprintTest, EscalatesOnlyWhatIsNumerous) {
+  std::vector<Lock> locks = ManyRefs("refs/x/", 5000, LockMode::kExclusive);
+  const LockKey few[] = {LockKey::Ref(ScenarioId('P'), "refs/x/1"), LockKey::Entry(m_, "d/f"), LockKey::Key(7, "pk")};
+  for (const LockKey& key : few) locks.push_back(Lock::Shared(key));
+
+  const Footprint footprint(std::move(locks));
+
+  EXPECT_NE(Find(footprint, LockKey::RefPrefix(m_, "refs/x/")), nullptr);
+  for (const LockKey& key : few) EXPECT_NE(Find(footprint, key), nullptr) << key.ToString();
 }
 
 TEST_F(FootprintTest, DividesByPartition) {
