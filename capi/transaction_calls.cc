@@ -46,7 +46,7 @@ absl::Status Commit(repotxn_outcome* outcome, absl::FunctionRef<txn::CommitResul
   Presume(REPOTXN_OUTCOME_UNKNOWN, outcome);
   const txn::CommitResult result = commit();
   if (outcome != nullptr) *outcome = ToC(result);
-  REPOTXN_DCHECK(result.committed() == result.status.ok());
+  REPOTXN_DCHECK(result.committed() || !result.status.ok());
   return result.status;
 }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"os"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -55,6 +56,7 @@ type pendingCommit struct {
 	ctx     context.Context
 	lasting arena
 	result  chan CommitResult
+	outcome atomic.Pointer[Outcome] // Nil until finish.
 }
 
 // start leads to a call of finish, unless it fails.
@@ -66,5 +68,6 @@ func (p *pendingCommit) start(_ *arena, tx *C.repotxn_tx) *C.repotxn_error {
 
 func (p *pendingCommit) finish(outcome Outcome, err error) {
 	p.lasting.free()
+	p.outcome.Store(&outcome)
 	p.result <- CommitResult{outcome, outcome.annotate(inContext(p.ctx, err))}
 }

@@ -42,6 +42,8 @@ type Tx struct {
 
 	isAborted atomic.Bool // By that callback.
 
+	commit atomic.Pointer[pendingCommit] // The first one.
+
 	mutex   sync.Mutex
 	c       *C.repotxn_tx // Nil once it has ended.
 	lasting arena
@@ -114,7 +116,8 @@ type CommitResult struct {
 	Err error
 }
 
-// Commit ends a transaction from Begin. It is durable if the error is nil.
+// Commit ends a transaction from Begin. It is durable if the error is nil. A second call returns
+// ErrTxDone with the outcome of the first, which is Unknown while that is pending.
 func (tx *Tx) Commit() (Outcome, error) { return tx.await(tx.CommitAsync()) }
 
 // CommitAsync is Commit without the wait for the disk. The channel gets one result, which need not
@@ -130,8 +133,16 @@ func (tx *Tx) CommitAsync() <-chan CommitResult {
 }
 
 func (tx *Tx) submit() <-chan CommitResult {
-	defer tx.end()
 	p := &pendingCommit{ctx: tx.ctx, result: make(chan CommitResult, 1)}
+	if !tx.commit.CompareAndSwap(nil, p) {
+		outcome := Outcome{State: Unknown, Transaction: tx.id, Attempts: 1}
+		if first := tx.commit.Load().outcome.Load(); first != nil {
+			outcome = *first
+		}
+		p.result <- CommitResult{outcome, ErrTxDone}
+		return p.result
+	}
+	defer tx.end()
 	if err := tx.call(p.start); err != nil {
 		p.finish(Outcome{}, err)
 	}

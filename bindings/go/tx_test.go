@@ -127,7 +127,9 @@ func TestAbandonedWaitHasAnUnknownOutcome(t *testing.T) {
 	is(t, err, context.Canceled)
 	ok(t, (<-results).Err)
 	equal(t, must(store.OutcomeOf(background, outcome.Transaction)).State, Committed)
-	is(t, errorOf(tx.Commit()), ErrTxDone)
+	outcome, err = tx.Commit()
+	is(t, err, ErrTxDone)
+	equal(t, outcome.State, Committed)
 }
 
 func TestAnIDCommitsOnce(t *testing.T) {

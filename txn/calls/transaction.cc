@@ -580,13 +580,27 @@ absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
   return described;
 }
 
+namespace {
+
+// The result of a commit that cannot start because of `why`. An earlier call may have committed the transaction.
+CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes, const absl::Status& why) {
+  CommitResult result = changes.result.value_or(NotCommitted(changes.id, why));
+  if (changes.is_detached) {
+    BeginOptions same_id;
+    same_id.transaction_id = changes.id;
+    result = outcomes.ResultOfRefusedRun(same_id, /*holds_id=*/false, why);
+    if (result.outcome == CommitOutcome::kPending) result.outcome = CommitOutcome::kUnknown;
+  }
+  result.status = why;
+  return result;
+}
+
+}  // namespace
+
 CommitResult Transaction::Commit() {
-  CommitResult result;
-  result.transaction_id = changes_->id;
   const ActiveCall call(outcomes_, changes_.get());
-  result.status = call.CheckOpen();
-  if (!result.status.ok()) return result;
-  result = committer_->CommitChanges(changes_.get());
+  if (const absl::Status open = call.CheckOpen(); !open.ok()) return RefusedCommit(*outcomes_, *changes_, open);
+  CommitResult result = committer_->CommitChanges(changes_.get());
   committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
   changes_->result = result;
   return result;
@@ -600,7 +614,7 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
     // The store has been destroyed, so nobody else would run the callback or wait for it.
     result.status = state_->root().CheckNotClosed();
     REPOTXN_DCHECK(!result.status.ok());
-    return AsyncCommits::Call(done, result);
+    return AsyncCommits::Call(done, RefusedCommit(*outcomes_, *changes_, result.status));
   }
   std::unique_ptr<PendingCommit> commit;
   {
@@ -611,11 +625,13 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
       if (changes_->is_attempt) {
         result.status = absl::FailedPreconditionError(
             "CommitAsync() cannot be called inside Store::Run(); use Store::Begin()");
-        changes_->result = result;
       } else {
         commit = committer_->StartCommit(changes_.get(), &result);
       }
+      if (commit == nullptr) changes_->result = result;
       committer_->End(changes_.get(), /*outcome_unknown=*/false);
+    } else {
+      result = RefusedCommit(*outcomes_, *changes_, result.status);
     }
   }
   // From here on the callback may run and destroy this transaction.

@@ -40,6 +40,40 @@ class OutcomeTest : public ::testing::Test {
   RepositoryId id_;
 };
 
+TEST_F(OutcomeTest, SecondCommitFailsWithTheFirstOutcome) {
+  auto winner = world_.Begin(), loser = world_.Begin();
+  ASSERT_THAT(Stage(*winner, 1), IsOk());
+  ASSERT_THAT(Stage(*loser, 2), IsOk());
+  for (Transaction* each : {winner.get(), loser.get()}) {
+    const CommitResult first = each->Commit();
+    ASSERT_EQ(first.committed(), each == winner.get());
+    CommitResult called_back;
+    each->CommitAsync([&](const CommitResult& result) { called_back = result; });
+    ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+    for (const CommitResult& again : {each->Commit(), called_back}) {
+      EXPECT_THAT(again.status, StatusIs(absl::StatusCode::kFailedPrecondition));
+      EXPECT_EQ(again.outcome, first.outcome);
+      EXPECT_EQ(again.lsn, first.lsn);
+    }
+  }
+}
+
+TEST_F(OutcomeTest, SecondCommitIsUnknownWhileTheFirstIsPending) {
+  auto writer = world_.Begin(), empty = world_.Begin();
+  ASSERT_THAT(Stage(*writer, 1), IsOk());
+  writer->CommitAsync({});
+  empty->CommitAsync({});
+  EXPECT_EQ(writer->Commit().outcome, CommitOutcome::kUnknown);
+  EXPECT_EQ(empty->Commit().outcome, CommitOutcome::kCommitted);
+
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+
+  const CommitResult again = writer->Commit();
+  EXPECT_THAT(again.status, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_EQ(again.outcome, CommitOutcome::kCommitted);
+  EXPECT_EQ(again.lsn, world_.store().OutcomeOf(writer->id()).lsn);
+}
+
 // A24, C141
 TEST_F(OutcomeTest, IsPendingWhileOpenAndThenWhatHappened) {
   auto committed = world_.Begin(), aborted = world_.Begin();
