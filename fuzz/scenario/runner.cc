@@ -144,7 +144,7 @@ class Runner {
   Faults& faults() { return recorder_.faults(); }
 
   // The store has gone down before it got over a fault.
-  void NoteUncleanEnd() { has_crashed_ = has_ended_in_fault_ = true; }
+  void NoteUncleanEnd() { has_ended_in_fault_ = true; }
 
   bool HasUnknownOutcomes() {
     return absl::c_any_of(recorder_.history().transactions, IsUnresolved);
@@ -313,7 +313,7 @@ class Runner {
     if (ObserveDisk(lsn) && disk_.has_git())
       recorder_.Require(VerifyWithGit(disk_.files(), recorder_.history().observations.back().rows),
                         "Git's check", 0);
-    // Recovery may move aside a file of a later entry, which it then writes again.
+    // After a crash, recovery may move aside a file of a later entry, which it then writes again.
     const auto displaced = disk_.files().List(storage::StorePath::Literal("lost-found"));
     if (!has_crashed_ && displaced.ok() && !displaced->empty())
       recorder_.Report({"displaced file", 0, "lost-found/" + displaced->front().name});

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_operations.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/manifest_codec.h"
 
@@ -27,7 +28,7 @@ wal::Operation OperationOf(const RepositoryId& id, const std::string& path, cons
 // About the bytes that a change takes in a manifest, where a ref stands twice.
 int64_t CostOf(const std::string& name, const RefState&) { return 2 * static_cast<int64_t>(name.size()) + 200; }
 int64_t CostOf(const std::string& path, const FileState& state) {
-  return static_cast<int64_t>(path.size()) + 100 + StateBytes(state);
+  return (state.replaces_file ? 2 : 1) * (static_cast<int64_t>(path.size()) + 100) + StateBytes(state);
 }
 
 std::string EncodeRow(const RepositoryId& repository, const RepositoryState::Changes& changes, const TransactionId& id,
@@ -53,6 +54,10 @@ std::string EncodeRow(const RepositoryId& repository, const RepositoryState::Cha
   manifest.operations =
       refs::DeriveRefOperations(manifest.note.ref_changes, manifest.note.refs_packed, loose_stays_loose);
   for (const auto& [path, version] : changes.files) {
+    // Without its removal, the file that is still on disk would look like a stranger's.
+    if (version.state.replaces_file && !REPOTXN_PLANT("rest.forget_replaced_file")) {
+      manifest.operations.push_back(wal::RemoveFile{repository, path});
+    }
     manifest.operations.push_back(OperationOf(repository, path, version.state));
   }
   if (changes.ref_format) manifest.note.ref_formats.push_back({repository, changes.ref_format->state.format});

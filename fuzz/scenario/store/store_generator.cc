@@ -22,6 +22,7 @@ class StepInserter {
 
   void AddFault() {
     using enum Verb;
+    if (OneIn(4)) return AddRestartWithUnwrittenChanges();
     size_t at = Anywhere();
     // Most other steps make few calls, or none.
     for (int draws = 0; draws < 3 && at < steps_.size() && !IsBusy(steps_[at]); ++draws)
@@ -223,6 +224,17 @@ class StepInserter {
         return steps_[at].arguments[0];
     }
     return "A";
+  }
+
+  // The directories stay at an earlier state until the store has restarted.
+  void AddRestartWithUnwrittenChanges() {
+    using enum Verb;
+    const size_t written = Anywhere();
+    Insert(written, {0, kMaterialize});
+    size_t at = OneIn(2) ? steps_.size() : After(written);
+    Insert(at++, {0, kFailFrom, {"repositories", absl::StrCat(1 + Below(4)), "EIO"}});
+    if (OneIn(2)) Insert(at++, {0, kCheckpoint});
+    Insert(at, OneIn(4) ? Crash() : Step{0, kReopen});
   }
 
   // Makes the disk fail between the log entry of a commit and the work on its directories.
