@@ -282,9 +282,12 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
         return merge.packs_merged > 0 ? "ok" : "ok unchanged";
       });
     case kRepack: {
-      absl::Time before = a[1] == "prune" ? absl::InfiniteFuture() : absl::InfinitePast();
-      if (a[1] == "expire") before = kScenarioEpoch + call->begun.clock - kGracePeriod;
-      return Done(txn.RepackObjects(id, {before}).status());
+      txn::RepackOptions options;
+      options.expire_before = a[1] == "keep" ? absl::InfinitePast() : absl::InfiniteFuture();
+      if (a[1] == "expire")
+        options.expire_before = kScenarioEpoch + call->begun.clock - kGracePeriod;
+      if (a[1] == "history") options.history_since = absl::InfinitePast();
+      return Done(txn.RepackObjects(id, options).status());
     }
     case kSetReadOnly:
       return Done(txn::SetReadOnly(txn, id, a[1] == "on"));

@@ -80,7 +80,7 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRefValue:
       return IsFullRef(word);
     case kRepackKind:
-      return word == "expire";
+      return word == "expire" || word == "history";
     case kOptionName:
       return word == "bucket" || word == "small-cache";
     case kRefPrefix:
@@ -197,7 +197,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"OBJECT", nullptr, {"c1", "c2", "c3", "c4", "tag"}},
       {"full|thin", nullptr, {"full", "thin"}},
       {"all|geometric", nullptr, {"all", "geometric"}},
-      {"prune|keep|expire", "prune, keep or expire", {"prune", "keep"}},
+      {"prune|keep|expire|history", "prune, keep, expire or history", {"prune", "keep"}},
       {"SPACE", "store, partition or a repository's letter", {"store", "A", "B", "partition"}},
       {"KEY", kPathText, {"j", "k", "l", "m"}},
       {"BOUND", kPathText, {"-", "k", "m"}},

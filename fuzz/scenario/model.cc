@@ -31,6 +31,19 @@ bool AffectsObjectLookups(const Call& call) {
   return absl::c_linear_search(kVerbs, call.verb);
 }
 
+// The objects that a prune of `repository` must keep for its ref history and that of its borrowers.
+Names LoggedObjects(const RowView& view, const std::string& repository, const Names& borrowers) {
+  Names logged;
+  for (const std::string& borrower : borrowers) {
+    // It may have been purged, with its history.
+    if (view.Peek(borrower + ":repository") == kDeletedRow) continue;
+    for (const auto& row : view.PeekUnder(borrower + ":logged:")) logged.insert(row.first);
+  }
+  for (const std::string& own_copy : PossibleObjects(view, borrowers)) logged.erase(own_copy);
+  for (const auto& row : view.PeekUnder(repository + ":logged:")) logged.insert(row.first);
+  return logged;
+}
+
 }  // namespace
 
 const Rows& ModelTransaction::Context::Take(const Rows& rows) const {
@@ -212,6 +225,14 @@ std::string ModelTransaction::Dispatch(const Context& c) {
 
 void ModelTransaction::Commit() {
   if (!record_->request.empty()) view_.Put("request:" + record_->request, "used");
+  for (const std::string& repository : written_to_) {
+    if (IsCreatedHere(repository)) continue;
+    const std::string refs = repository + ":ref:";
+    for (const auto& [name, value] : view_.PeekUnder(refs)) {
+      if (FindSample(value) != nullptr && value != view_.PeekBase(refs + name))
+        view_.Put(absl::StrCat(repository, ":logged:", value), "yes");
+    }
+  }
   for (const auto& [key, stamp] : pruned_) {
     if (view_.PeekBase(key) == stamp) view_.Erase(key);
   }
@@ -508,12 +529,13 @@ void ModelTransaction::Repack(const Context& c) {
   absl::Duration first = c.call.begun.clock;
   if (!absl::ParseDuration(view_.Peek(first_row), &first))
     view_.Put(first_row, absl::FormatDuration(c.call.begun.clock));
-  const bool may_remove =
-      c[1] == "prune" || (c[1] == "expire" && c.call.begun.clock > first + kGracePeriod);
+  const bool may_remove = c[1] == "prune" || c[1] == "history" ||
+                          (c[1] == "expire" && c.call.begun.clock > first + kGracePeriod);
+  const Names logged = c[1] == "history" ? LoggedObjects(view_, c[0], borrowers) : Names();
   Rows unused;
   for (const auto& [object, stamp] : view_.PeekUnder(c[0] + ":object:")) {
     const std::string key = c[0] + ":object:" + object;
-    if (may_remove || !pools.empty()) view_.Put(key, kOptionalObject);
+    if ((may_remove && !logged.contains(object)) || !pools.empty()) view_.Put(key, kOptionalObject);
     if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
   }
   if (c[1] == "prune") {

@@ -4,6 +4,7 @@
 // rows of history.h it keeps stamps that record the last call to change something of a repository:
 // "pushed" (a pack was added), "rewritten" (one was removed or added again),
 // "merged", "pruned", "indexed" and "renewed" (a grace period may have started again).
+// The rows "logged:OBJECT" name the objects that a ref has been set to.
 #ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
 #define REPOTXN_FUZZ_SCENARIO_MODEL_H_
 

@@ -164,8 +164,13 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
   // What a borrower's refs leave behind may be stored here.
   std::set<RepositoryId> users = borrowers;
   users.insert(id);
-  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier.history(), users, options.history_since));
-  std::erase_if(request.unexpiring, [&](const ObjectId& oid) { return std::ranges::binary_search(request.expiring, oid); });
+  removal->history_roots = [table = applier.history(), since = options.history_since, expiring = request.expiring](
+                               const std::set<RepositoryId>& ids, wal::Lsn after) {
+    auto roots = HistoryRoots(*table, ids, since, after);
+    if (roots.ok()) std::erase_if(*roots, [&](const ObjectId& oid) { return std::ranges::binary_search(expiring, oid); });
+    return roots;
+  };
+  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, removal->history_roots(users, wal::Lsn::Zero()));
   if (request.is_chain_shallow) {
     REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(committed, changes, *repository, borrowers));
     request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());

@@ -11,11 +11,12 @@ namespace repotxn::txn {
 
 absl::StatusOr<std::vector<ObjectId>> HistoryRoots(const HistoryTable& table,
                                                    const std::set<RepositoryId>& repositories,
-                                                   absl::Time since) {
+                                                   absl::Time since, wal::Lsn after) {
   if (since == absl::InfiniteFuture()) return std::vector<ObjectId>();
   absl::flat_hash_set<ObjectId> roots;
-  // It reads to the end: after a clock was set back, an older record can have a later time.
+  // No time ends it: after a clock was set back, an older record can have a later time.
   const auto collect = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
+    if (record.lsn <= after) return false;
     if (record.time < since) return true;
     REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
     for (const HistoryChange& change : changes) {

@@ -14,10 +14,11 @@
 namespace repotxn::txn {
 
 // The old and new values of the changes in `repositories` at or after `since`, sorted and without
-// duplicates. Some of the objects may no longer exist.
+// duplicates. Some of the objects may no longer exist. Entries up to `after` are left out.
 absl::StatusOr<std::vector<ObjectId>> HistoryRoots(const HistoryTable& table,
                                                    const std::set<RepositoryId>& repositories,
-                                                   absl::Time since);
+                                                   absl::Time since,
+                                                   wal::Lsn after = wal::Lsn::Zero());
 
 }  // namespace repotxn::txn
 

@@ -328,6 +328,12 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   if (is_new || has_packed_anew || watched.live->changed_lsn() > watched.refs_seen) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(watched.live.get(), at));
     for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(check(tip));
+    // A ref may have come and gone since the last look, and that change must stay undoable.
+    if (removal->history_roots && !REPOTXN_PLANT("check.prune_history")) {
+      const wal::Lsn after = is_new || has_packed_anew ? wal::Lsn::Zero() : watched.refs_seen;
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots, removal->history_roots({id}, after));
+      for (const ObjectId& root : roots) REPOTXN_RETURN_IF_ERROR(check(root));
+    }
   }
   if (removal->grace) {
     REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, at));

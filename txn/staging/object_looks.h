@@ -21,6 +21,7 @@
 #ifndef REPOTXN_TXN_OBJECT_LOOKS_H_
 #define REPOTXN_TXN_OBJECT_LOOKS_H_
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -58,6 +59,8 @@ struct ObjectRemoval {
   wal::Lsn borrowers_seen;
   // If set, a borrower whose settings come to ask for a longer grace period aborts the removal.
   std::optional<absl::Duration> grace;
+  // The objects that must stay because the ref history of these users names them after the given entry. May be unset.
+  std::function<absl::StatusOr<std::vector<ObjectId>>(const std::set<RepositoryId>&, wal::Lsn)> history_roots;
 };
 
 class ObjectLooks {
