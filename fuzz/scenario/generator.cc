@@ -387,6 +387,7 @@ Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
 
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git) {
   std::mt19937_64 random(seed ^ 0x4d4958);
+  if (seed % 19 < 8) scenario = WithHousekeeping(std::move(scenario), seed, with_git);
   if (seed % 11 < 3) scenario = WithNetworks(std::move(scenario), seed, with_git);
   if (seed % 13 < 3) scenario = WithHostCalls(std::move(scenario), seed, with_git);
   if (seed % 5 == 0) scenario = WithRefFormats(std::move(scenario), seed);

@@ -40,7 +40,7 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --store adds purges, the read-only switch, the ref history, a consumer, limits and an early close.
 --options turns options on.
 --faults makes file-system calls fail.
---mix lets each seed choose among all these additions, as libFuzzer's mutator does.
+--mix lets each seed choose among all these additions and housekeeping, as libFuzzer's mutator does.
 --bucket adds uploads, evictions, deletions and outages, as the mutator does too.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.

@@ -147,6 +147,13 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithForkNetworks) {
   }
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithHousekeeping) {
+  for (uint64_t seed = 0; seed < Seeds(100) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 5 == 0;
+    ExpectPasses(WithHousekeeping(Generate(seed, with_git), seed, with_git));
+  }
+}
+
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithReadersAndReruns) {
   for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed)
     ExpectPasses(WithReadersAndReruns(Generate(seed, /*with_git=*/seed % 10 == 0), seed));

@@ -135,6 +135,39 @@ class StepInserter {
                         : Step{SlotAt(at), kForkNetwork, {letter, OneIn(2) ? "B" : "F", "m"}});
   }
 
+  // Holds a task of housekeeping open while others write to the same repositories. The writes share
+  // one ref and mostly one object, so that they build on each other.
+  void AddHousekeeping(bool with_git) {
+    using enum Verb;
+    // Near the start, the repositories still exist and have few of the objects.
+    size_t at = OneIn(2) ? 1 : Anywhere();
+    const std::string source = LetterNear(at), fork = OneIn(3) ? source : "H";
+    if (fork != source) Insert(at++, {0, OneIn(4) ? kForkNetwork : kFork, {source, fork, "h"}});
+    const std::string ref = Sample(Argument::kRef);
+    const std::string writer = OneIn(3) ? source : fork;
+    Scenario writes;
+    for (size_t n = 1 + Below(2); n > 0; --n) {
+      const std::string object = Sample(Argument::kObject);
+      writes.push_back({0, kPush, {OneIn(4) ? fork : source, object, OneIn(6) ? "thin" : "full"}});
+      if (!OneIn(6)) writes.push_back({0, kSetRef, {writer, ref, object}});
+      if (OneIn(2))
+        writes.push_back({0, kSetRef, {writer, ref, OneIn(2) ? "-" : Sample(Argument::kRefValue)}});
+    }
+    const size_t begin = OneIn(4) ? at : at + Below(writes.size());
+    for (Step& write : writes) Insert(at++, std::move(write));
+    Step task = HousekeepingTask(OneIn(4) ? source : writer, source, with_git);
+    if (InfoOf(task.verb).is_call() && !OneIn(4)) {
+      task.slot = kTransactionSlots;
+      Insert(at, {task.slot, kCommit});
+    } else {
+      task.pause = {PausePoint::kPartition, 1};
+      task = Paused(std::move(task));
+      Insert(at, {0, kResume});
+    }
+    Insert(begin, std::move(task));
+    if (OneIn(2)) Insert(begin, {0, kMaterialize});
+  }
+
   void AddHostCalls(bool with_git) {
     using enum Verb;
     for (size_t n = 1 + Below(4); n > 0; --n) {
@@ -226,11 +259,48 @@ class StepInserter {
     return "A";
   }
 
+  // `letter` is `source` or borrows from it.
+  Step HousekeepingTask(const std::string& letter, const std::string& source, bool with_git) {
+    using enum Verb;
+    if (with_git && !OneIn(6)) {
+      return Pick<Step>(
+          {{0, kRepack, {source, "prune"}},
+           {0, kRepack, {source, "history"}},
+           {0, kRepack, {letter, Pick<std::string>({"prune", "history", "expire", "keep"})}},
+           {0, kWriteIndexes, {letter}},
+           {0, kUnlink, {letter, source}}});
+    }
+    return Pick<Step>({{0, kPackRefs, {letter}},
+                       {0, kBackground},
+                       {0, kMerge, {letter, Sample(Argument::kMergeKind)}},
+                       {0, kJoinNetwork, {letter}},
+                       {0, kSharePacks, {letter}}});
+  }
+
+  // Writes a file, directory or ref to the disk, removes it, and creates one with a related name.
+  Scenario Replacement(const std::string& letter) {
+    using enum Verb;
+    const bool is_ref = OneIn(3);
+    const auto life = [&]() -> Scenario {
+      const std::string name = absl::StrCat(is_ref ? "refs/heads/a" : "d", OneIn(2) ? "" : "/e");
+      if (is_ref) return {{0, kSetRef, {letter, name, "c1"}}, {0, kSetRef, {letter, name, "-"}}};
+      if (OneIn(3))
+        return {{0, kMakeDirectory, {letter, name}}, {0, kRemoveDirectory, {letter, name}}};
+      return {{0, kPutFile, {letter, name, "x"}}, {0, kRemoveFile, {letter, name}}};
+    };
+    const Scenario old = life();
+    return {old.front(), {0, kMaterialize}, old.back(), life().front()};
+  }
+
   // The directories stay at an earlier state until the store has restarted.
   void AddRestartWithUnwrittenChanges() {
     using enum Verb;
-    const size_t written = Anywhere();
-    Insert(written, {0, kMaterialize});
+    size_t written = Anywhere();
+    if (OneIn(2)) {
+      Insert(written, {0, kMaterialize});
+    } else {
+      for (Step& step : Replacement(LetterNear(written))) Insert(written++, std::move(step));
+    }
     size_t at = OneIn(2) ? steps_.size() : After(written);
     Insert(at++, {0, kFailFrom, {"repositories", absl::StrCat(1 + Below(4)), "EIO"}});
     if (OneIn(2)) Insert(at++, {0, kCheckpoint});
@@ -400,6 +470,12 @@ Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git) {
   if (scenario.empty()) return scenario;
   StepInserter inserter(std::move(scenario), seed ^ 0x484f5354);
   inserter.AddHostCalls(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x484f555345);
+  inserter.AddHousekeeping(with_git);
   return inserter.Finish();
 }
 

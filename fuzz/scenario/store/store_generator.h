@@ -21,6 +21,8 @@ Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git);
 // Turns the bucket on, and adds uploads, evictions, deletions and what may get in their way.
 Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git);
+// Adds a task of housekeeping that overlaps with pushes and ref updates in the same repositories.
+Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git);
 
 }  // namespace repotxn::scenario
 
