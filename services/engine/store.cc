@@ -22,12 +22,44 @@ namespace {
 
 constexpr int kHousekeepingConcurrencyMax = 64;
 
+// Keeps the error of the first option that is out of range.
+class OptionRanges {
+ public:
+  explicit OptionRanges(absl::string_view kind) : kind_(kind) {}
+
+  void AtLeast(absl::string_view name, int64_t value, int64_t min) {
+    if (value < min) Fail(name, value, absl::StrCat("at least ", min));
+  }
+  void Between(absl::string_view name, int64_t value, int64_t min, int64_t max) {
+    if (value < min || value > max) Fail(name, value, absl::StrCat(min, " to ", max));
+  }
+  void NotNegative(absl::string_view name, absl::Duration value) {
+    if (value < absl::ZeroDuration()) Fail(name, absl::FormatDuration(value), "at least 0");
+  }
+  void Positive(absl::string_view name, absl::Duration value) {
+    if (value <= absl::ZeroDuration()) Fail(name, absl::FormatDuration(value), "more than 0");
+  }
+  const absl::Status& status() const { return status_; }
+
+ private:
+  void Fail(absl::string_view name, const absl::AlphaNum& value, absl::string_view expected) {
+    status_.Update(absl::InvalidArgumentError(
+        absl::StrCat("a ", kind_, " option is out of range: ", name, " is ", value, ", expected ", expected)));
+  }
+
+  const absl::string_view kind_;
+  absl::Status status_;
+};
+
 absl::Status CheckBucketOptions(const StoreOptions& options) {
   const BucketCacheOptions& bucket = options.bucket;
-  if (bucket.cache_bytes < 0 || bucket.slow_waiters_max < 1 ||
-      std::min({bucket.settle_time, bucket.grace, bucket.interval}) < absl::ZeroDuration()) {
-    return absl::InvalidArgumentError("a bucket option is out of range: see BucketCacheOptions for the valid values");
-  }
+  OptionRanges ranges("bucket");
+  ranges.AtLeast("cache_bytes", bucket.cache_bytes, 0);
+  ranges.AtLeast("slow_waiters_max", bucket.slow_waiters_max, 1);
+  ranges.NotNegative("settle_time", bucket.settle_time);
+  ranges.NotNegative("grace", bucket.grace);
+  ranges.NotNegative("interval", bucket.interval);
+  REPOTXN_RETURN_IF_ERROR(ranges.status());
   if (bucket.url.empty() && bucket.bucket == nullptr) return absl::OkStatus();
   if (!options.keep_inventories) return absl::InvalidArgumentError("a bucket needs inventories, which are turned off");
   return bucket.bucket != nullptr ? absl::OkStatus() : storage::OpenBucket(bucket.url, {.endpoint = bucket.endpoint}).status();
@@ -35,27 +67,35 @@ absl::Status CheckBucketOptions(const StoreOptions& options) {
 
 absl::Status CheckOptions(const StoreOptions& options) {
   if (options.segment_bytes < 64 << 10 || options.segment_bytes > 1 << 30) {
-    return absl::InvalidArgumentError("segment_bytes is out of range: expected 64 KiB to 1 GiB");
+    return absl::InvalidArgumentError(
+        absl::StrCat("segment_bytes is out of range: expected 64 KiB to 1 GiB, got ", options.segment_bytes));
   }
   REPOTXN_RETURN_IF_ERROR(CheckBucketOptions(options));
-  if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
-      options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
-      options.commits_in_flight_max >= static_cast<int>(Publisher::kInFlightMax) ||
-      options.ref_history_retention < absl::ZeroDuration() ||
-      options.ref_history_objects_kept.value_or(absl::ZeroDuration()) < absl::ZeroDuration() ||
-      options.consumer_bytes_max < 1 || options.idle_lease <= absl::ZeroDuration() ||
-      options.old_versions_bytes_max < 0 || options.history_bytes_max < 0 || options.packs_added_max < 0 ||
-      options.small_pack_bytes_max < 0 || options.small_pack_bytes_max > 1 << 24 ||
-      options.housekeeping_concurrency < 1 || options.housekeeping_concurrency > kHousekeepingConcurrencyMax ||
-      options.housekeeping_interval < absl::ZeroDuration() || options.unreachable_grace < absl::ZeroDuration() ||
-      options.repack_interval < absl::ZeroDuration() || options.indexes_interval < absl::ZeroDuration() ||
-      options.archive_interval <= absl::ZeroDuration() || options.archive_lag_bytes_max < 1 ||
-      options.scrub_interval < absl::ZeroDuration() || options.scrub_bytes_per_second < 1 ||
-      options.unused_repositories_kept < absl::ZeroDuration()) {
-    return absl::InvalidArgumentError(
-        "a store option is out of range: see StoreOptions for the valid values");
-  }
-  return absl::OkStatus();
+  OptionRanges ranges("store");
+  ranges.AtLeast("reserve_bytes", options.reserve_bytes, 0);
+  ranges.AtLeast("loose_refs_max", options.loose_refs_max, 0);
+  ranges.AtLeast("admission_queue_max", options.admission_queue_max, 0);
+  ranges.AtLeast("old_versions_bytes_max", options.old_versions_bytes_max, 0);
+  ranges.AtLeast("history_bytes_max", options.history_bytes_max, 0);
+  ranges.AtLeast("packs_added_max", options.packs_added_max, 0);
+  ranges.AtLeast("direct_pack_refs_min", options.direct_pack_refs_min, 1);
+  ranges.AtLeast("consumer_bytes_max", options.consumer_bytes_max, 1);
+  ranges.AtLeast("archive_lag_bytes_max", options.archive_lag_bytes_max, 1);
+  ranges.AtLeast("scrub_bytes_per_second", options.scrub_bytes_per_second, 1);
+  ranges.Between("commits_in_flight_max", options.commits_in_flight_max, 1, static_cast<int>(Publisher::kInFlightMax) - 1);
+  ranges.Between("small_pack_bytes_max", options.small_pack_bytes_max, 0, 1 << 24);
+  ranges.Between("housekeeping_concurrency", options.housekeeping_concurrency, 1, kHousekeepingConcurrencyMax);
+  ranges.NotNegative("ref_history_objects_kept", options.ref_history_objects_kept.value_or(absl::ZeroDuration()));
+  ranges.NotNegative("ref_history_retention", options.ref_history_retention);
+  ranges.NotNegative("housekeeping_interval", options.housekeeping_interval);
+  ranges.NotNegative("unreachable_grace", options.unreachable_grace);
+  ranges.NotNegative("repack_interval", options.repack_interval);
+  ranges.NotNegative("indexes_interval", options.indexes_interval);
+  ranges.NotNegative("scrub_interval", options.scrub_interval);
+  ranges.NotNegative("unused_repositories_kept", options.unused_repositories_kept);
+  ranges.Positive("idle_lease", options.idle_lease);
+  ranges.Positive("archive_interval", options.archive_interval);
+  return ranges.status();
 }
 
 // Returns a pointer to the same object that also keeps the parts of the store in memory, because

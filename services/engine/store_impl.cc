@@ -14,6 +14,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
+#include "txn/format/not_found.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/open_checks.h"
@@ -385,7 +386,7 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
-  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  if (!row || !row->repository) return RepositoryNotFound(path);
   REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, newest.lsn()));
   REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), newest.lsn()));
   maintenance_->housekeeper.NoteRead(live.get());
@@ -410,7 +411,7 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(const R
   REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
-  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  if (!row || !row->repository) return RepositoryNotFound(path);
   return HoldFilesOf(*row->repository, newest.lsn(), held);
 }
 

@@ -16,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/shallow_rules.h"
@@ -352,7 +353,7 @@ absl::StatusOr<std::shared_ptr<RepositoryState>> Housekeeper::Open(const Reposit
 absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
-  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+  if (!row || row->is_removed()) return RepositoryNotFound(id);
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*root_->file_system(), state_->condemned(), id,
                                                                     row->format, rules_.loose_refs_max));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));

@@ -9,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 
 namespace repotxn::txn {
 namespace {
@@ -43,7 +44,7 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
                                     Checkpointer& checkpointer, Transaction& transaction,
                                     const RepositoryId& id, const storage::StorePath& target) {
   REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, transaction.snapshot_lsn()));
-  if (!row) return absl::NotFoundError("repository does not exist");
+  if (!row) return RepositoryNotFound(id);
   REPOTXN_ASSIGN_OR_RETURN(const auto pools,
                            committed.AlternatesOf(id, transaction.snapshot_lsn()));
   if (!pools.empty()) {

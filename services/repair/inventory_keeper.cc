@@ -15,6 +15,7 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
+#include "txn/format/not_found.h"
 #include "txn/staging/live_objects.h"
 #include "txn/state/inventory_check.h"
 
@@ -135,8 +136,7 @@ absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(
     const RepositoryId& id, Accepted what, const std::function<absl::Status()>& before_loss) {
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
   auto differences = AcceptOpen(state, what, before_loss);
-  if (!differences.ok() && !state->CheckNotPurged().ok())
-    return absl::NotFoundError("repository does not exist");
+  if (!differences.ok() && !state->CheckNotPurged().ok()) return RepositoryNotFound(id);
   return differences;
 }
 

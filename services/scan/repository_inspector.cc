@@ -16,6 +16,7 @@
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
@@ -58,7 +59,7 @@ absl::StatusOr<std::optional<Row>> RepositoryInspector::NewestRow(absl::string_v
 
 absl::StatusOr<RepositoryRow> RepositoryInspector::RowOf(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const auto row, NewestRow(RepositoryKey(id)));
-  if (!row) return absl::NotFoundError("repository does not exist");
+  if (!row) return RepositoryNotFound(id);
   return DecodeRepositoryRow(row->value);
 }
 
@@ -444,7 +445,7 @@ absl::Status RepositoryInspector::MaterializeIfDirty(RepositoryState* state, wal
 
 absl::Status RepositoryInspector::ReadLatched(RepositoryState* state, Reader read) {
   const storage::MutexLock latch(state->latch());
-  if (!state->CheckNotPurged().ok()) return absl::NotFoundError("repository does not exist");
+  if (!state->CheckNotPurged().ok()) return RepositoryNotFound(state->id());
   const ScopedSnapshot snapshot(state_->registry());
   const absl::Status materialized = MaterializeIfDirty(state, snapshot.lsn());
   // A commit links the files of a new pack one by one, without the latch.

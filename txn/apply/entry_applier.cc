@@ -21,6 +21,7 @@
 #include "txn/apply/released_directory.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
 
 namespace repotxn::txn {
@@ -278,12 +279,11 @@ absl::StatusOr<std::vector<FileDamage>> EntryApplier::CompareFiles(const Reposit
   const wal::Lsn at = state_->registry()->Enter();
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
-  if (!row) return absl::NotFoundError("repository does not exist");
+  if (!row) return RepositoryNotFound(id);
   if (checksums() == nullptr) return std::vector<FileDamage>();
   const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
   auto differences = CompareFilesOf(state.get(), at, accept);
-  if (!differences.ok() && !state->CheckNotPurged().ok())
-    return absl::NotFoundError("repository does not exist");
+  if (!differences.ok() && !state->CheckNotPurged().ok()) return RepositoryNotFound(id);
   return differences;
 }
 

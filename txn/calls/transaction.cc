@@ -20,6 +20,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 #include "txn/ref_selection.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/link_graph.h"
@@ -222,7 +223,7 @@ absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& p
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
   // No server may offer the pool of a fork network under a name of its own.
   if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
-    return absl::NotFoundError("repository does not exist");
+    return RepositoryNotFound(path);
   }
   REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
   return *row->repository;
@@ -380,7 +381,7 @@ absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::st
   REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   REPOTXN_ASSIGN_OR_RETURN(const FileState state,
                            ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
-  if (state.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
+  if (state.kind != FileState::Kind::kFile) return FileNotFound(id, path);
   return FileValue{*state.content, state.mode};
 }
 
@@ -416,7 +417,7 @@ absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view p
   REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
-  if (before.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
+  if (before.kind != FileState::Kind::kFile) return FileNotFound(id, path);
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
   REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
   if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
+#include "txn/format/not_found.h"
 #include "txn/history/history_roots.h"
 #include "txn/history/history_table.h"
 #include "txn/state/committed_state.h"
@@ -159,7 +160,7 @@ absl::StatusOr<RefLogPage> RefHistory::Log(const RepositoryId& id, const RefLogQ
   REPOTXN_RETURN_IF_ERROR(table_->Visit(id, from, list));
   // Checked last, because a purge during the scan takes rows away.
   REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(id, wal::Lsn::Max()));
-  if (!repository) return absl::NotFoundError("repository does not exist");
+  if (!repository) return RepositoryNotFound(id);
   const RefLogStart recorded = table_->recorded_since();
   if (!page.next && (!page.start || page.start->lsn <= recorded.lsn)) page.start = recorded;
   return page;

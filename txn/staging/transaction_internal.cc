@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/format/layout.h"
+#include "txn/format/not_found.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -71,7 +72,7 @@ void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool 
 absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
   const auto it = changes->repositories.find(id);
   if (it != changes->repositories.end()) {
-    if (it->second.is_removed) return absl::NotFoundError("repository does not exist");
+    if (it->second.is_removed) return RepositoryNotFound(id);
     return &it->second;
   }
   std::shared_ptr<RepositoryState> live = committed.FindLiveState(id, changes->snapshot_lsn);
@@ -81,7 +82,7 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
                              committed.RowOf(id, changes->snapshot_lsn));
     DeclareRepositoryRead(changes, id, row.has_value());
-    if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+    if (!row || row->is_removed()) return RepositoryNotFound(id);
     live = committed.OpenState(id, *row);
     CommittedState::NoteLive(live.get(), changes->snapshot_lsn);
   }

@@ -16,6 +16,7 @@
 #include "locks/derivation.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/format/not_found.h"
 
 namespace repotxn::txn {
 namespace {
@@ -67,7 +68,7 @@ absl::StatusOr<std::optional<RepositoryRow>> CommittedState::RowOf(const Reposit
 absl::StatusOr<std::shared_ptr<RepositoryState>> CommittedState::StateOf(const RepositoryId& id,
                                                                          wal::Lsn at) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(id, at));
-  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+  if (!row || row->is_removed()) return RepositoryNotFound(id);
   std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, WasPurgedAfter(id, at));
   if (is_purged) {
@@ -97,9 +98,9 @@ absl::StatusOr<bool> CommittedState::WasPurgedAfter(const RepositoryId& id, wal:
 
 absl::StatusOr<RepositoryInfo> CommittedState::Describe(const RepositoryId& id, wal::Lsn at) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(id), at));
-  if (!row) return absl::NotFoundError("repository does not exist");
+  if (!row) return RepositoryNotFound(id);
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row->value));
-  if (decoded.is_removed()) return absl::NotFoundError("repository does not exist");
+  if (decoded.is_removed()) return RepositoryNotFound(id);
   return RepositoryInfo{id, decoded.path, decoded.format, row->version, decoded.partition};
 }
 
@@ -332,7 +333,7 @@ absl::StatusOr<RepositoryId> CommittedState::IdOf(const RepositoryPath& path) {
   const wal::Lsn at = registry_->Enter();
   const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUpPath(path.text(), at));
-  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  if (!row || !row->repository) return RepositoryNotFound(path);
   return *row->repository;
 }
 
