@@ -260,7 +260,7 @@ absl::Status Recovery::AskToCatchUp() {
   if (relation.kind == wal::LogRelation::Kind::kPrefix) return txn::AskToCatchUp(file_system_);
   // One of the two had an earlier release. Nothing is discarded, so the node need not wait for an operator.
   if (relation.kind == wal::LogRelation::Kind::kUnknown) return txn::AskForCopyKeepingLog(file_system_, {});
-  return absl::DataLossError(absl::StrCat("this node's log has diverged from the sequencer: ", relation.reason));
+  return absl::DataLossError(absl::StrCat("this node's log has diverged from the sequencer (etcd): ", relation.reason));
 }
 
 }  // namespace repotxn::cluster

@@ -113,7 +113,7 @@ void AddReaderWarnings(const Survey& survey, const wal::NodeName& node, std::vec
 // Before initialization, or after the sequencer has lost its rows.
 void AddRisksWithoutRecord(const Survey& survey, std::vector<std::string>* risks) {
   risks->emplace_back(survey.are_rows_remembered ? "no node that answers knows the members of the cluster"
-                                                 : "the cluster is not initialized: the store has no replicas yet, or the sequencer has lost them");
+                                                 : "the cluster is not initialized: the store has no replicas yet, or the sequencer has lost them (the sequencer is etcd)");
   for (const MemberStatus& member : survey.members) {
     if (member.is_reader) continue;
     if (!Answers(survey, member.name)) risks->push_back(absl::StrCat("node ", member.name.text(), " does not answer"));

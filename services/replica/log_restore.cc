@@ -191,7 +191,7 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
   }
   REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, plan));  // 3
   const wal::Lsn before = rows.head ? rows.head->position.lsn : wal::Lsn::Zero();
-  storage::LogInfo(absl::StrCat("restored the sequencer from LSN ", before.value(), " to LSN ",
+  storage::LogInfo(absl::StrCat("etcd: restored the sequencer from LSN ", before.value(), " to LSN ",
                                 views.at(self).committed.lsn.value()));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows now, replica_->log()->ReadRows());
   const absl::Status may_own = wal::CheckMayOwn(now, views);

@@ -126,7 +126,7 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, replica_->log()->BringAgain(behind, kMemberRowsAtOnce));
     if (entries.empty()) {
-      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+      return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
     }
     for (const wal::DecodedEntry& entry : entries) payloads_->KeepPayload(entry);
     const storage::MutexLock lock(&payload_mutex_);

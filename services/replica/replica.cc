@@ -105,7 +105,7 @@ absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
     const uint64_t left = lsn.value() - state_->committed_lsn().value();
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(static_cast<int>(std::min<uint64_t>(left, kFollowedMax))));
     if (applied == 0) {
-      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+      return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
     }
   }
   if (state_->committed_lsn() != lsn) {
@@ -195,7 +195,7 @@ absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) 
   while (state_->committed_lsn() < head.position.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
     if (applied == 0) {
-      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+      return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, log_->Own());
@@ -283,7 +283,7 @@ wal::ReplicaView Replica::View() const {
 wal::ReplicaView Replica::Hold() {
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner()) {
-    const absl::Status why = absl::UnavailableError("sequencer is being restored");
+    const absl::Status why = absl::UnavailableError("the etcd sequencer is being restored");
     pipeline_->Suspend(why);
     StepAside();
     log_->Lose(why);

@@ -181,7 +181,7 @@ SharedRows CollectSharedRows(const Replication& replication,
 absl::Status ReadBacklogFromSequencer(const Replication& replication, wal::Lsn end,
                                       wal::Lsn files_after, BacklogWriter* writer) {
   const wal::ReplicaKeys keys(replication.store);
-  if (files_after < end) return absl::NotFoundError("the sequencer has no large files");
+  if (files_after < end) return absl::NotFoundError("etcd: the sequencer has no large files");
   while (writer->last() < end) {
     const wal::KeyRange range{keys.log(writer->last().Next()), keys.log(end.Next()),
                               kBacklogRowsAtOnce};
@@ -190,7 +190,8 @@ absl::Status ReadBacklogFromSequencer(const Replication& replication, wal::Lsn e
     for (const wal::SequencerRow& found : rows) {
       REPOTXN_ASSIGN_OR_RETURN(const wal::LogRow row, wal::DecodeLogRow(found.value));
       REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(row));
-      if (header.body_is_payload) return absl::NotFoundError("the sequencer has no large manifest");
+      if (header.body_is_payload)
+        return absl::NotFoundError("etcd: the sequencer has no large manifest");
       REPOTXN_RETURN_IF_ERROR(writer->Take(kBacklogEntryKey, row.entry));
     }
   }

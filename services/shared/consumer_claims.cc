@@ -122,7 +122,8 @@ absl::Status ConsumerClaims::Claim(absl::string_view name, absl::Duration lease)
   const bool is_fresh = shared_->IsFresherThan(lease);
   if (row.reader == self_) {
     if (is_fresh || !is_contended) return absl::OkStatus();
-    return absl::UnavailableError("cannot confirm the claim: the sequencer does not answer");
+    return absl::UnavailableError(
+        "cannot confirm the claim: the sequencer does not answer (the sequencer is etcd)");
   }
   if (!IsVacant(found->key, row, lease)) return ClaimedElsewhere();
   if (found->item.lacks_log) REPOTXN_RETURN_IF_ERROR(shared_->PrepareRead(name));

@@ -161,7 +161,7 @@ absl::StatusOr<ReplicaRecord> DrainedRecord(const ReplicaRecord& record, const N
 
 absl::StatusOr<ShownRows> RowsShownBy(const Decision& decision) {
   if (decision.reads.size() < 2) {
-    return absl::DataLossError("incomplete response from the sequencer");
+    return absl::DataLossError("incomplete response from the sequencer (etcd)");
   }
   ShownRows shown;
   if (!decision.reads[0].empty()) {

@@ -28,7 +28,7 @@ void AppendName(const NodeName& name, std::string* out) {
 }
 
 absl::Status Damage(absl::string_view what) {
-  return absl::DataLossError(absl::StrCat("damaged sequencer row: ", what));
+  return absl::DataLossError(absl::StrCat("etcd: damaged sequencer row: ", what));
 }
 
 // Padded with zeros; only zeros: no node.
@@ -46,7 +46,7 @@ absl::Status CheckLevel(absl::string_view bytes, size_t size_min, absl::string_v
   if (bytes.size() < 4) return Damage(what);
   if (Load32(bytes, 0) > kLevel) {
     return absl::UnimplementedError(
-        "sequencer row has a newer format level: written by a newer version");
+        "the etcd sequencer row has a newer format level: written by a newer version");
   }
   if (Load32(bytes, 0) != kLevel || bytes.size() < size_min) return Damage(what);
   return absl::OkStatus();
@@ -204,7 +204,7 @@ absl::StatusOr<SealedEntry> EntryOfRow(const LogRow& row, const LogPosition& pre
     return Damage("entry");
   }
   if (header.lsn != previous.lsn.Next() || ContinueChain(previous.chain, head) != header.chain) {
-    return absl::DataLossError("sequencer entry does not continue this node's log");
+    return absl::DataLossError("the etcd sequencer entry does not continue this node's log");
   }
   SealedEntry entry;
   entry.lsn = header.lsn;

@@ -63,7 +63,7 @@ absl::Status CheckMayOwn(const DecidingRows& rows, const ReplicaViews& views) {
   for (const auto& [node, view] : views) {
     if (!IsAheadOf(rows, view)) continue;
     return absl::FailedPreconditionError(
-        absl::StrCat("sequencer was restored from a backup: it ends at LSN ", rows.head ? rows.head->position.lsn.value() : 0,
+        absl::StrCat("the etcd sequencer was restored from a backup: it ends at LSN ", rows.head ? rows.head->position.lsn.value() : 0,
                      " in epoch ", rows.record ? rows.record->epoch : 0, ", node ", node.text(), " has entries up to ",
                      view.committed.lsn.value(), " and knows epoch ", view.epoch, "; run `cluster restore`"));
   }
@@ -81,7 +81,7 @@ absl::Status CheckMayFound(const NodeName& self, const ReplicaViews& views) {
   for (const auto& [node, view] : views) {
     const bool has_log = node != self && view.committed.lsn > Lsn::Zero();
     if (!has_log && !view.record) continue;
-    return absl::FailedPreconditionError(absl::StrCat("sequencer is empty, but node ", node.text(), " has entries up to ",
+    return absl::FailedPreconditionError(absl::StrCat("the etcd sequencer is empty, but node ", node.text(), " has entries up to ",
                                                       view.committed.lsn.value(), "; run `cluster restore`"));
   }
   return absl::OkStatus();
@@ -108,7 +108,7 @@ absl::StatusOr<RestorePlan> PlanRestore(const DecidingRows& rows, const ReplicaV
                                         std::vector<NodeName> configured) {
   const ReplicaView& own = views.at(self);
   if (std::none_of(views.begin(), views.end(), [&](const auto& view) { return IsAheadOf(rows, view.second); })) {
-    return absl::FailedPreconditionError("nothing to restore: the sequencer is up to date with the nodes");
+    return absl::FailedPreconditionError("nothing to restore: the sequencer is up to date with the nodes (the sequencer is etcd)");
   }
   RestorePlan plan;
   plan.record = NextRecord(rows, views, NewestRecord(rows, views, std::move(configured)), self);

@@ -171,10 +171,10 @@ AppendOutcome SequencedReplicator::ProposeGroup(std::vector<SealedEntry> group, 
       case AppendVerdict::kUnknown:
         may_be_applied = true;
         return fail(
-            absl::UnavailableError("cannot determine whether the sequencer committed the entry"));
+            absl::UnavailableError("cannot determine whether the sequencer committed the entry (the sequencer is etcd)"));
     }
   }
-  return fail(absl::UnavailableError("sequencer is not responding"));
+  return fail(absl::UnavailableError("the etcd sequencer is not responding"));
 }
 
 }  // namespace repotxn::wal

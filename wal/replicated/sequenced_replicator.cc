@@ -108,7 +108,7 @@ void SequencedReplicator::NoteEpoch(uint64_t epoch) {
 
 absl::StatusOr<Decision> SequencedReplicator::Ask(const Proposal& proposal) {
   absl::StatusOr<Decision> decision =
-      absl::UnavailableError("no request was sent to the sequencer");
+      absl::UnavailableError("no request was sent to the sequencer (etcd)");
   for (int i = 0; i < options_.attempts_max && absl::IsUnavailable(decision.status()); ++i) {
     decision = sequencer_->Propose(proposal, options_.answer_timeout);
   }
@@ -162,7 +162,7 @@ absl::StatusOr<LogHead> SequencedReplicator::Claim(const ReplicaRecord& seen) {
   proposal.changes.push_back({mark.key, mark.value, ""});
   proposal.reads.push_back({mark.key, "", 0});
   REPOTXN_ASSIGN_OR_RETURN(Decision decision, Ask(proposal));
-  if (decision.reads.size() != proposal.reads.size()) return absl::DataLossError("incomplete response from the sequencer");
+  if (decision.reads.size() != proposal.reads.size()) return absl::DataLossError("incomplete response from the sequencer (etcd)");
   const bool is_marked = decision.reads.back() == std::vector{mark};
   decision.reads.pop_back();
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
@@ -172,7 +172,7 @@ absl::StatusOr<LogHead> SequencedReplicator::Claim(const ReplicaRecord& seen) {
   // Hand-overs, restores and the claims of older versions leave the mark as it is, so the record must match too.
   const bool was_applied = is_marked && shown.record && EncodeRecord(*shown.record) == proposal.changes.front().value;
   if (!decision.is_applied && !was_applied) return absl::AbortedError("log ownership changed concurrently");
-  if (!shown.record || !shown.head) return absl::DataLossError("sequencer has no log head");
+  if (!shown.record || !shown.head) return absl::DataLossError("the etcd sequencer has no log head");
   claimed_ = shown;
   return *shown.head;
 }
@@ -185,7 +185,7 @@ absl::StatusOr<LogTail> SequencedReplicator::Own() {
     return absl::FailedPreconditionError("this node's log is incomplete");
   }
   if (head_.position != end.position) {
-    return absl::DataLossError("this node's log has diverged from the sequencer");
+    return absl::DataLossError("this node's log has diverged from the sequencer (etcd)");
   }
   const ShownRows claimed = *std::exchange(claimed_, std::nullopt);
   if (memory_.epoch > claimed.record->epoch) {
@@ -236,7 +236,7 @@ absl::Status SequencedReplicator::HandOver(const NodeName& to) {
   record_ = shown.record;
   // `to` must not be told to go on: the sequencer may have been restored from a backup.
   if (!record_ || record_->owner != to) {
-    return absl::AbortedError("sequencer and this node disagree about the log owner");
+    return absl::AbortedError("the etcd sequencer and this node disagree about the log owner");
   }
   return absl::OkStatus();
 }
@@ -354,7 +354,7 @@ absl::Status SequencedReplicator::ReserveSpace(int64_t bytes) {
   // The local log gets the entry only after the commit, when it is too late to refuse it.
   REPOTXN_RETURN_IF_ERROR(local_->CheckRecordSize(bytes));
   if (waiting_bytes_ > options_.waiting_bytes_max) {
-    return absl::ResourceExhaustedError("this node's log lags behind the sequencer");
+    return absl::ResourceExhaustedError("this node's log lags behind the sequencer (etcd)");
   }
   return absl::OkStatus();
 }

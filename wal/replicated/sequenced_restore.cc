@@ -82,13 +82,13 @@ absl::StatusOr<std::vector<LogRow>> SequencedReplicator::ReadEntries(Lsn from, i
 ComparedLog SequencedReplicator::RowsAsLog(const DecidingRows& rows) {
   const auto chain_at = [this](Lsn lsn) -> absl::StatusOr<ChainChecksum> {
     REPOTXN_ASSIGN_OR_RETURN(const auto found, sequencer_->Read({keys_.log(lsn), "", 0}, options_.answer_timeout));
-    if (found.empty()) return absl::DataLossError(absl::StrCat("sequencer has no entry at LSN ", lsn.value()));
+    if (found.empty()) return absl::DataLossError(absl::StrCat("the etcd sequencer has no entry at LSN ", lsn.value()));
     REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found.front().value));
     REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
     return header.chain;
   };
   const LogPosition end = rows.head ? rows.head->position : LogPosition();
-  return {"the sequencer", rows.trim.value_or(LogPosition()), end, chain_at};
+  return {"etcd as the sequencer", rows.trim.value_or(LogPosition()), end, chain_at};
 }
 
 ReplicaView SequencedReplicator::View() const {
@@ -119,7 +119,7 @@ absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const Restor
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ReopenProposal(keys_, seen, plan)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows reopened, RowsShownBy(decision));
   // Sent twice, it was applied by the first sending.
-  if (reopened.record != plan.record) return absl::AbortedError("sequencer rows changed concurrently");
+  if (reopened.record != plan.record) return absl::AbortedError("the etcd sequencer rows changed concurrently");
   LogHead last = plan.head;
   const Lsn end = head().position.lsn;
   if (last.position.lsn >= end) return absl::OkStatus();
@@ -133,7 +133,7 @@ absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const Restor
     REPOTXN_ASSIGN_OR_RETURN(const Decision put, Ask(AppendProposal(keys_, plan.record, last, held)));
     REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(put));
     if (JudgeAppend(plan.record, group.back(), put.is_applied, shown) != AppendVerdict::kCommitted) {
-      return absl::AbortedError("sequencer rows changed concurrently");
+      return absl::AbortedError("the etcd sequencer rows changed concurrently");
     }
     last = LogHead{{group.back().lsn, group.back().chain}, plan.record.epoch};
   }

@@ -109,7 +109,8 @@ absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogP
   if (to.lsn <= from.lsn) return absl::OkStatus();
   // Positions come from other nodes, and may belong to a log that the sequencer no longer has.
   REPOTXN_ASSIGN_OR_RETURN(const auto row, FirstRowAbove(Lsn(to.lsn.value() - 1)));
-  if (row != to) return absl::AbortedError("the sequencer does not have the entry to trim to");
+  if (row != to)
+    return absl::AbortedError("etcd: the sequencer does not have the entry to trim to");
   absl::StatusOr<Decision> decision = Ask(TrimProposal(keys_, record, from, to));
   if (absl::IsResourceExhausted(decision.status())) {
     decision = Ask(DeleteRowsProposal(keys_, record, from, to.lsn));
