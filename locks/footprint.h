@@ -14,12 +14,12 @@
 // A footprint that names anything of a repository passes entry(root of its id): the constructor adds that lock when it
 // is missing, so that a committed subtree(root) is met by all. Only kEntry, kSubtree, kRef, kRefPrefix, kObjects, kKey,
 // kKeyRange, their kPath counterparts, kLink and kRequest can be exclusive; an exclusive ref_prefix widens to its
-// directory, an exclusive key_range to all keys of the partition (both arise from escalation alone).
+// directory, an exclusive key_range to its key space, or else the partition (both arise from escalation alone).
 //
 // Normalising sorts, merges equal keys (an exclusive mode wins; the stricter `meets` wins, so that a key both read
 // and blindly put is a read), and escalates: above kKeysMax keys the refs of a repository become ref_prefix of their
-// directories, its files subtree of theirs, keys one range; when that does not suffice the whole repository. Escalation
-// may only widen a footprint, never narrow it.
+// directories, its files subtree of theirs, keys their key space; when that does not suffice the whole repository or partition.
+// The most numerous go first, and blind keys stay blind. Escalation may only widen a footprint, never narrow it.
 //
 // Thread-compatible. Immutable after construction.
 #ifndef REPOTXN_LOCKS_FOOTPRINT_H_

@@ -35,7 +35,8 @@ struct HashedName {
 //                              hash of all refs and that of objects of its repository
 //   ref                        every component prefix, the hash of all refs first, the whole name last
 //   ref_prefix                 the directories above its last, perhaps partial, component
-//   key                        all keys; the key          key_range   all keys
+//   key                        all keys; its key space, if any; the key
+//   key_range                  all keys; the key space of its first key, if any; "any key space"
 //   link                       its member; its pool; the row
 //   the others                 one
 // Cost: linear in the bytes of the name.

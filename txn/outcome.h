@@ -30,7 +30,7 @@ struct CommitResult {
   wal::Lsn lsn;
   TransactionId transaction_id;
   // OK when committed. Not committed: the reason (kAborted with a conflict detail, ...). Unknown: kUnavailable; or
-  // kDeadlineExceeded, kCancelled when the wait ended after admission.
+  // kDeadlineExceeded, kCancelled when the wait ended after admission. A second commit fails, with the outcome of the first.
   absl::Status status;
   // Body runs that it took (Run only).
   int attempts = 1;
