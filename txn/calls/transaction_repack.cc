@@ -230,6 +230,12 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
     repository->operations.push_back(wal::RemovePack{id, name});
     removal->removed_packs.insert(name);
   }
+  // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.
+  if (!removal->removed_packs.empty()) {
+    for (const std::string& name : packed.kept_packs) {
+      changes->reads.files.push_back({id, objects::PackFilePath(name, objects::PathKind::kPack)});
+    }
+  }
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removal->removed_packs));
   // Git believes it about commits that are gone; those that are given up may go elsewhere later.
   if (!packed.expired.empty() || !packed.borrowed.empty())
