@@ -43,6 +43,18 @@ bool IsLoopback(absl::string_view address) {
   return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
 }
 
+#ifdef REPOTXN_TSAN
+// ThreadSanitizer does not see that gRPC orders a request before its handler, and the handler before its reply and before the
+// server's end. These addresses tell it. Each node has its own, so that they order no other threads of a server.
+struct CallOrder {
+  uint64_t request, reply;
+};
+CallOrder& OrderOfCallsTo(const NodeName& node) {
+  static CallOrder orders[4096];
+  return orders[std::hash<std::string>()(node.plain().text()) % std::size(orders)];
+}
+#endif
+
 absl::StatusOr<GrpcPeerLink::Certificates> LoadCertificates(const GrpcPeerLink::Certificates& given) {
   GrpcPeerLink::Certificates pem;
   REPOTXN_ASSIGN_OR_RETURN(pem.authority, LoadPem(given.authority));
@@ -229,8 +241,10 @@ class Answering final : public pb::Peer::Service {
     pb::CallPart last;
     pb::CallHead& head = *last.mutable_head();
     RunVisiblyToTsan([&] {
+      REPOTXN_TSAN_ACQUIRE(&OrderOfCallsTo(name_).request);
       answer = Answer(context, stream, &part);
       belonging_->Describe(&head);
+      REPOTXN_TSAN_RELEASE(&OrderOfCallsTo(name_).reply);
     });
     head.set_code(static_cast<int>(answer.status().code()));
     if (answer.ok()) {
@@ -385,7 +399,9 @@ class GrpcPeerLink::Impl {
     belonging_.Describe(&head);
     const bool was_connected = node->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
     const uint64_t answers_before = node->answers;
+    REPOTXN_TSAN_RELEASE(&OrderOfCallsTo(to).request);
     absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head), timeouts_);
+    REPOTXN_TSAN_ACQUIRE(&OrderOfCallsTo(to).reply);
     if (call->was_answered()) {
       ++node->answers;
       belonging_.Hear(to, call->answer());
@@ -423,6 +439,7 @@ class GrpcPeerLink::Impl {
     }
     // Nobody is given time to finish: whoever needs an answer asks again.
     if (server_ != nullptr) server_->Shutdown(gpr_now(GPR_CLOCK_REALTIME));
+    REPOTXN_TSAN_ACQUIRE(&OrderOfCallsTo(name_).reply);
   }
 
  private:

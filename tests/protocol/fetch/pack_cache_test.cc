@@ -15,7 +15,7 @@
 #include "tests/support/seeded_random.h"
 #include "tests/support/temp_directory.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ConcurrentReadersGetTheSameBytes", kThreads);
 
 namespace repotxn::protocol {
 namespace {

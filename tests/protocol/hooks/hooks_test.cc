@@ -13,7 +13,7 @@
 #include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ConcurrentWritersTakeTurns", kThreads);
 
 namespace repotxn::protocol {
 namespace {

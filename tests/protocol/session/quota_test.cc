@@ -10,7 +10,7 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/replicas.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ConcurrentPushesShareItWithoutConflicts", kThreads);
 
 namespace repotxn::protocol {
 namespace {

@@ -21,7 +21,7 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.BackupsAndExportsNeedNoChmod", kThreads);
 
 namespace repotxn::testing {
 namespace backup_share_test {

@@ -16,7 +16,7 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/world.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.EitherTheAbortOrTheCommitSucceeds", kThreads);
 
 namespace repotxn::testing {
 namespace activity_test {

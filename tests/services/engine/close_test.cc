@@ -7,7 +7,7 @@
 #include "tests/txn/world.h"
 #include "txn/state/store_root.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ConcurrentCloseWaitsForTheFirstAndReturnsItsError", kThreads);
 
 namespace repotxn::testing {
 namespace {

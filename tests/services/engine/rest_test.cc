@@ -17,7 +17,7 @@
 #include "txn/format/catalogue.h"
 #include "txn/verify.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ScrubsAgainWhatAFailedScrubHasTakenForDamage", kThreads);
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
 REPOTXN_LABEL("*/sha1", kSlow | kNoSanitizer);
 

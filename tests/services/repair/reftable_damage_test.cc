@@ -12,7 +12,7 @@
 #include "tests/txn/replicas.h"
 #include "txn/verify.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.CompactionsAndMigrationsBesideAScrubAreNotDamage", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -10,7 +10,7 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ConcurrentCommitsAreNoFindings", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -22,7 +22,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.ClosesOnceTheCallsUnderWayHaveEndedAndRefusesLaterOnes", kThreads);
 
 namespace repotxn::storage {
 namespace {

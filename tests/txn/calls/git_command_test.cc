@@ -11,7 +11,7 @@
 #include "tests/txn/git_calls_world.h"
 #include "txn/hook_directory.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.CallbacksRunOnTheCallersThreadAndCanEndTheCommand/*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -15,7 +15,8 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.OneMemberLeavesWhileTheOthersArePushedTo", kThreads);
+REPOTXN_LABEL("*.EachForkTakesLittleSpaceWhateverThePoolHolds", kThreads);
 REPOTXN_LABEL("ForkNetworkTest.*", kAlsoWithoutSmallPacks);
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
 REPOTXN_LABEL("*/Sha1", kSlow | kNoSanitizer);

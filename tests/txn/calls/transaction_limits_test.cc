@@ -8,7 +8,7 @@
 #include "tests/txn/world.h"
 #include "txn/object_staging.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*.EitherEndsOrCommitsWhenLeaseAndCommitMeet", kThreads);
 
 namespace repotxn::testing {
 namespace {
