@@ -126,7 +126,8 @@ int main(int argc, char** argv) {
   }
   const int status = RUN_ALL_TESTS();
   // GoogleTest calls it a success when a mistyped filter leaves nothing to run.
-  if (GTEST_FLAG_GET(filter) != "*" && ::testing::UnitTest::GetInstance()->test_to_run_count() == 0) {
+  if (GTEST_FLAG_GET(filter) != "*" &&
+      ::testing::UnitTest::GetInstance()->test_to_run_count() == 0) {
     std::cerr << "no test matches the filter; " << argv[0] << " --gtest_list_tests lists them\n";
     return 1;
   }

@@ -28,8 +28,8 @@ inline int StrideFrom(const char* variable) {
 // The number by which such a test divides its cases.
 inline int SampleStride() { return StrideFrom("REPOTXN_SAMPLE_STRIDE"); }
 
-// The same for a sweep, which only the sanitizers shorten. A test that looks for a planted bug stays
-// whole, because a sample might miss that bug.
+// The same for a sweep, which only the sanitizers shorten. A test that looks for a planted bug
+// stays whole, because a sample might miss that bug.
 inline int SweepStride() {
   const auto* const test = ::testing::UnitTest::GetInstance()->current_test_info();
   const std::string name = absl::StrCat(test->test_suite_name(), ".", test->name());

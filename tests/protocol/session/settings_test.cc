@@ -1,4 +1,5 @@
-// Settings that are refused, reported or unreadable. tests/e2e/git/differential covers the obeyed ones.
+// Settings that are refused, reported or unreadable. tests/e2e/git/differential covers the obeyed
+// ones.
 #include <cstdlib>
 #include <fstream>
 #include <string>

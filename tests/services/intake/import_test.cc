@@ -1,5 +1,5 @@
-// Imports from an in-memory directory into in-memory stores. tests/e2e/server/import_export covers what
-// needs Git.
+// Imports from an in-memory directory into in-memory stores. tests/e2e/server/import_export covers
+// what needs Git.
 #include "services/import.h"
 
 #include <cstdlib>
