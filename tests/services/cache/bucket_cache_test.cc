@@ -14,7 +14,7 @@
 #include "txn/activity.h"
 #include "txn/format/layout.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("BucketCacheTest.*", kThreads);
 
 namespace repotxn::testing {
 namespace {

@@ -15,7 +15,7 @@
 #include "txn/adoption.h"
 #include "txn/ref_history.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("GitSiteTest.*", kThreads);
 
 namespace repotxn::testing {
 namespace {

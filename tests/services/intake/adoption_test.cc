@@ -7,7 +7,7 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("GitAdoptionTest.*", kThreads);
 
 namespace repotxn::testing {
 namespace {

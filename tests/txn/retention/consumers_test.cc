@@ -15,7 +15,8 @@
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/world.h"
 
-REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("ConsumersTest.*", kThreads);
+REPOTXN_LABEL("*ConsumerWakingTest.*", kThreads);
 
 namespace repotxn::testing {
 namespace {
