@@ -128,7 +128,7 @@ absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, 
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, path.text()));
   // Also when it is free: a later call may give the path up again, and then no write locks it.
   changes->reads.repository_paths.push_back(path.text());
-  if (row) return absl::AlreadyExistsError("path already exists");
+  if (row) return absl::AlreadyExistsError(absl::StrCat("path already exists: ", path.text()));
   REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*committed.file_system(), path.Ancestors()));
   return CheckLinkPlaceIsFree(committed, *changes, path);
 }
