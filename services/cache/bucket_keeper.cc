@@ -31,6 +31,11 @@ FileDamage FindingOfCopy(const std::string& stem, const std::string& object,
       absl::StrCat(absl::StripPrefix(fault.message(), kIsUnreadable), " (", object, ")"));
 }
 
+bool IsCurrentCopy(const Holdings& holdings, const Bundle& copy) {
+  const Bundle* const current = holdings.Uploaded(copy.stem());
+  return current != nullptr && current->object == copy.object;
+}
+
 }  // namespace
 
 absl::Status BucketKeeper::InTurn(const storage::CancellationToken& cancel,
@@ -239,7 +244,11 @@ absl::Status BucketKeeper::Replace(const RepositoryId& id, const Bundle& bad,
                              claim_.Ensure(BucketClaim::Want::kSession, cancel));
     absl::Status replaced = uploader_.Replace(attachment, id, bad, cancel);
     if (IsRefusedObject(replaced)) replace_refused_at_ = clock->Monotonic() + kFailedUploadPause;
-    return replaced;
+    if (!absl::IsDataLoss(replaced)) return replaced;
+    // While this call waited for its turn, the pack may have been removed, or uploaded again and
+    // evicted. No disk has it then, but nothing is lost.
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
+    return IsCurrentCopy(now, bad) ? replaced : absl::OkStatus();
   });
 }
 
@@ -317,7 +326,7 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
     if (!IsFaultOfObject(fault)) return fault;
     // The pack may have been removed, or its object replaced, during the check.
     REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
-    if (now.Uploaded(stem) == nullptr || now.Uploaded(stem)->object != bundle.object) continue;
+    if (!IsCurrentCopy(now, bundle)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto finding, Mend(id, bundle, fault, check, cancel));
     if (finding) checked.damage.push_back(*finding);
     if (!finding) ++checked.repaired;
