@@ -7,6 +7,7 @@
 #include "txn/staging/staged_objects.h"
 
 REPOTXN_LABEL("*.ConvergesWhereverMaterializingDies*", kAlsoReftable);
+REPOTXN_LABEL("*.Notices*", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -3,8 +3,11 @@
 #include "txn/apply/set_aside.h"
 
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
+
+REPOTXN_LABEL("*.Notices*", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -4,9 +4,12 @@
 // Whatever fails: the checkpoint says so, nothing that was acknowledged is lost by the power cut that follows, also when
 // the checkpoint was tried again in between and the disk then says that all is well.
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "txn/staging/staged_objects.h"
+
+REPOTXN_LABEL("*.Notices*", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -17,6 +17,7 @@
 
 REPOTXN_LABEL("ConsumersTest.*", kThreads);
 REPOTXN_LABEL("*ConsumerWakingTest.*", kThreads);
+REPOTXN_LABEL("*.Notices*", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {
