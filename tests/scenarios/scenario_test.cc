@@ -92,7 +92,11 @@ bool Calls(const std::string& code, const std::string& object, const std::string
          absl::StrContains(code, absl::StrCat(object, "->", method, "("));
 }
 
-uint64_t Seeds(int count) { return static_cast<uint64_t>(count / testing::SampleStride()); }
+// The sanitizers get fewer still, because the fuzzer runs the same generators under ASan.
+uint64_t Seeds(int count) {
+  return static_cast<uint64_t>(
+      std::max(2, count / testing::SampleStride() / testing::SweepStride()));
+}
 
 class ConflictScenarioTest : public ::testing::Test {
  protected:
