@@ -376,11 +376,24 @@ class Generator {
   std::vector<std::string> deleted_;
 };
 
+// The additions of a mix get in each other's way: one deletes the repository or restarts the store
+// that another has prepared. Alone, each runs to its end, and in a fraction of the time.
+Scenario AboutOneSubject(uint64_t seed, bool with_git) {
+  const Scenario start = {{0, Verb::kCreate, {"A", "a"}}};
+  const uint64_t tenth = seed % 10;
+  if (tenth < 5) return Generate(seed, with_git);
+  if (tenth < 6) return WithBucket(start, seed, with_git);
+  if (tenth < 7 && !with_git) return WithUnwrittenChanges(start, seed);
+  return WithHousekeeping(start, seed, with_git);
+}
+
 }  // namespace
 
 Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_git).Generate(); }
 
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
+  std::mt19937_64 random(seed ^ 0x414c4f4e45);
+  if (random() % 2 == 0) return AboutOneSubject(random(), with_git);
   scenario = WithMix(Generator(seed, with_git).Mutate(std::move(scenario)), seed, with_git);
   return seed % 17 < 4 ? WithBucket(std::move(scenario), seed, with_git) : scenario;
 }

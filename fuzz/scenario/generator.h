@@ -10,9 +10,10 @@ namespace repotxn::scenario {
 
 // Without `with_git`, these add no operation that needs a Git process.
 Scenario Generate(uint64_t seed, bool with_git);
+// Half of the results are new, short scenarios about one subject.
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
 // Adds what the seed picks from the functions below, from format_generator.h and from
-// store/store_generator.h, except a bucket. Mutate() ends with this, and sometimes adds a bucket.
+// store/store_generator.h, except a bucket. The other half of Mutate() ends with this.
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git);
 // Makes about two thirds of the commits asynchronous and the others blocking.
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);

@@ -135,37 +135,52 @@ class StepInserter {
                         : Step{SlotAt(at), kForkNetwork, {letter, OneIn(2) ? "B" : "F", "m"}});
   }
 
-  // Holds a task of housekeeping open while others write to the same repositories. The writes share
-  // one ref and mostly one object, so that they build on each other.
+  // Holds tasks of housekeeping open while others write to the same repositories.
   void AddHousekeeping(bool with_git) {
     using enum Verb;
     // Near the start, the repositories still exist and have few of the objects.
     size_t at = OneIn(2) ? 1 : Anywhere();
-    const std::string source = LetterNear(at), fork = OneIn(3) ? source : "H";
-    if (fork != source) Insert(at++, {0, OneIn(4) ? kForkNetwork : kFork, {source, fork, "h"}});
-    const std::string ref = Sample(Argument::kRef);
-    const std::string writer = OneIn(3) ? source : fork;
-    Scenario writes;
-    for (size_t n = 1 + Below(2); n > 0; --n) {
-      const std::string object = Sample(Argument::kObject);
-      writes.push_back({0, kPush, {OneIn(4) ? fork : source, object, OneIn(6) ? "thin" : "full"}});
-      if (!OneIn(6)) writes.push_back({0, kSetRef, {writer, ref, object}});
-      if (OneIn(2))
-        writes.push_back({0, kSetRef, {writer, ref, OneIn(2) ? "-" : Sample(Argument::kRefValue)}});
+    const std::string source = LetterNear(at), fork = OneIn(4) ? source : "H";
+    if (fork != source) Insert(at++, {0, OneIn(6) ? kForkNetwork : kFork, {source, fork, "h"}});
+    const std::string writer = OneIn(4) ? source : fork;
+    const size_t first = at;
+    for (Step& write : LifeOfRef(writer, source)) Insert(at++, std::move(write));
+    const size_t writes = at - first;
+    const int tasks = OneIn(with_git ? 6 : 2) ? 2 : 1;
+    for (int i = 0; i < tasks; ++i) {
+      Step task = HousekeepingTask(OneIn(6) ? source : writer, source, with_git);
+      // Git has nothing to work on before the first push.
+      const size_t begin = first + (InfoOf(task.verb).needs_git && OneIn(2) ? 1 : Below(writes));
+      if (InfoOf(task.verb).is_call() && !OneIn(4)) {
+        task.slot = kTransactionSlots - i;
+        Insert(at++, {task.slot, kCommit});
+      } else {
+        task.pause = {PausePoint::kPartition, 1};
+        task = Paused(std::move(task));
+        Insert(at++, {0, kResume});
+      }
+      Insert(begin, std::move(task));
+      ++at;
     }
-    const size_t begin = OneIn(4) ? at : at + Below(writes.size());
-    for (Step& write : writes) Insert(at++, std::move(write));
-    Step task = HousekeepingTask(OneIn(4) ? source : writer, source, with_git);
-    if (InfoOf(task.verb).is_call() && !OneIn(4)) {
-      task.slot = kTransactionSlots;
-      Insert(at, {task.slot, kCommit});
+    if (OneIn(2)) Insert(first + Below(at - first), {0, kMaterialize});
+  }
+
+  // The directories stay at an earlier state until the store has restarted.
+  void AddRestartWithUnwrittenChanges() {
+    using enum Verb;
+    size_t at = Anywhere();
+    if (at < steps_.size() && OneIn(2)) {
+      Insert(at, {0, kMaterialize});
+      at = OneIn(2) ? steps_.size() : After(at);
     } else {
-      task.pause = {PausePoint::kPartition, 1};
-      task = Paused(std::move(task));
-      Insert(at, {0, kResume});
+      for (Step& step : Replacement(LetterNear(at))) Insert(at++, std::move(step));
+      // Many of the later steps would write the changes out.
+      if (OneIn(3)) at = After(at);
     }
-    Insert(begin, std::move(task));
-    if (OneIn(2)) Insert(begin, {0, kMaterialize});
+    const size_t nth = 1 + Below(size_t{1} << Below(4));
+    Insert(at++, {0, kFailFrom, {"repositories", absl::StrCat(nth), "EIO"}});
+    if (OneIn(2)) Insert(at++, {0, kCheckpoint});
+    Insert(at, OneIn(4) ? Crash() : Step{0, kReopen});
   }
 
   void AddHostCalls(bool with_git) {
@@ -259,6 +274,24 @@ class StepInserter {
     return "A";
   }
 
+  // Writes that build on each other: an object arrives, a ref takes it, and may leave it again.
+  Scenario LifeOfRef(const std::string& writer, const std::string& source) {
+    using enum Verb;
+    const std::string ref = Sample(Argument::kRef);
+    Scenario writes;
+    do {
+      const std::string object = Sample(Argument::kObject);
+      writes.push_back({0, kPush, {OneIn(5) ? writer : source, object, "full"}});
+      // A thin pack needs the objects of an earlier one.
+      if (writes.size() > 1 && OneIn(2)) writes.back().arguments = {writer, object, "thin"};
+      if (OneIn(8)) continue;
+      writes.push_back({0, kSetRef, {writer, ref, object}});
+      if (OneIn(3)) continue;
+      writes.push_back({0, kSetRef, {writer, ref, OneIn(4) ? Sample(Argument::kRefValue) : "-"}});
+    } while (OneIn(4));
+    return writes;
+  }
+
   // `letter` is `source` or borrows from it.
   Step HousekeepingTask(const std::string& letter, const std::string& source, bool with_git) {
     using enum Verb;
@@ -289,22 +322,9 @@ class StepInserter {
       return {{0, kPutFile, {letter, name, "x"}}, {0, kRemoveFile, {letter, name}}};
     };
     const Scenario old = life();
-    return {old.front(), {0, kMaterialize}, old.back(), life().front()};
-  }
-
-  // The directories stay at an earlier state until the store has restarted.
-  void AddRestartWithUnwrittenChanges() {
-    using enum Verb;
-    size_t written = Anywhere();
-    if (OneIn(2)) {
-      Insert(written, {0, kMaterialize});
-    } else {
-      for (Step& step : Replacement(LetterNear(written))) Insert(written++, std::move(step));
-    }
-    size_t at = OneIn(2) ? steps_.size() : After(written);
-    Insert(at++, {0, kFailFrom, {"repositories", absl::StrCat(1 + Below(4)), "EIO"}});
-    if (OneIn(2)) Insert(at++, {0, kCheckpoint});
-    Insert(at, OneIn(4) ? Crash() : Step{0, kReopen});
+    Scenario steps = {old.front(), {0, kMaterialize}, old.back(), life().front()};
+    if (is_ref) steps.insert(steps.begin(), {0, kPush, {letter, "c1", "full"}});
+    return steps;
   }
 
   // Makes the disk fail between the log entry of a commit and the work on its directories.
@@ -449,6 +469,12 @@ Scenario WithFaults(Scenario scenario, uint64_t seed) {
   StepInserter inserter(std::move(scenario), seed ^ 0x4641554c54);
   inserter.AddFault();
   if (inserter.OneIn(4)) inserter.AddFault();
+  return inserter.Finish();
+}
+
+Scenario WithUnwrittenChanges(Scenario scenario, uint64_t seed) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x554e5752);
+  inserter.AddRestartWithUnwrittenChanges();
   return inserter.Finish();
 }
 

@@ -11,6 +11,8 @@ namespace repotxn::scenario {
 
 // Makes file-system calls fail, mostly just before a step that writes to the disk.
 Scenario WithFaults(Scenario scenario, uint64_t seed);
+// Restarts the store while a fault keeps committed changes out of the repositories' directories.
+Scenario WithUnwrittenChanges(Scenario scenario, uint64_t seed);
 // Turns one or two options on or off, and adds the steps that they are about.
 Scenario WithOptions(Scenario scenario, uint64_t seed, bool with_git);
 // Adds purges, the read-only switch, the ref history, a consumer, limits or an early close.
@@ -21,7 +23,7 @@ Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git);
 // Turns the bucket on, and adds uploads, evictions, deletions and what may get in their way.
 Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git);
-// Adds a task of housekeeping that overlaps with pushes and ref updates in the same repositories.
+// Adds tasks of housekeeping that overlap with pushes and ref updates in the same repositories.
 Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git);
 
 }  // namespace repotxn::scenario
