@@ -29,6 +29,19 @@ RowWrites InternalWrites(const Rows& rows, const TransactionRecord& record, absl
   return writes;
 }
 
+// The settings of a member can forbid pruning, so a change of them uses the pool of its network.
+// Only an escalated lock on the pool turns that use into a conflict.
+bool OverlapsAfterEscalation(RowView view, const RowWrites& writes) {
+  RowView links = view;
+  for (const std::string& repository : RepositoriesIn(view.base())) {
+    if (!view.writes().contains(repository + ":file:config")) continue;
+    for (const std::string& pool : ChainOf(links, repository)) {
+      if (IsNetwork(pool)) view.Read(pool + ":repository");
+    }
+  }
+  return view.OverlapsCoarsely(writes);
+}
+
 std::string OutcomeText(const Answer& answer) {
   return answer.is_committed ? absl::StrCat("committed at LSN ", answer.lsn) : "not committed";
 }
@@ -322,7 +335,7 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
     if (abort.view.Overlaps(writes) ||
-        (CurrentSettings().escalates_early && abort.view.OverlapsCoarsely(writes)))
+        (CurrentSettings().escalates_early && OverlapsAfterEscalation(abort.view, writes)))
       return;
     for (const Acceptance& accepted : history.acceptances) {
       if (entry.is_internal && lsn > accepted.after_lsn && lsn <= accepted.until_lsn &&
