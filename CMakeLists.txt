@@ -73,7 +73,7 @@ repotxn_library(txn ALSO services DEPS refs objects
   COLD services/scan services/housekeeping services/shared services/replica services/intake services/verify
     services/repair services/cache services/backup services/expunge)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
-# as small as a string move or Mutex::Lock.
+# as small as a string move.
 foreach(folder storage wal locks refs txn)
   target_compile_options(repotxn_${folder} PRIVATE
     $<$<CXX_COMPILER_ID:GNU>:-fno-plt --param=inline-unit-growth=100>)
@@ -113,7 +113,7 @@ if(REPOTXN_PROGRAMS)
   repotxn_program(repotxnd daemon)
 endif()
 if(REPOTXN_TESTING)
-  # Inline functions such as Mutex::Lock depend on it, so users must agree with the library.
+  # The assertions of inline functions depend on it, so users must agree with the library.
   target_compile_definitions(repotxn_storage INTERFACE REPOTXN_TESTING=1)
 endif()
 

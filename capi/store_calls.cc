@@ -55,10 +55,10 @@ absl::Status Open(repotxn_bytes root, const repotxn_store_options* store_options
   options.reserve_bytes = in.Number("reserve bytes", given.reserve_bytes, options.reserve_bytes);
   REPOTXN_RETURN_IF_ERROR(in.status());
 
-  // A host in another language cannot do this in its main().
-  storage::TrustLockOrder();
   std::shared_ptr<OpenStore> open;
   if (node != nullptr) {
+    // This is for gRPC. A host in another language cannot do it in its main().
+    storage::TrustLockOrder();
     REPOTXN_ASSIGN_OR_RETURN(open, OpenNode(directory, options, given_node));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(auto store, txn::Store::Open(directory, options));

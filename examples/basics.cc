@@ -7,7 +7,6 @@
 #include <future>
 #include <iostream>
 
-#include "storage/lock_order.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
 #include "txn/store.h"
@@ -110,7 +109,6 @@ absl::Status Run(const std::string& directory, absl::string_view commit) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  repotxn::storage::TrustLockOrder();
   if (argc < 2 || argc > 3 || *argv[1] == '\0') {
     std::cerr << "usage: example_basics STORE [COMMIT]\n";
     return 2;

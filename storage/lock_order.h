@@ -4,8 +4,8 @@
 
 namespace repotxn::storage {
 
-// For main(), before there are threads. The search runs at every acquisition, under one spin lock of the whole process; our mutexes are
-// acquired in the order of their ranks (storage/base/sync.h), which the tests check.
+// For main(), before there are threads. The search runs at every acquisition of an absl::Mutex, under one spin lock of the whole
+// process. The store has no such mutex, but gRPC does, so this speeds up only a node of a cluster.
 void TrustLockOrder();
 
 }  // namespace repotxn::storage

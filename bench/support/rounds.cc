@@ -12,7 +12,6 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "storage/lock_order.h"
 
 namespace repotxn::bench {
 namespace {
@@ -135,7 +134,6 @@ void PrintAnswers(const nlohmann::json& answers) {
 }  // namespace
 
 Options ParseOptions(int* argc, char** argv) {
-  storage::TrustLockOrder();  // as the server does
   Options options;
   options.quick = std::any_of(argv, argv + *argc,
                               [](const char* word) { return std::string(word) == "--quick"; });

@@ -22,7 +22,6 @@
 #include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/base/check.h"
-#include "storage/lock_order.h"
 #include "storage/log.h"
 #include "tests/support/intact_store.h"
 #include "tests/support/memory_file_system.h"
@@ -440,7 +439,6 @@ std::string Format(const Finding& finding) {
 
 void InitializeProcess() {
   storage::SetLogLevel(storage::LogLevel::kNone);
-  storage::TrustLockOrder();
   umask(022);
   if (access("/dev/shm", W_OK) == 0) setenv("TMPDIR", "/dev/shm", /*overwrite=*/0);
   const char* const name = std::getenv("REPOTXN_PLANT");

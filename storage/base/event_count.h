@@ -1,8 +1,7 @@
 // A condition variable whose waiters return without the mutex.
 //
-// CondVar::SignalAll() hands the mutex from one waiter to the next, so n waiters cost n wake-ups in
-// sequence. Here one system call wakes them all, and a waiter that can test its condition through
-// an atomic variable never takes the mutex again.
+// Each waiter of a CondVar needs the mutex before it goes on. Here a waiter that can test its
+// condition through an atomic variable never takes the mutex again.
 //
 // Change the condition under the mutex and notify afterwards, preferably after unlocking.
 // Thread-safe. Must outlive all calls.

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <climits>
 #include <cstdio>
 
 #include "storage/base/check.h"
+#include "storage/base/futex.h"
 
 namespace repotxn::storage {
 namespace {
@@ -23,7 +25,93 @@ struct HeldRanks {
 };
 thread_local HeldRanks held_ranks;
 
+#ifdef REPOTXN_TESTING
+constexpr bool kChecksRanks = true;
+#else
+constexpr bool kChecksRanks = false;
+#endif
+
+// The values of a mutex's word.
+constexpr uint32_t kWordFree = 0, kWordHeld = 1, kWordAwaited = 2;
+
+bool TryAcquireWord(std::atomic<uint32_t>* word) {
+  uint32_t expected = kWordFree;
+  return word->compare_exchange_strong(expected, kWordHeld, std::memory_order_acquire, std::memory_order_relaxed);
+}
+
+void AcquireWord(std::atomic<uint32_t>* word) {
+  // Most mutexes are held for less time than it takes to fall asleep.
+  constexpr int kSpins = 100;
+  for (int spin = 0; spin < kSpins; ++spin) {
+    if (word->load(std::memory_order_relaxed) == kWordFree && TryAcquireWord(word)) return;
+#ifdef __x86_64__
+    __builtin_ia32_pause();
+#endif
+  }
+  while (word->exchange(kWordAwaited, std::memory_order_acquire) != kWordFree) FutexWait(word, kWordAwaited);
+}
+
+void ReleaseWord(std::atomic<uint32_t>* word) {
+  if (word->exchange(kWordFree, std::memory_order_release) == kWordAwaited) FutexWake(word, 1);
+}
+
 }  // namespace
+
+void Mutex::Lock() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  if (kChecksRanks || internal::Hook() != nullptr || !TryAcquireWord(&word_)) LockSlowly();
+}
+
+[[gnu::noinline]] void Mutex::LockSlowly() {
+  if (SchedulingHook* hook = internal::Hook()) hook->BeforeLock(this, rank_);
+  if (kChecksRanks) internal::PushRank(rank_);
+  AcquireWord(&word_);
+  if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
+}
+
+void Mutex::Unlock() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  // Before the release: whoever gets the mutex next may destroy it, and this object with it.
+  if (kChecksRanks) internal::PopRank(rank_);
+  ReleaseWord(&word_);
+  if (SchedulingHook* hook = internal::Hook()) hook->AfterUnlock(this);
+}
+
+bool Mutex::TryLock() {
+  SchedulingPoint();
+  if (!TryAcquireWord(&word_)) return false;
+  if (kChecksRanks) internal::PushRank(rank_);
+  if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
+  return true;
+}
+
+void Mutex::AssertHeld() const {
+  if (word_.load(std::memory_order_relaxed) == kWordFree) ::repotxn::internal::CheckFailed("the mutex is held", __FILE__, __LINE__);
+}
+
+bool CondVar::WaitFor(Mutex* mutex, absl::Duration timeout) {
+  if (SchedulingHook* hook = internal::Hook(); hook != nullptr && hook->Wait(mutex, mutex->rank_)) return true;
+  // In this order, a signal that counts this waiter changes the word after it was read.
+  const uint32_t seen = sequence_.load();
+  waiters_.fetch_add(1);
+  ReleaseWord(&mutex->word_);
+  const bool timed_out = FutexWait(&sequence_, seen, timeout);
+  AcquireWord(&mutex->word_);
+  return timed_out;
+}
+
+void CondVar::Signal() {
+  uint64_t waiters = waiters_.load();
+  do {
+    if (waiters == 0) return;
+  } while (!waiters_.compare_exchange_weak(waiters, waiters - 1));
+  sequence_.fetch_add(1);
+  FutexWake(&sequence_, 1);
+}
+
+void CondVar::SignalAll() {
+  if (waiters_.load() == 0 || waiters_.exchange(0) == 0) return;
+  sequence_.fetch_add(1);
+  FutexWake(&sequence_, INT_MAX);
+}
 
 void SetSchedulingHook(SchedulingHook* hook) {
   internal::scheduling_hook.store(hook, std::memory_order_release);

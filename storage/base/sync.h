@@ -8,6 +8,9 @@
 // aborts: that is the lock order, checked. Ranks, outermost first, are in MutexRank; two mutexes of rank kPartition
 // may be held together, acquired in the order of their partition ids (the caller's duty).
 //
+// They rest on futexes, not on absl::Mutex: a packaged Abseil searches for deadlocks at every acquisition, under one lock of the
+// whole process, and only the host may turn that off. Time-outs go by the monotonic clock.
+//
 // Thread-safe.
 #ifndef REPOTXN_STORAGE_SYNC_H_
 #define REPOTXN_STORAGE_SYNC_H_
@@ -19,7 +22,7 @@
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
 
-// ThreadSanitizer does not see what a packaged, uninstrumented Abseil does: the order that a mutex makes is told to it here.
+// ThreadSanitizer does not see the order that a packaged, uninstrumented library makes: these macros tell it.
 #if defined(__SANITIZE_THREAD__)
 #define REPOTXN_TSAN 1
 #elif defined(__has_feature)
@@ -94,39 +97,16 @@ class ABSL_LOCKABLE Mutex {
   Mutex(const Mutex&) = delete;
   Mutex& operator=(const Mutex&) = delete;
 
-  void Lock() ABSL_EXCLUSIVE_LOCK_FUNCTION() {
-    if (SchedulingHook* hook = internal::Hook()) hook->BeforeLock(this, rank_);
-#ifdef REPOTXN_TESTING
-    internal::PushRank(rank_);
-#endif
-    mutex_.Lock();
-    REPOTXN_TSAN_ACQUIRE(&mutex_);
-    if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
-  }
-  void Unlock() ABSL_UNLOCK_FUNCTION() {
-#ifdef REPOTXN_TESTING
-    // Before the release: whoever gets the mutex next may destroy it, and this object with it.
-    internal::PopRank(rank_);
-#endif
-    REPOTXN_TSAN_RELEASE(&mutex_);
-    mutex_.Unlock();
-    if (SchedulingHook* hook = internal::Hook()) hook->AfterUnlock(this);
-  }
-  bool TryLock() ABSL_EXCLUSIVE_TRYLOCK_FUNCTION(true) {
-    SchedulingPoint();
-    if (!mutex_.TryLock()) return false;
-    REPOTXN_TSAN_ACQUIRE(&mutex_);
-#ifdef REPOTXN_TESTING
-    internal::PushRank(rank_);
-#endif
-    if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
-    return true;
-  }
-  void AssertHeld() const ABSL_ASSERT_EXCLUSIVE_LOCK() { mutex_.AssertHeld(); }
+  void Lock() ABSL_EXCLUSIVE_LOCK_FUNCTION();
+  void Unlock() ABSL_UNLOCK_FUNCTION();
+  bool TryLock() ABSL_EXCLUSIVE_TRYLOCK_FUNCTION(true);
+  void AssertHeld() const ABSL_ASSERT_EXCLUSIVE_LOCK();
 
  private:
   friend class CondVar;
-  absl::Mutex mutex_;
+  void LockSlowly();
+
+  std::atomic<uint32_t> word_{0};
   const MutexRank rank_;
 };
 
@@ -144,30 +124,16 @@ class ABSL_SCOPED_LOCKABLE MutexLock {
 class CondVar {
  public:
   // Waits until signalled; may wake spuriously.
-  void Wait(Mutex* mutex) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    if (WaitInHook(mutex)) return;
-    REPOTXN_TSAN_RELEASE(&mutex->mutex_);
-    cond_.Wait(&mutex->mutex_);
-    REPOTXN_TSAN_ACQUIRE(&mutex->mutex_);
-  }
+  void Wait(Mutex* mutex) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) { WaitFor(mutex, absl::InfiniteDuration()); }
   // Returns true when the time-out passed first.
-  bool WaitFor(Mutex* mutex, absl::Duration timeout) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    if (WaitInHook(mutex)) return true;
-    REPOTXN_TSAN_RELEASE(&mutex->mutex_);
-    const bool timed_out = cond_.WaitWithTimeout(&mutex->mutex_, timeout);
-    REPOTXN_TSAN_ACQUIRE(&mutex->mutex_);
-    return timed_out;
-  }
-  void Signal() { cond_.Signal(); }
-  void SignalAll() { cond_.SignalAll(); }
+  bool WaitFor(Mutex* mutex, absl::Duration timeout) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
+  void Signal();
+  void SignalAll();
 
  private:
-  static bool WaitInHook(Mutex* mutex) {
-    SchedulingHook* const hook = internal::Hook();
-    return hook != nullptr && hook->Wait(mutex, mutex->rank_);
-  }
-
-  absl::CondVar cond_;
+  std::atomic<uint32_t> sequence_{0};  // the futex word
+  // At least the number of sleepers. Only a signal lowers it, because a woken thread may find this object destroyed.
+  std::atomic<uint64_t> waiters_{0};
 };
 
 }  // namespace repotxn::storage
