@@ -53,7 +53,7 @@ PrefixHash Extend(const PrefixHash& hash, absl::string_view bytes) {
   return Extend(start, id.bytes());
 }
 
-void VisitComponents(PrefixHash hash, absl::string_view name,
+[[gnu::flatten]] void VisitComponents(PrefixHash hash, absl::string_view name,
                      absl::FunctionRef<void(const PrefixHash&)> visit) {
   visit(hash);
   const char* const end = name.data() + name.size();

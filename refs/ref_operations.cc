@@ -254,30 +254,6 @@ absl::Status CheckPacking(const wal::RefsPacked& packing) {
   return absl::OkStatus();
 }
 
-absl::Status CheckNote(const wal::Note& note, const NoteParts& parts) {
-  for (const wal::RefChange& change : note.ref_changes) {
-    REPOTXN_RETURN_IF_ERROR(CheckChange(change));
-  }
-  std::set<RepositoryId> packed_repositories;
-  for (const wal::RefsPacked& packing : note.refs_packed) {
-    REPOTXN_RETURN_IF_ERROR(CheckPacking(packing));
-    if (!packed_repositories.insert(packing.id).second) {
-      return Malformed("duplicate ref packing for a repository");
-    }
-  }
-  for (const NotePart& part : parts) {
-    if (part.changes.size() + part.packed.size() == 1) continue;  // nothing can be there twice
-    absl::flat_hash_set<absl::string_view> names;
-    for (const wal::RefChange* change : part.changes) {
-      if (!names.insert(change->name).second) return Malformed("duplicate change to a ref");
-    }
-    for (const wal::PackedRef* ref : part.packed) {
-      if (names.contains(ref->name)) return Malformed("ref both changed and packed");
-    }
-  }
-  return absl::OkStatus();
-}
-
 bool IsRefPath(const std::string& path) {
   const absl::string_view view = path;
   return view == kHeadText || view == kPackedRefsPath || view == "refs" ||
@@ -357,9 +333,33 @@ bool IsRefOperation(const wal::Operation& operation) {
   return RefRepositoryOf(operation).has_value();
 }
 
+absl::Status VerifyRefNote(const wal::Note& note) {
+  for (const wal::RefChange& change : note.ref_changes) {
+    REPOTXN_RETURN_IF_ERROR(CheckChange(change));
+  }
+  std::set<RepositoryId> packed_repositories;
+  for (const wal::RefsPacked& packing : note.refs_packed) {
+    REPOTXN_RETURN_IF_ERROR(CheckPacking(packing));
+    if (!packed_repositories.insert(packing.id).second) {
+      return Malformed("duplicate ref packing for a repository");
+    }
+  }
+  if (note.ref_changes.size() + note.refs_packed.size() <= 1) return absl::OkStatus();  // nothing can be there twice
+  for (const NotePart& part : PartsOf(note.ref_changes, note.refs_packed)) {
+    absl::flat_hash_set<absl::string_view> names;
+    for (const wal::RefChange* change : part.changes) {
+      if (!names.insert(change->name).second) return Malformed("duplicate change to a ref");
+    }
+    for (const wal::PackedRef* ref : part.packed) {
+      if (names.contains(ref->name)) return Malformed("ref both changed and packed");
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status VerifyRefOperations(const wal::Manifest& manifest) {
   NoteParts parts = PartsOf(manifest.note.ref_changes, manifest.note.refs_packed);
-  REPOTXN_RETURN_IF_ERROR(CheckNote(manifest.note, parts));
+  REPOTXN_RETURN_IF_ERROR(VerifyRefNote(manifest.note));
   for (const wal::Operation& operation : manifest.operations) {
     const auto id = RefRepositoryOf(operation);
     if (!id) continue;

@@ -47,11 +47,13 @@ std::vector<wal::Operation> DeriveRefOperations(absl::Span<const wal::RefChange>
 // Whether an operation belongs to this derivation: HEAD, packed-refs, anything at or below refs/.
 bool IsRefOperation(const wal::Operation& operation);
 
-// Judges a manifest before encoding, after decoding and in recovery: the note is well-formed, and
+// Judges a manifest after decoding and in recovery: the note is well-formed, and
 // its ref operations are, repository by repository and in order, those derived from the note (loose
 // or, for a large batch, packed; the threshold is an option and not part of the format). kDataLoss
 // otherwise.
 absl::Status VerifyRefOperations(const wal::Manifest& manifest);
+// The first half alone, for whoever has just called DeriveRefOperations().
+absl::Status VerifyRefNote(const wal::Note& note);
 
 // Takes names out of the manifest's packing: from RefsPacked, EditPackedRefs::set and the
 // RemoveFile of the loose file. The result verifies when the manifest did. kDataLoss, manifest

@@ -46,24 +46,30 @@ absl::StatusOr<ResolvedRef> RefStaging::Target(const RefUpdate& update, RefLooku
 
 absl::StatusOr<RefName> RefStaging::Stage(const RefUpdate& update, RefLookup lookup) {
   REPOTXN_ASSIGN_OR_RETURN(ResolvedRef target, Target(update, lookup));
-  REPOTXN_RETURN_IF_ERROR(CheckNewValue(target.name, update.value));
-  const auto staged = staged_.find(target.name);
+  REPOTXN_RETURN_IF_ERROR(StageAt(target.name, target.value, update.expected, update.value));
+  return std::move(target.name);
+}
+
+absl::Status RefStaging::StageAt(const RefName& target, const RefValue& current, const std::optional<RefValue>& expected,
+                                 const RefValue& value) {
+  REPOTXN_RETURN_IF_ERROR(CheckNewValue(target, value));
+  const auto staged = staged_.find(target);
   if (staged == staged_.end()) {
-    const auto initial = initial_.find(target.name);
+    const auto initial = initial_.find(target);
     if (initial != initial_.end() && !initial->second.is_absent()) {
-      REPOTXN_RETURN_IF_ERROR(CheckExpectation(target.name, initial->second, target.value));
+      REPOTXN_RETURN_IF_ERROR(CheckExpectation(target, initial->second, current));
     }
   }
-  if (update.expected) {
-    REPOTXN_RETURN_IF_ERROR(CheckExpectation(target.name, *update.expected, target.value));
+  if (expected) {
+    REPOTXN_RETURN_IF_ERROR(CheckExpectation(target, *expected, current));
   }
   if (staged == staged_.end()) {
-    staged_.emplace(target.name, Values{target.value, update.value});
+    staged_.emplace(target, Values{current, value});
   } else {
-    REPOTXN_DCHECK(staged->second.after == target.value);
-    staged->second.after = update.value;
+    REPOTXN_DCHECK(staged->second.after == current);
+    staged->second.after = value;
   }
-  return std::move(target.name);
+  return absl::OkStatus();
 }
 
 void RefStaging::RecordInitial(const RefName& name, const RefValue& value) {

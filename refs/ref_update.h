@@ -57,6 +57,10 @@ class RefStaging {
   //   kInvalidArgument: HEAD deleted, a ref that would name itself;
   //   the errors of `lookup`, which gives the snapshot's values.
   absl::StatusOr<RefName> Stage(const RefUpdate& update, RefLookup lookup);
+  // The same for a caller that has followed symbolic refs already: `target` is the ref to write, and `current` its value
+  // as the transaction sees it.
+  absl::Status StageAt(const RefName& target, const RefValue& current, const std::optional<RefValue>& expected,
+                       const RefValue& value);
   // Notes the value that a ref is known to have had before the transaction. Stages nothing by
   // itself.
   void RecordInitial(const RefName& name, const RefValue& value);

@@ -8,6 +8,7 @@
 #define REPOTXN_STORAGE_ID128_H_
 
 #include <array>
+#include <bit>
 #include <compare>
 #include <cstdint>
 #include <cstring>
@@ -51,15 +52,29 @@ class Id128 {
   absl::string_view bytes() const {
     return absl::string_view(reinterpret_cast<const char*>(bytes_.data()), kBytes);
   }
-  bool IsZero() const { return bytes_ == std::array<uint8_t, kBytes>{}; }
+  bool IsZero() const { return *this == Id128(); }
 
-  friend auto operator<=>(const Id128&, const Id128&) = default;
+  // In the order of the bytes. The defaults would call memcmp().
+  friend constexpr bool operator==(const Id128& a, const Id128& b) { return a.halves() == b.halves(); }
+  friend constexpr std::strong_ordering operator<=>(const Id128& a, const Id128& b) {
+    const Halves x = a.halves(), y = b.halves();
+    return x.first != y.first ? Ordered(x.first) <=> Ordered(y.first) : Ordered(x.second) <=> Ordered(y.second);
+  }
   template <typename H>
   friend H AbslHashValue(H h, const Id128& id) {
-    return H::combine(std::move(h), id.bytes_);
+    return H::combine(std::move(h), id.halves().first, id.halves().second);
   }
 
  private:
+  struct Halves {
+    uint64_t first, second;
+    constexpr bool operator==(const Halves&) const = default;
+  };
+  constexpr Halves halves() const { return std::bit_cast<Halves>(bytes_); }
+  static constexpr uint64_t Ordered(uint64_t half) {
+    return std::endian::native == std::endian::little ? __builtin_bswap64(half) : half;
+  }
+
   std::array<uint8_t, kBytes> bytes_{};
 };
 

@@ -7,15 +7,17 @@
 
 #include <utility>
 
+#include "absl/base/optimization.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 
-#define REPOTXN_RETURN_IF_ERROR(expr)                                    \
-  do {                                                                   \
-    if (absl::Status repotxn_status = (expr); !repotxn_status.ok()) {    \
-      return repotxn_status;                                             \
-    }                                                                    \
+// Without the hints GCC takes what follows a few checks for cold code, and inlines nothing there.
+#define REPOTXN_RETURN_IF_ERROR(expr)                                                     \
+  do {                                                                                    \
+    if (absl::Status repotxn_status = (expr); ABSL_PREDICT_FALSE(!repotxn_status.ok())) { \
+      return repotxn_status;                                                              \
+    }                                                                                     \
   } while (false)
 
 #define REPOTXN_CONCAT_INNER_(a, b) a##b
@@ -23,9 +25,9 @@
 
 #define REPOTXN_ASSIGN_OR_RETURN(lhs, expr) \
   REPOTXN_ASSIGN_OR_RETURN_IMPL_(REPOTXN_CONCAT_(repotxn_or_, __LINE__), lhs, expr)
-#define REPOTXN_ASSIGN_OR_RETURN_IMPL_(tmp, lhs, expr) \
-  auto tmp = (expr);                                   \
-  if (!tmp.ok()) return std::move(tmp).status();       \
+#define REPOTXN_ASSIGN_OR_RETURN_IMPL_(tmp, lhs, expr)               \
+  auto tmp = (expr);                                                 \
+  if (ABSL_PREDICT_FALSE(!tmp.ok())) return std::move(tmp).status(); \
   lhs = std::move(tmp).value()
 
 namespace repotxn {

@@ -80,10 +80,10 @@ class RetainedLogReader {
     log_->newest_time = std::max(log_->newest_time, effects.created_at);
     for (const wal::AddPack& pack : effects.packs)
       log_->rows.erase(CondemnedKey(pack.id, pack.name));
-    for (const auto& [key, value] : effects.keys) {
-      log_->rows[key] = {lsn, value};
-      if (absl::StartsWith(key, "t/")) log_->rows[OutcomeKey(lsn)] = {lsn, value};
-    }
+    for (const auto& [key, value] : effects.keys) log_->rows[key] = {lsn, value};
+    for (const std::string& key :
+         {TransactionKey(effects.outcome->transaction_id), OutcomeKey(lsn)})
+      log_->rows[key] = {lsn, Encode(*effects.outcome)};
   }
 
   LoggedRepository& Change(const RepositoryId& id) {

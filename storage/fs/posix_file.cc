@@ -206,7 +206,7 @@ class PosixLogFile final : public PosixWritableFile {
   absl::Status LoadBlock(int64_t block, size_t bytes) {
     if (bytes == 0 || (block == block_ && bytes <= known_)) return absl::OkStatus();
     known_ = 0;
-    zeros_from_ = kDirectAlignment;
+    zeros_from_ = std::max(zeros_from_, kDirectAlignment);
     while (true) {
       const ssize_t got = pread(fd_.get(), buffer_.get(), kDirectAlignment, block);
       if (got >= static_cast<ssize_t>(bytes)) return absl::OkStatus();
@@ -220,10 +220,9 @@ class PosixLogFile final : public PosixWritableFile {
   absl::Status WriteBlocks(int64_t block, size_t bytes) {
     known_ = 0;
     const size_t whole = (bytes + kDirectAlignment - 1) / kDirectAlignment * kDirectAlignment;
-    // Small writes within one block find the zeros of the write before.
-    const size_t stale_end = whole == kDirectAlignment ? std::max(bytes, zeros_from_) : whole;
-    std::memset(buffer_.get() + bytes, 0, stale_end - bytes);
-    zeros_from_ = std::min(bytes, kDirectAlignment);
+    // A write finds the zeros of the write before.
+    if (zeros_from_ > bytes) std::memset(buffer_.get() + bytes, 0, zeros_from_ - bytes);
+    zeros_from_ = bytes;
     for (size_t done = 0; done < whole;) {
       const ssize_t put = pwrite(fd_.get(), buffer_.get() + done, whole - done, block + static_cast<int64_t>(done));
       if (put < 0 && (errno == EINTR || (errno == EINVAL && DropDirect(fd_.get())))) continue;
@@ -242,7 +241,7 @@ class PosixLogFile final : public PosixWritableFile {
   AlignedBuffer buffer_{nullptr, std::free};
   int64_t block_ = 0;  // of which the buffer begins with the first known_ bytes
   size_t known_ = 0;
-  size_t zeros_from_ = kDirectAlignment;  // the buffer's first block is zero from here on
+  size_t zeros_from_ = kDirectWriteBytes;  // the buffer is zero from here on
 };
 
 }  // namespace

@@ -24,6 +24,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -48,6 +49,9 @@ class MetadataBatch {
   void Delete(absl::string_view key);
   // Deletes every key in [begin, end).
   void DeleteRange(absl::string_view begin, absl::string_view end);
+  // Takes the strings without copying them.
+  void Add(Edit&& edit) { edits_.push_back(std::move(edit)); }
+  void Reserve(size_t more_edits) { edits_.reserve(edits_.size() + more_edits); }
   void Clear() { edits_.clear(); }
   bool empty() const { return edits_.empty(); }
   const std::vector<Edit>& edits() const { return edits_; }

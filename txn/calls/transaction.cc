@@ -300,10 +300,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     return absl::InvalidArgumentError("object id does not match the repository's object format");
   }
   ObjectId old_tip;
-  std::optional<refs::RefValue> named;  // update.name in the snapshot, once it is read
   const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
-    const bool is_named = name == update.name;
-    if (is_named && named) return *named;
     auto value = ReadSnapshotRef(changes_.get(), *repository, name);
     // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
     // Nor with an inventory, whose digest has the value that was lost.
@@ -312,7 +309,6 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
       value = refs::RefValue::Absent();
     }
     if (value.ok() && value->is_object()) old_tip = value->oid();
-    if (value.ok() && is_named) named = *value;
     return value;
   };
   const auto current = [&](const refs::RefName& name) {
@@ -321,54 +317,41 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
   };
   // The checks come first and staging last, so that an error stages nothing. They judge the name that is written.
   std::optional<refs::RefName> behind_symbolic;
-  std::optional<bool> exists;
-  if (!update.no_deref && !update.value.is_symbolic()) {
-    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, current(update.name));
-    exists = !value.is_absent();
-    if (value.is_symbolic()) {
-      REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
-      behind_symbolic = std::move(resolved.name);
-      exists = !resolved.value.is_absent();
-    }
+  absl::StatusOr<refs::RefValue> before = current(update.name);
+  if (!before.ok()) return before.status();
+  if (before->is_symbolic() && !update.no_deref && !update.value.is_symbolic()) {
+    REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
+    behind_symbolic = std::move(resolved.name);
+    before = std::move(resolved.value);
   }
   const refs::RefName& target = behind_symbolic ? *behind_symbolic : update.name;
   if (update.value.is_symbolic() && update.value.target() == target) {
     return absl::InvalidArgumentError("symbolic ref cannot point to itself");
   }
-  REPOTXN_ASSIGN_OR_RETURN(refs::RefValue checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue& checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
   const bool is_absent = update.value.is_absent();
-  bool is_created = false;
-  if (!is_absent && !target.IsHead()) {
+  const bool is_created = !is_absent && !target.IsHead() && before->is_absent();
+  if (is_created) {
     TransactionView view(repository, changes_->snapshot_lsn);
-    if (!exists) {
-      REPOTXN_ASSIGN_OR_RETURN(exists, view.Exists(target.view()));
-    }
-    is_created = !*exists;
-    if (is_created) {
-      REPOTXN_ASSIGN_OR_RETURN(
-          const auto conflict,
-          refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
-      if (conflict) {
-        // Whoever goes on without this ref relies on what stood in its way.
-        changes_->reads.refs.push_back({id, conflict->blocked_by});
-        return refs::DirectoryFileError(*conflict);
-      }
+    REPOTXN_ASSIGN_OR_RETURN(const auto conflict, refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
+    if (conflict) {
+      // Whoever goes on without this ref relies on what stood in its way.
+      changes_->reads.refs.push_back({id, conflict->blocked_by});
+      return refs::DirectoryFileError(*conflict);
     }
   }
-  std::optional<refs::RefUpdate> peeled;
-  if (checked != update.value) peeled.emplace(update).value = std::move(checked);
-  REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(peeled ? *peeled : update, lookup));
+  REPOTXN_RETURN_IF_ERROR(repository->refs.StageAt(target, *before, update.expected, checked));
   if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
   if (is_created) {
-    repository->absent.erase(written.text());
-    repository->present.insert(written.text());
+    repository->absent.erase(target.text());
+    repository->present.insert(target.text());
   } else if (is_absent) {
-    if (repository->present.erase(written.text()) > 0) {
-      if (const auto before = lookup(written); before.ok() && before->is_absent()) {
-        DeclareBlockersRead(changes_.get(), id, written.text());
+    if (repository->present.erase(target.text()) > 0) {
+      if (const auto first = lookup(target); first.ok() && first->is_absent()) {
+        DeclareBlockersRead(changes_.get(), id, target.text());
       }
     }
-    repository->absent.insert(written.text());
+    repository->absent.insert(target.text());
   }
   return absl::OkStatus();
 }

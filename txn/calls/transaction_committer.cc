@@ -118,6 +118,9 @@ void TransactionCommitter::PrepareToDetach(StagedChanges* changes, Cleanup clean
     packs.clear();
     CleanUp(cleanup, result);
     outcomes_->live()->Leave(cleanup.id, result.outcome == CommitOutcome::kUnknown);
+    // This function may be destroyed much later.
+    cleanup.payload.reset();
+    open.clear();
   };
 }
 
@@ -177,7 +180,8 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   cleanup->file_bytes = LargeFileBytes(*manifest);
   const wal::FormatLevel level = wal::FormatLevelOf(*manifest);
   const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
-  *manifest = {};  // It can be large, and the commit may have to wait.
+  // It can be large, and the commit may have to wait.
+  manifest = absl::CancelledError();
   for (const wal::CreateRepository& operation : commit->effects.created)
     cleanup->created.push_back(operation.id);
   cleanup->manifest_bytes = commit->prepared.body_payload.size;

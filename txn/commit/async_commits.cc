@@ -45,8 +45,10 @@ void AsyncCommits::Enter(const storage::WaitLimit& limit) {
 }
 
 void AsyncCommits::Submit(std::unique_ptr<PendingCommit> commit, Callback done) {
-  commit->report = [this, done = std::move(done)](const CommitResult& result) mutable {
-    Complete(std::move(done), result);
+  commit->report = std::move(done);
+  commit->hand_back = [this](std::unique_ptr<PendingCommit> ended, const CommitResult& result) {
+    Callback report = std::move(ended->report);
+    Enqueue({std::move(report), result, std::move(ended)});
   };
   committer_->Detach(std::move(commit));
   // A writer counts itself idle before it looks for entries, so one of the two sees the other.
@@ -56,8 +58,12 @@ void AsyncCommits::Submit(std::unique_ptr<PendingCommit> commit, Callback done) 
 }
 
 void AsyncCommits::Complete(Callback done, const CommitResult& result) {
+  Enqueue({std::move(done), result, nullptr});
+}
+
+void AsyncCommits::Enqueue(Completion&& completion) {
   const storage::MutexLock lock(&mutex_);
-  due_.push_back({std::move(done), result});
+  due_.push_back(std::move(completion));
   due_count_.fetch_add(1);
   if (due_.size() == 1) (options_.has_threads ? callback_due_ : changed_).SignalAll();
 }
@@ -102,6 +108,9 @@ void AsyncCommits::RunBatch() {
   mutex_.Unlock();
   const auto count = static_cast<int64_t>(batch_.size());
   for (Completion& completion : batch_) {
+    // A callback often begins the next transaction, which then finds this memory in the thread's
+    // cache. Freeing it on a writer would contend for the allocator's lock.
+    completion.commit.reset();
     // What the callback captured is destroyed before the next one runs.
     Call(std::exchange(completion.done, nullptr), completion.result);
   }

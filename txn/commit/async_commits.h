@@ -66,8 +66,10 @@ class AsyncCommits {
   struct Completion {
     Callback done;
     CommitResult result;
+    std::unique_ptr<PendingCommit> commit;
   };
 
+  void Enqueue(Completion&& completion);
   bool IsInCallback() const { return runner_.load() == std::this_thread::get_id(); }
   void StartThreads() ABSL_LOCKS_EXCLUDED(mutex_);
   void WriterLoop() ABSL_LOCKS_EXCLUDED(writer_mutex_);

@@ -153,7 +153,7 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
                                              const locks::DeclaredReads& reads,
                                              std::shared_ptr<TransactionPayload>* payload,
                                              PendingCommit* commit) {
-  if (absl::Status valid = ValidateManifest(manifest); !valid.ok()) {
+  if (absl::Status valid = ValidateOwnManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
   auto prepared = wal::PrepareEntry(manifest);

@@ -375,6 +375,13 @@ void Committer::Settle(std::unique_ptr<PendingCommit> commit) {
       is_durable ? AwaitPublished(commit.get()) : NotDurable(*commit, appended, std::move(why));
   if (result.committed() && commit->begun_at) commit_times_.Add(clock_->Monotonic() - *commit->begun_at);
   if (commit->settle) commit->settle(result);
+  if (const auto hand_back = std::move(commit->hand_back)) {
+    for (PendingCommit::Part& part : commit->parts) part.pin.reset();
+    commit->object_uses.clear();
+    commit->watched.clear();
+    Leave();
+    return hand_back(std::move(commit), result);
+  }
   const std::function<void(const CommitResult&)> report = std::move(commit->report);
   commit.reset();
   Leave();

@@ -28,25 +28,13 @@ class EmptyCommits {
   absl::Status Flush(storage::MetadataStore& metadata, size_t count_min, absl::Time now);
   // Ids written so far.
   uint64_t flushed() const;
-
-  struct Expired {
-    storage::MetadataBatch deletions;
-    TransactionId next;
-    bool has_more = false;
-  };
-  // Finds rows written before `oldest` among the next `rows_max`. Once they are deleted, pass
-  // `next` to NoteDeleted(). One caller at a time.
-  absl::StatusOr<Expired> FindExpired(storage::MetadataStore& metadata, absl::Time oldest,
-                                      int rows_max);
-  void NoteDeleted(const TransactionId& next);
+  // Returns the lowest id that was written since the last call.
+  std::optional<TransactionId> TakeLowestWritten();
 
  private:
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   absl::flat_hash_set<TransactionId> buffered_ ABSL_GUARDED_BY(mutex_);
   uint64_t flushed_ ABSL_GUARDED_BY(mutex_) = 0;
-  // Where FindExpired() continues, so that it passes each row and tombstone once.
-  TransactionId expired_below_ ABSL_GUARDED_BY(mutex_);
-  // The lowest id written since FindExpired() last began.
   std::optional<TransactionId> lowest_flushed_ ABSL_GUARDED_BY(mutex_);
 };
 

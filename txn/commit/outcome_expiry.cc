@@ -3,10 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
+#include "txn/format/transaction_id.h"
+#include "txn/state/recent_outcomes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -14,6 +17,24 @@ namespace {
 constexpr uint64_t kExpiryBatchesMin = 8;
 constexpr absl::Duration kExpiryPause = absl::Seconds(1);
 constexpr absl::Duration kOutcomeClockSkewMax = absl::Hours(1);
+
+// Shows `take` the rows in [begin, end) until it returns false. Returns whether it took them all.
+absl::StatusOr<bool> TakeOutcomeRows(
+    storage::MetadataStore& metadata, absl::string_view begin, absl::string_view end,
+    absl::FunctionRef<bool(absl::string_view, wal::Lsn, const OutcomeRow&)> take) {
+  const auto decode = [&](absl::string_view key, absl::string_view value) -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(const auto split, SplitVersion(value));
+    REPOTXN_ASSIGN_OR_RETURN(const OutcomeRow row, DecodeOutcomeRow(split.second));
+    return take(key, split.first, row);
+  };
+  absl::StatusOr<bool> took_all = true;
+  const auto visit = [&](absl::string_view key, absl::string_view value) {
+    took_all = decode(key, value);
+    return took_all.value_or(false);
+  };
+  REPOTXN_RETURN_IF_ERROR(metadata.Scan(begin, end, visit));
+  return took_all;
+}
 
 }  // namespace
 
@@ -52,14 +73,14 @@ absl::Status OutcomeExpiry::Expire(wal::Lsn materialized) {
       std::max(outcomes_seen_, materialized.value() + empty_commits_->flushed());
   const uint64_t batches = kExpiryBatchesMin + 2 * (outcomes - outcomes_seen_) / kBatchOutcomes;
   outcomes_seen_ = outcomes;
-  bool more_logged = true, more_empty = true;
+  bool more_logged = true, more_by_id = true;
   for (uint64_t i = 0; more_logged && i < batches; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(more_logged, ExpireLogged(materialized, now));
   }
-  for (uint64_t i = 0; more_empty && i < batches; ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(more_empty, ExpireEmpty(now));
+  for (uint64_t i = 0; more_by_id && i < batches; ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(more_by_id, ExpireById(now));
   }
-  if (more_logged || more_empty) due_at_ = clock_->Monotonic();
+  if (more_logged || more_by_id) due_at_ = clock_->Monotonic();
   return absl::OkStatus();
 }
 
@@ -70,46 +91,58 @@ absl::StatusOr<bool> OutcomeExpiry::ExpireLogged(wal::Lsn materialized, absl::Ti
   storage::MetadataBatch batch;
   RowSpace::RowVersions requests;
   int rows = 0;
-  const auto take = [&](absl::string_view key, absl::string_view value) -> absl::StatusOr<bool> {
-    REPOTXN_ASSIGN_OR_RETURN(const auto split, SplitVersion(value));
-    REPOTXN_ASSIGN_OR_RETURN(const OutcomeRow row, DecodeOutcomeRow(split.second));
-    cursor.next = split.first;
+  const auto take = [&](absl::string_view key, wal::Lsn lsn, const OutcomeRow& row) {
+    cursor.next = lsn;
     if (rows == kBatchOutcomes) return false;
     if (row.created_at > now + kOutcomeClockSkewMax) {
-      cursor.first_skipped = std::min(cursor.first_skipped, split.first);
+      cursor.first_skipped = std::min(cursor.first_skipped, lsn);
       cursor.earliest_skipped = std::min(cursor.earliest_skipped, row.created_at);
     } else if (row.created_at >= oldest) {
       return false;
     } else {
       batch.Delete(key);
-      batch.Delete(TransactionKey(row.transaction_id));
-      if (!row.request_id.empty()) requests.emplace_back(RequestKey(row.request_id), split.first);
+      if (!ExpiresById(row)) batch.Delete(TransactionKey(row.transaction_id));
+      if (!row.request_id.empty()) requests.emplace_back(RequestKey(row.request_id), lsn);
     }
     ++rows;
     return true;
   };
-  absl::StatusOr<bool> took_all = true;
-  const auto visit = [&](absl::string_view key, absl::string_view value) {
-    took_all = take(key, value);
-    return took_all.value_or(false);
-  };
   // Not beyond `materialized`: after recovery those rows are written once more, behind the cursor.
-  REPOTXN_RETURN_IF_ERROR(
-      metadata_->Scan(OutcomeKey(cursor.next), OutcomeKey(materialized.Next()), visit));
-  REPOTXN_RETURN_IF_ERROR(took_all.status());
-  if (*took_all) cursor.next = materialized.Next();
+  REPOTXN_ASSIGN_OR_RETURN(
+      const bool took_all,
+      TakeOutcomeRows(*metadata_, OutcomeKey(cursor.next), OutcomeKey(materialized.Next()), take));
+  if (took_all) cursor.next = materialized.Next();
   REPOTXN_RETURN_IF_ERROR(Delete(std::move(batch), requests, oldest));
   cursor_ = cursor;
   return rows == kBatchOutcomes;
 }
 
-absl::StatusOr<bool> OutcomeExpiry::ExpireEmpty(absl::Time now) {
+absl::StatusOr<bool> OutcomeExpiry::ExpireById(absl::Time now) {
   const absl::Time oldest = now - retention_;
-  REPOTXN_ASSIGN_OR_RETURN(EmptyCommits::Expired expired,
-                           empty_commits_->FindExpired(*metadata_, oldest, kBatchOutcomes));
-  REPOTXN_RETURN_IF_ERROR(Delete(std::move(expired.deletions), {}, oldest));
-  empty_commits_->NoteDeleted(expired.next);
-  return expired.has_more;
+  // Recovery, a follower that is behind, or a clock that was set back writes behind the cursor.
+  next_id_ = std::min({next_id_, empty_commits_->TakeLowestWritten().value_or(next_id_),
+                       rows_->outcomes()->TakeLowestWritten().value_or(next_id_)});
+  TransactionId end = LowestIdDrawnAt(std::max(oldest, absl::UnixEpoch()));
+  if (end <= next_id_) return false;
+  storage::MetadataBatch batch;
+  int rows = 0;
+  const auto take = [&](absl::string_view key, wal::Lsn lsn, const OutcomeRow& row) {
+    // A commit without changes has no LSN. If its time is far ahead, it must not hold up the rest.
+    const bool is_mine =
+        lsn == wal::Lsn::Zero() ? row.created_at <= now + kOutcomeClockSkewMax : ExpiresById(row);
+    if (rows == kBatchOutcomes || (is_mine && row.created_at >= oldest)) {
+      end = row.transaction_id;
+      return false;
+    }
+    if (is_mine) batch.Delete(key);
+    ++rows;
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(
+      TakeOutcomeRows(*metadata_, TransactionKey(next_id_), TransactionKey(end), take).status());
+  REPOTXN_RETURN_IF_ERROR(Delete(std::move(batch), {}, oldest));
+  next_id_ = end;
+  return rows == kBatchOutcomes;
 }
 
 absl::Status OutcomeExpiry::Delete(storage::MetadataBatch batch,

@@ -1,7 +1,9 @@
 // Deletes the outcome rows that are older than the retention time. Private to txn/.
 //
-// Rows are deleted in LSN order from a cursor, so a call never passes the tombstones of an earlier
-// one. Writes are not synced: after a crash the rows are deleted again. Errors are those of the
+// Most rows are deleted in the order of their ids, and the others in LSN order. Each order has a
+// cursor, so a call never passes the tombstones of an earlier one.
+//
+// Writes are not synced: after a crash the rows are deleted again. Errors are those of the
 // metadata store, and kDataLoss for a malformed row; the next call repeats the failed batch.
 //
 // Thread-safe.
@@ -66,7 +68,7 @@ class OutcomeExpiry {
   // Each deletes one batch and returns whether more may have expired.
   absl::StatusOr<bool> ExpireLogged(wal::Lsn materialized, absl::Time now)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<bool> ExpireEmpty(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<bool> ExpireById(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Delete(storage::MetadataBatch batch, const RowSpace::RowVersions& requests,
                       absl::Time oldest) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -80,6 +82,7 @@ class OutcomeExpiry {
 
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   Cursor cursor_ ABSL_GUARDED_BY(mutex_);
+  TransactionId next_id_ ABSL_GUARDED_BY(mutex_);
   uint64_t outcomes_seen_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Duration due_at_ ABSL_GUARDED_BY(mutex_);  // monotonic
 };

@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "storage/status_macros.h"
 #include "txn/format/bundle.h"
+#include "wal/format/byte_order.h"
 
 namespace repotxn::txn {
 namespace {
@@ -35,7 +36,11 @@ bool TakeField(absl::string_view* value, std::string* field) {
 
 std::string RepositoryKey(const RepositoryId& id) { return absl::StrCat("r/", id.bytes()); }
 std::string PathKey(absl::string_view path) { return absl::StrCat("p/", path); }
-std::string TransactionKey(const TransactionId& id) { return absl::StrCat("t/", id.bytes()); }
+std::string TransactionKey(const TransactionId& id) {
+  char key[2 + TransactionId::kBytes] = "t/";
+  id.bytes().copy(key + 2, TransactionId::kBytes);
+  return std::string(key, sizeof(key));
+}
 std::string RequestKey(absl::string_view request_id) { return absl::StrCat("q/", request_id); }
 std::string OutcomeKey(wal::Lsn lsn) { return absl::StrCat("o/", BigEndian(lsn.value())); }
 
@@ -126,9 +131,18 @@ absl::StatusOr<RequestRow> DecodeRequestRow(absl::string_view value) {
   return RequestRow{*id};
 }
 
-std::string Encode(const OutcomeRow& row) {
-  return absl::StrCat(absl::ToUnixNanos(row.created_at), absl::string_view("\0", 1), row.transaction_id.bytes(),
-                      row.request_id);
+std::string Encode(const OutcomeRow& row) { return EncodeWithVersion(wal::Lsn::Zero(), row).substr(8); }
+
+std::string EncodeWithVersion(wal::Lsn lsn, const OutcomeRow& row) {
+  constexpr size_t kDigitsMax = 20;
+  char head[8 + kDigitsMax + 1 + TransactionId::kBytes];
+  wal::StoreLittle(lsn.value(), 8, head);
+  char* end = head + 8 + absl::AlphaNum(absl::ToUnixNanos(row.created_at)).Piece().copy(head + 8, kDigitsMax);
+  *end++ = '\0';
+  end += row.transaction_id.bytes().copy(end, TransactionId::kBytes);
+  std::string stored(head, end);
+  if (!row.request_id.empty()) stored += row.request_id;
+  return stored;
 }
 
 absl::StatusOr<OutcomeRow> DecodeOutcomeRow(absl::string_view value) {
@@ -260,15 +274,8 @@ class CatalogueBuilder {
   }
 
   void Put(std::string key, std::string value) { changes_[std::move(key)] = std::move(value); }
-  // The changes and the outcome row, which for most entries is the only one, sorted by key.
-  KeyChanges Finish(std::string outcome_key, std::string outcome) {
-    KeyChanges all;
-    all.reserve(changes_.size() + 1);
-    for (auto& [key, value] : changes_) all.emplace_back(key, std::move(value));
-    const auto place = std::partition_point(all.begin(), all.end(), [&](const auto& row) { return row.first < outcome_key; });
-    all.emplace(place, std::move(outcome_key), std::move(outcome));
-    return all;
-  }
+  // The changes, sorted by key.
+  KeyChanges Finish() { return {std::make_move_iterator(changes_.begin()), std::make_move_iterator(changes_.end())}; }
 
  private:
   void Erase(std::string key) { changes_[std::move(key)] = std::nullopt; }
@@ -300,7 +307,7 @@ class CatalogueBuilder {
 
 }  // namespace
 
-KeyChanges CatalogueChanges(const wal::Manifest& manifest) {
+KeyChanges ChangesBesideOutcome(const wal::Manifest& manifest) {
   CatalogueBuilder builder(manifest.created_at);
   for (const wal::Operation& operation : manifest.operations) builder.GiveUp(operation);
   for (const wal::Operation& operation : manifest.operations) builder.Take(operation);
@@ -309,8 +316,18 @@ KeyChanges CatalogueChanges(const wal::Manifest& manifest) {
     if (!manifest.note.fences_request) row.committed = manifest.transaction_id;
     builder.Put(RequestKey(manifest.request_id), Encode(row));
   }
-  return builder.Finish(TransactionKey(manifest.transaction_id),
-                        Encode(OutcomeRow{manifest.created_at, manifest.transaction_id, manifest.request_id}));
+  return builder.Finish();
+}
+
+OutcomeRow OutcomeRowOf(const wal::Manifest& manifest) {
+  return {manifest.created_at, manifest.transaction_id, manifest.request_id};
+}
+
+KeyChanges CatalogueChanges(const wal::Manifest& manifest) {
+  KeyChanges all = ChangesBesideOutcome(manifest);
+  // Its key sorts after those of all other rows.
+  all.emplace_back(TransactionKey(manifest.transaction_id), Encode(OutcomeRowOf(manifest)));
+  return all;
 }
 
 }  // namespace repotxn::txn

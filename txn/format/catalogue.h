@@ -14,7 +14,8 @@
 //   p/<path>                  "R<repository id>" a repository, "G" a group
 //   t/<transaction id>        an outcome row: committed; the LSN prefix says where. Zero: txn/commit/empty_commits.h
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused
-//   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten
+//   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten. Optional
+//                             where the id tells the time (txn/state/recent_outcomes.h)
 //   h/...                     the ref history, without the LSN prefix (txn/history/history_row.h)
 //   i/...                     the inventories (txn/state/inventory_table.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
@@ -131,12 +132,16 @@ absl::StatusOr<RemovedRow> DecodeRemovedKey(absl::string_view key);
 
 // A value with the LSN of its last change, as it stands in the metadata store.
 std::string WithVersion(wal::Lsn lsn, absl::string_view value);
+std::string EncodeWithVersion(wal::Lsn lsn, const OutcomeRow& row);
 absl::StatusOr<std::pair<wal::Lsn, std::string>> SplitVersion(absl::string_view stored);
 
 // Row changes of an entry: key and new value (nullopt: removed), each key once. What is given up comes before what is
 // taken, so that two repositories may swap their paths in one entry.
 using KeyChanges = std::vector<std::pair<std::string, std::optional<std::string>>>;
 KeyChanges CatalogueChanges(const wal::Manifest& manifest);
+// The same in two parts. Most entries have only the second.
+KeyChanges ChangesBesideOutcome(const wal::Manifest& manifest);
+OutcomeRow OutcomeRowOf(const wal::Manifest& manifest);
 
 }  // namespace repotxn::txn
 

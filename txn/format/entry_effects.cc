@@ -151,6 +151,25 @@ struct OperationValidator {
   }
 };
 
+absl::Status ValidateAllButRefs(const wal::Manifest& manifest) {
+  if (manifest.transaction_id.IsZero()) return Malformed("transaction id");
+  for (const wal::Operation& operation : manifest.operations) {
+    REPOTXN_RETURN_IF_ERROR(std::visit(OperationValidator{operation}, operation));
+  }
+  for (const wal::ObjectsRemoved& removed : manifest.note.objects_removed) {
+    if (removed.id.IsZero() || removed.oids.empty()) return Malformed("removed objects");
+    for (const std::string& oid : removed.oids) {
+      if (!ObjectId::FromBytes(oid).ok()) return Malformed("id of a removed object");
+    }
+  }
+  RepositoryId previous;
+  for (const wal::RefFormatChange& change : manifest.note.ref_formats) {
+    if (!(previous < change.id) || !CheckIsRefFormat(change.format).ok()) return Malformed("change of a ref format");
+    previous = change.id;
+  }
+  return manifest.note.inventories.empty() ? absl::OkStatus() : ValidateInventories(manifest);
+}
+
 class EffectsBuilder {
  public:
   RepositoryEffects& Of(const RepositoryId& id) {
@@ -270,23 +289,17 @@ absl::Status CheckAdoptable(absl::string_view source) {
 }
 
 absl::Status ValidateManifest(const wal::Manifest& manifest) {
-  if (manifest.transaction_id.IsZero()) return Malformed("transaction id");
-  for (const wal::Operation& operation : manifest.operations) {
-    REPOTXN_RETURN_IF_ERROR(std::visit(OperationValidator{operation}, operation));
-  }
-  for (const wal::ObjectsRemoved& removed : manifest.note.objects_removed) {
-    if (removed.id.IsZero() || removed.oids.empty()) return Malformed("removed objects");
-    for (const std::string& oid : removed.oids) {
-      if (!ObjectId::FromBytes(oid).ok()) return Malformed("id of a removed object");
-    }
-  }
-  RepositoryId previous;
-  for (const wal::RefFormatChange& change : manifest.note.ref_formats) {
-    if (!(previous < change.id) || !CheckIsRefFormat(change.format).ok()) return Malformed("change of a ref format");
-    previous = change.id;
-  }
-  if (!manifest.note.inventories.empty()) REPOTXN_RETURN_IF_ERROR(ValidateInventories(manifest));
+  REPOTXN_RETURN_IF_ERROR(ValidateAllButRefs(manifest));
   return refs::VerifyRefOperations(manifest);
+}
+
+absl::Status ValidateOwnManifest(const wal::Manifest& manifest) {
+  REPOTXN_RETURN_IF_ERROR(ValidateAllButRefs(manifest));
+  // A file operation that has strayed below refs/ would make the entry unreadable. A sole operation is the derived one.
+  if (manifest.operations.size() != 1 || manifest.note.ref_changes.empty()) return refs::VerifyRefOperations(manifest);
+  REPOTXN_RETURN_IF_ERROR(refs::VerifyRefNote(manifest.note));
+  REPOTXN_DCHECK(refs::VerifyRefOperations(manifest).ok());
+  return absl::OkStatus();
 }
 
 absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
@@ -325,7 +338,8 @@ absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& rea
   REPOTXN_RETURN_IF_ERROR(AddRefEffects(manifest, &builder));
   for (const wal::RefFormatChange& change : manifest.note.ref_formats) builder.Of(change.id).ref_format = change.format;
   effects->repositories = builder.Take();
-  effects->keys = CatalogueChanges(manifest);
+  effects->keys = ChangesBesideOutcome(manifest);
+  effects->outcome = OutcomeRowOf(manifest);
   effects->inventories = InventoryChanges(manifest);
   return absl::OkStatus();
 }

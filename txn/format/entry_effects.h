@@ -85,6 +85,7 @@ struct EntryEffects {
   std::string history = {};
   std::vector<InventoryChange> inventories = {};  // sorted by id
   bool has_undeletion = false;
+  std::optional<OutcomeRow> outcome = std::nullopt;  // Its row is not among `keys`.
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();
@@ -94,6 +95,8 @@ struct EntryEffects {
 // Whole validation of a manifest before its first effect: every name, path, mode, id and value; operations that are
 // specified but not applied by this version are kUnimplemented, everything else that is wrong is kDataLoss.
 absl::Status ValidateManifest(const wal::Manifest& manifest);
+// The same for one whose ref operations this process has just derived from its note.
+absl::Status ValidateOwnManifest(const wal::Manifest& manifest);
 
 // Gives the content of a file that does not stand in its operation (above the inline bound).
 using ContentReader = std::function<absl::StatusOr<std::shared_ptr<const std::string>>(const wal::PutFile&)>;

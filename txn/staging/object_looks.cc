@@ -169,7 +169,7 @@ absl::Status ObjectLooks::TakeFirst() {
       if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != state_->unlinks())) must_prove_ = true;
     }
   }
-  std::sort(used.begin(), used.end());
+  if (used.size() > 1) std::sort(used.begin(), used.end());
   used.erase(std::unique(used.begin(), used.end()), used.end());
   for (const RepositoryId& id : used) {
     std::shared_ptr<RepositoryState> live;

@@ -17,6 +17,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/not_found.h"
+#include "txn/state/recent_outcomes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -264,7 +265,8 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   if (entry_observer_) entry_observer_(effects, lsn);
   // Before the rows go, so that WasPurgedAfter() looks at them.
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
-  int64_t bytes = rows_->Publish(std::move(effects.keys), lsn);
+  int64_t bytes = effects.keys.empty() ? 0 : rows_->Publish(std::move(effects.keys), lsn);
+  if (effects.outcome) bytes += rows_->outcomes()->Add(*std::move(effects.outcome), lsn);
   if (effects.has_undeletion) inventories_.NoteMissing();
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});

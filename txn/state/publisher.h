@@ -97,6 +97,8 @@ struct PendingCommit {
   absl::Duration detached_at;
   // A thread has taken on step 4. Guarded by the committer's detached_mutex_.
   bool is_being_advanced = false;
+  // If set, it is called in place of `report`, and gets the commit, which by then holds nothing but memory.
+  std::function<void(std::unique_ptr<PendingCommit>, const CommitResult&)> hand_back;
 };
 
 class Publisher {

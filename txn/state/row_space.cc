@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/state/recent_outcomes.h"
 
 namespace repotxn::txn {
 
@@ -20,6 +21,9 @@ bool IsRemembered(absl::string_view key, const std::optional<Row>& row, size_t v
 }
 
 }  // namespace
+
+RowSpace::RowSpace(storage::MetadataStore* metadata) : metadata_(metadata), outcomes_(std::make_unique<RecentOutcomes>()) {}
+RowSpace::~RowSpace() = default;
 
 absl::StatusOr<std::optional<Row>> RowSpace::GetStored(absl::string_view key) {
   stored_reads_.fetch_add(1, std::memory_order_relaxed);
@@ -38,6 +42,10 @@ bool RowSpace::ChangedSince(absl::string_view key, wal::Lsn at) const {
 }
 
 absl::StatusOr<std::optional<Row>> RowSpace::Get(absl::string_view key, wal::Lsn at) {
+  if (absl::StartsWith(key, "t/")) {
+    const auto recent = outcomes_->Find(TransactionId::FromBytes(key.substr(2)).value_or(TransactionId()));
+    if (recent && recent->lsn <= at) return std::optional<Row>(Row{std::string(key), recent->lsn, Encode(recent->row)});
+  }
   bool found = false;
   std::optional<Row> row;
   const auto find_version = [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
@@ -192,28 +200,23 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
             [](const auto& a, const auto& b) { return a.first < b.first; });
   for (const auto& [key, version] : dirty) REPOTXN_RETURN_IF_ERROR(on_row(key, version.state.value));
   storage::MetadataBatch batch;
-  std::vector<std::pair<wal::Lsn, std::string>> outcomes;
-  outcomes.reserve(dirty.size());
   for (const auto& [key, version] : dirty) {
-    if (!version.state.value) {
+    if (version.state.value) {
+      batch.Add({.key = key, .value = WithVersion(version.lsn, *version.state.value)});
+    } else {
       batch.Delete(key);
-      continue;
     }
-    std::string value = WithVersion(version.lsn, *version.state.value);
-    batch.Put(key, value);
-    if (absl::StartsWith(key, "t/")) outcomes.emplace_back(version.lsn, std::move(value));
   }
-  // In the order of their keys each row is inserted beside the one before, without a search from the top.
-  std::sort(outcomes.begin(), outcomes.end(), [](const auto& a, const auto& b) { return a.first < b.first; });
-  for (const auto& [lsn, value] : outcomes) batch.Put(OutcomeKey(lsn), value);
+  const size_t outcomes = outcomes_->AddRowsTo(target, &batch);
   if (!batch.empty()) {
     const storage::MutexLock write(&write_mutex_);
     REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
   }
+  outcomes_->NoteWritten(outcomes);
   const storage::MutexLock lock(&mutex_);
   for (const auto& [key, version] : dirty) {
     rows_.Materialized(key, target, oldest);
-    if (!absl::StartsWith(key, "t/")) stored_.Erase(key);  // outcomes are never cached
+    stored_.Erase(key);
   }
   if (!dirty.empty()) ++rounds_;
   rows_.TrimClean(oldest);
@@ -232,12 +235,12 @@ int64_t RowSpace::DropReplacedVersions() {
 
 int64_t RowSpace::dirty_bytes() const {
   const storage::MutexLock lock(&mutex_);
-  return rows_.dirty_bytes();
+  return rows_.dirty_bytes() + outcomes_->bytes();
 }
 
 int64_t RowSpace::bytes() const {
   const storage::MutexLock lock(&mutex_);
-  return rows_.bytes();
+  return rows_.bytes() + outcomes_->bytes();
 }
 
 }  // namespace repotxn::txn

@@ -18,6 +18,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -35,6 +36,8 @@
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
+
+class RecentOutcomes;
 
 // Value of a row; nullopt: absent.
 struct RowState {
@@ -54,7 +57,8 @@ struct Row {
 class RowSpace {
  public:
   // `metadata` must outlive the space.
-  explicit RowSpace(storage::MetadataStore* metadata) : metadata_(metadata) {}
+  explicit RowSpace(storage::MetadataStore* metadata);
+  ~RowSpace();
 
   // The row at snapshot `at`; nullopt when absent there. Errors: those of the metadata store, kDataLoss.
   absl::StatusOr<std::optional<Row>> Get(absl::string_view key, wal::Lsn at) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -76,6 +80,8 @@ class RowSpace {
   absl::Status DeleteOutcomes(storage::MetadataBatch batch, const RowVersions& if_unchanged);
 
   int64_t Publish(KeyChanges changes, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The outcomes of entries are published here. Get() and Materialize() include them, but Scan() does not.
+  RecentOutcomes* outcomes() { return outcomes_.get(); }
 
   // Writes every row as of `target` into the metadata store, not synced, after calling `on_row` for each with its value
   // (nullopt: removed). One caller at a time (the materializer).
@@ -101,6 +107,7 @@ class RowSpace {
   static constexpr size_t kCachedRowBytes = 1024;
 
   storage::MetadataStore* const metadata_;
+  const std::unique_ptr<RecentOutcomes> outcomes_;
   storage::Mutex write_mutex_{storage::MutexRank::kMaterializer};  // held around writes to metadata_
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   VersionTable<RowState> rows_ ABSL_GUARDED_BY(mutex_);

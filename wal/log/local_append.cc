@@ -136,7 +136,9 @@ absl::Status LocalReplicator::WritePart(absl::Span<const SealedEntry> entries) {
   group.durable_before = written_.lsn;
   group.known_committed = written_.lsn;
   group.ordinal = ordinal_ + 1;
-  std::string bytes = header_pending_ ? EncodeSegmentHeader(current_) : std::string();
+  std::string& bytes = part_bytes_;
+  bytes.clear();
+  if (header_pending_) bytes = EncodeSegmentHeader(current_);
   const int64_t offset = header_pending_ ? 0 : end_offset_;
   int64_t group_bytes = kGroupRecordBytes;
   for (const SealedEntry& entry : entries) group_bytes += RecordBytesOf(entry);
@@ -146,6 +148,8 @@ absl::Status LocalReplicator::WritePart(absl::Span<const SealedEntry> entries) {
   REPOTXN_DCHECK(end_offset_ + group_bytes <= file_bytes_);
   REPOTXN_DCHECK(offset + static_cast<int64_t>(bytes.size()) == end_offset_ + group_bytes);
   REPOTXN_RETURN_IF_ERROR(file_->WriteAt(offset, absl::string_view(bytes.data(), bytes.size())));
+  constexpr size_t kKeptBytesMax = 1 << 20;
+  if (bytes.capacity() > kKeptBytesMax) std::string().swap(bytes);
   header_pending_ = false;
   end_offset_ += group_bytes;
   ordinal_ = group.ordinal;

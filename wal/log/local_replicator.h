@@ -210,6 +210,7 @@ class LocalReplicator : public Replicator {
   uint64_t ordinal_ = 0;         // of the newest group in the current segment
   bool header_pending_ = false;  // the current segment's header goes out with its first group
   LogPosition written_;          // newest entry whose sync succeeded
+  std::string part_bytes_;       // kept so that a group allocates nothing
 };
 
 }  // namespace repotxn::wal

@@ -14,6 +14,7 @@
 #include "txn/commit/outcome_expiry.h"
 #include "txn/commit/partition.h"
 #include "txn/format/transaction_id.h"
+#include "txn/state/recent_outcomes.h"
 #include "txn/state/repository_table.h"
 
 REPOTXN_LABEL("*", kThreads);
@@ -107,6 +108,31 @@ TEST_F(OutcomeExpiryTest, KeepsUpAndPassesATombstoneAtMostOnce) {
   }
   EXPECT_LE(metadata_.tombstones_passed, kCommits);
   EXPECT_EQ(metadata_.Rows("t/"), 5);
+}
+
+TEST_F(OutcomeExpiryTest, KeepsEachOutcomeForTheRetentionWhateverItsIdSays) {
+  const auto publish = [&](absl::Duration id_ahead, absl::Duration age = {}) {
+    const absl::Time time = clock_.Now() - age;
+    const TransactionId id = txn::DrawTransactionId(random_, time + id_ahead);
+    lsn_ = lsn_.Next();
+    rows_.outcomes()->Add({time, id, ""}, lsn_);
+    EXPECT_EQ(rows_.Get(txn::TransactionKey(id), lsn_)->value().version, lsn_);
+    EXPECT_FALSE(*rows_.Get(txn::TransactionKey(id), wal::Lsn(lsn_.value() - 1)));
+  };
+  for (const int hours : {0, -5, 0, 5, 0, 0}) publish(absl::Hours(hours));
+  ASSERT_THAT(rows_.Materialize(lsn_, lsn_, nullptr), IsOk());
+  EXPECT_EQ(rows_.bytes(), 0);
+  EXPECT_EQ(metadata_.Rows("o/"), 3);
+  ASSERT_THAT(ExpireAfter(kRetention), IsOk());
+  EXPECT_EQ(metadata_.Rows("t/"), 6);
+  ASSERT_THAT(ExpireAfter(absl::Seconds(1)), IsOk());
+  EXPECT_EQ(metadata_.Rows("o/") + metadata_.Rows("t/"), 0);
+
+  // A follower that was away applies entries from before the cursor.
+  for (int n = 0; n < 3; ++n) publish({}, absl::Hours(9));
+  ASSERT_THAT(rows_.Materialize(lsn_, lsn_, nullptr), IsOk());
+  ASSERT_THAT(ExpireAfter(absl::Seconds(1)), IsOk());
+  EXPECT_EQ(metadata_.Rows("o/") + metadata_.Rows("t/"), 0);
 }
 
 TEST_F(OutcomeExpiryTest, RepeatsAFailedBatch) {
