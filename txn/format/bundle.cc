@@ -201,6 +201,14 @@ std::string RetiredKey(const RepositoryId& id, absl::string_view object) {
   return absl::StrCat(kRetiredKeys, id.bytes(), object);
 }
 
+std::string SharerKey(const RepositoryId& id, absl::string_view object) {
+  return absl::StrCat(SharerKeys(object), id.bytes());
+}
+
+std::string SharerKeys(absl::string_view object) {
+  return absl::StrCat(wal::kSharerKeyPrefix, object, "/");
+}
+
 std::string RowOfBucketKey(absl::string_view key) {
   REPOTXN_DCHECK(absl::StartsWith(key, wal::kBucketKeyPrefix));
   return KeyOfKeySpace(wal::kNameSpacePartition, key);
@@ -214,6 +222,11 @@ bool IsBucketRow(absl::string_view row) {
 std::optional<std::pair<RepositoryId, std::string>> SplitBucketRow(absl::string_view row) {
   constexpr size_t kEnd = kBucketRowHeadBytes + RepositoryId::kBytes;
   if (!IsBucketRow(row) || row.size() < kEnd) return std::nullopt;
+  if (absl::ConsumePrefix(&row, RowOfBucketKey(wal::kSharerKeyPrefix))) {
+    const size_t id_at = row.size() - RepositoryId::kBytes;
+    return std::pair(*RepositoryId::FromBytes(row.substr(id_at)),
+                     std::string(absl::StripSuffix(row.substr(0, id_at), "/")));
+  }
   return std::pair(*RepositoryId::FromBytes(row.substr(kBucketRowHeadBytes, RepositoryId::kBytes)),
                    std::string(row.substr(kEnd)));
 }

@@ -12,7 +12,13 @@
 //
 //   ba                         the Attachment
 //   bu<repository id><stem>    a Bundle that was uploaded and read back
-//   bd<repository id><object>  a Retired object, which no later state will name
+//   bd<repository id><object>  an object that this repository has Retired
+//   bs<object>/<repository id> empty: this repository is a *sharer* of the object (format level 6)
+//
+// Repositories of one partition may name the same object for equal packs. Its *origin* is the one
+// in its name, and each other is a sharer for as long as it has a Bundle or a Retired for it. A new
+// Bundle is copied from one that is still recorded, and conflicts with its retirement. So once the
+// last is retired, no later state names the object.
 //
 // The entry that replaces a derived file also removes its record. Beside an evicted bundle's files
 // stands the *marker* <stem>.evicted, which holds the Bundle too.
@@ -101,10 +107,13 @@ inline constexpr absl::string_view kUploadedKeys = "bu";
 inline constexpr absl::string_view kRetiredKeys = "bd";
 std::string UploadedKey(const RepositoryId& id, absl::string_view stem);
 std::string RetiredKey(const RepositoryId& id, absl::string_view object);
+std::string SharerKey(const RepositoryId& id, absl::string_view object);
+// What the keys of all sharers of an object begin with.
+std::string SharerKeys(absl::string_view object);
 // The row of such a key in the metadata store.
 std::string RowOfBucketKey(absl::string_view key);
 bool IsBucketRow(absl::string_view row);
-// The repository and the rest of the row of an UploadedKey() or a RetiredKey().
+// The two arguments of the UploadedKey(), RetiredKey() or SharerKey() that has this row.
 std::optional<std::pair<RepositoryId, std::string>> SplitBucketRow(absl::string_view row);
 
 }  // namespace repotxn::txn

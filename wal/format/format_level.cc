@@ -22,6 +22,11 @@ struct OperationLevel {
   }
 };
 
+bool AddsSharer(const Operation& operation) {
+  const auto* const put = std::get_if<PutKey>(&operation);
+  return put != nullptr && absl::StartsWith(put->key, kSharerKeyPrefix);
+}
+
 }  // namespace
 
 FormatLevel FormatLevelOfPath(absl::string_view path) {
@@ -45,7 +50,8 @@ FormatLevel FormatLevelOf(RefFormat format) {
 FormatLevel FormatLevelOf(const Manifest& manifest) {
   // Such an entry has no other operations.
   if (!manifest.operations.empty() && IsBucketOperation(manifest.operations.front()))
-    return kBucketFormatLevel;
+    return std::ranges::any_of(manifest.operations, AddsSharer) ? kSharingFormatLevel
+                                                                : kBucketFormatLevel;
   if (!manifest.note.inventories.empty()) return kInventoryFormatLevel;
   FormatLevel level = manifest.note.ref_formats.empty() ? kBaseFormatLevel : kReftableFormatLevel;
   for (const Operation& operation : manifest.operations) {

@@ -29,10 +29,14 @@ inline constexpr FormatLevel kReftableFormatLevel = 3;
 inline constexpr FormatLevel kInventoryFormatLevel = 4;
 // Packs may be in a bucket instead of on the disk, and an entry may record that.
 inline constexpr FormatLevel kBucketFormatLevel = 5;
-inline constexpr FormatLevel kNewestFormatLevel = kBucketFormatLevel;
+// Several repositories may share one stored copy of a pack.
+inline constexpr FormatLevel kSharingFormatLevel = 6;
+inline constexpr FormatLevel kNewestFormatLevel = kSharingFormatLevel;
 
 // The logged keys that are records about a bucket (txn/format/bundle.h) begin like this.
 inline constexpr absl::string_view kBucketKeyPrefix = "b";
+// Those among them that need kSharingFormatLevel.
+inline constexpr absl::string_view kSharerKeyPrefix = "bs";
 bool IsBucketOperation(const Operation& operation);
 
 // The lowest level that can record the path of a repository or group.
