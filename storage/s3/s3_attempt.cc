@@ -41,7 +41,8 @@ std::string Base64Md5(absl::string_view bytes) {
 
 }  // namespace
 
-S3Attempt::S3Attempt(S3Client* client, CURLM* multi, const S3Request* request, S3Reply* reply)
+S3Attempt::S3Attempt(S3Client* client, CURLM* multi, const S3Request* request, S3Reply* reply,
+                     bool needs_new_connection)
     : client_(*client),
       multi_(multi),
       request_(*request),
@@ -51,6 +52,7 @@ S3Attempt::S3Attempt(S3Client* client, CURLM* multi, const S3Request* request, S
       easy_(curl_easy_init()) {
   REPOTXN_DCHECK(resumed_bytes_ == 0 || resumed_bytes_ < request_.size);
   ConfigureConnection();
+  if (needs_new_connection) Set(CURLOPT_FRESH_CONNECT, 1L);
   ConfigureRequest();
   if (!has_ended() && curl_multi_add_handle(multi_, easy_) != CURLM_OK) result_ = CURLE_FAILED_INIT;
 }

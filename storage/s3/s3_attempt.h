@@ -25,6 +25,7 @@ struct S3Request {
   // A request with a positive size is a download of that range.
   int64_t offset = 0;
   int64_t size = 0;
+  bool is_slow = false;  // The server may be silent for the whole patience while it works.
 
   bool is_download() const { return size > 0; }
 };
@@ -38,7 +39,8 @@ struct S3Reply {
 class S3Attempt {
  public:
   // Adds the transfer to `multi`, which the caller drives. All arguments must outlive the attempt.
-  S3Attempt(S3Client* client, CURLM* multi, const S3Request* request, S3Reply* reply);
+  S3Attempt(S3Client* client, CURLM* multi, const S3Request* request, S3Reply* reply,
+            bool needs_new_connection);
   ~S3Attempt();
   S3Attempt(const S3Attempt&) = delete;
   S3Attempt& operator=(const S3Attempt&) = delete;

@@ -95,6 +95,12 @@ S3Outcome JudgeS3Reply(int http_status, absl::string_view body, absl::string_vie
   if (http_status == 401 || http_status == 403) {
     return {absl::PermissionDeniedError(message), false, name};
   }
+  if (http_status == 307) {
+    // The request has reached the wrong server, and a new connection may reach the right one.
+    // Following the redirect would show the token and the data to a host that nobody configured.
+    return {absl::UnavailableError(message + " (redirects are not followed; check the endpoint)"),
+            /*is_transient=*/true, name, /*needs_new_connection=*/true};
+  }
   if (http_status == 507) return {absl::ResourceExhaustedError(message), false, name};
   const bool is_transient =
       http_status == 408 || http_status == 429 || (http_status >= 500 && http_status != 501);

@@ -18,6 +18,7 @@ struct S3Outcome {
   absl::Status status;  // With the codes of storage/bucket.h.
   bool is_transient = false;
   std::string code{};  // S3's name for the error, if it gave one.
+  bool needs_new_connection = false;
 };
 
 // Judges a whole reply that is not the content of an object. If `document` is not empty, a success

@@ -52,6 +52,7 @@ void S3Session::Add(S3Request request, std::string buffer) {
 }
 
 absl::Status S3Session::Step() {
+  if (cancel_.stop_requested()) LongCommand::NoteRequest(/*was_answered=*/false);
   REPOTXN_RETURN_IF_ERROR(CheckNotCancelled(cancel_));
   absl::Duration wait = kS3PollMax;
   for (Exchange& exchange : queue_) {
@@ -79,14 +80,17 @@ absl::Status S3Session::Step() {
   return absl::OkStatus();
 }
 
-// A download loses nothing by resuming, so it has time to try a second connection.
+// A firewall may have dropped the connection, so a silent request is soon repeated on a new one.
+// The bucket may also be slow, so later attempts get the full time, unless they can resume.
 absl::Duration S3Session::StallLimit(const Exchange& exchange) const {
-  return exchange.request.is_download() ? patience_ / 2 : patience_;
+  if (exchange.request.is_slow) return patience_;
+  const absl::Duration full = std::min(patience_, client_.patience());
+  return exchange.was_silent && !exchange.request.is_download() ? full : full / 2;
 }
 
 void S3Session::BeginAttempt(Exchange& exchange) {
-  exchange.attempt =
-      std::make_unique<S3Attempt>(&client_, connections_.get(), &exchange.request, &exchange.reply);
+  exchange.attempt = std::make_unique<S3Attempt>(&client_, connections_.get(), &exchange.request,
+                                                 &exchange.reply, exchange.needs_new_connection);
   exchange.position = exchange.attempt->position();
   exchange.due = std::min(now_ + StallLimit(exchange), exchange.progressed + patience_);
 }
@@ -113,16 +117,27 @@ absl::Status S3Session::WatchAttempt(Exchange& exchange) {
     outcome = {exchange.last_error, true};
     outcome.status.Update(
         absl::UnavailableError(absl::StrCat("no answer for ", absl::FormatDuration(patience_))));
+    outcome.needs_new_connection = true;
+    // What cannot resume starts over, and so does its patience, but only once.
+    if (!std::exchange(exchange.was_silent, true) && !exchange.request.is_download() &&
+        exchange.failures == 0) {
+      exchange.progressed = now_;
+    }
   }
   exchange.attempt.reset();
   exchange.is_done = outcome.status.ok();
-  if (exchange.is_done) return absl::OkStatus();
+  if (exchange.is_done) {
+    LongCommand::NoteRequest(/*was_answered=*/true);
+    return absl::OkStatus();
+  }
 
+  exchange.needs_new_connection = outcome.needs_new_connection;
   exchange.last_error = outcome.status;
   exchange.due = now_ + S3Backoff(exchange.failures++);
   if (outcome.is_transient && exchange.due < exchange.progressed + patience_) {
     return absl::OkStatus();
   }
+  LongCommand::NoteRequest(/*was_answered=*/!outcome.is_transient);
   error_code_ = outcome.code;
   const absl::Status error = client_.Located(exchange.request.name, outcome.status);
   return std::ranges::count(kS3CredentialErrors, error_code_) > 0 ? BlameCredentials(error) : error;

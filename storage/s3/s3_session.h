@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "storage/bucket/long_command.h"
 #include "storage/s3/s3_attempt.h"
 #include "storage/s3/s3_client.h"
 
@@ -16,7 +17,7 @@ namespace repotxn::storage {
 class S3Session {
  public:
   S3Session(S3Client& client, const CancellationToken& cancel)
-      : S3Session(client, cancel, client.patience()) {}
+      : S3Session(client, cancel, LongCommand::Patience(client.patience())) {}
   S3Session(S3Client& client, CancellationToken cancel, absl::Duration patience);
   // Drops the unfinished requests.
   ~S3Session();
@@ -54,6 +55,8 @@ class S3Session {
     absl::Duration progressed;
     int failures = 0;  // Since then.
     absl::Status last_error;
+    bool was_silent = false;  // An attempt has ended without an answer.
+    bool needs_new_connection = false;
   };
 
   absl::Duration StallLimit(const Exchange& exchange) const;

@@ -91,9 +91,11 @@ class S3Upload final : public BucketUpload {
   absl::Status Complete() {
     REPOTXN_DCHECK(batch_.empty() && !etags_.empty());
     const std::string parts = CompletionDocument(etags_);
-    S3Session session(client_, cancel_, kS3CompletionPatiences * client_.patience());
-    const absl::StatusOr<S3Reply> reply =
-        session.Send({"POST", name_, {{"uploadId", id_}}, parts, "CompleteMultipartUploadResult"});
+    S3Session session(client_, cancel_,
+                      LongCommand::Patience(kS3CompletionPatiences * client_.patience()));
+    S3Request request{"POST", name_, {{"uploadId", id_}}, parts, "CompleteMultipartUploadResult"};
+    request.is_slow = true;
+    const absl::StatusOr<S3Reply> reply = session.Send(std::move(request));
     if (session.error_code() != "NoSuchUpload") return reply.status();
     // Either the upload was aborted, or the reply to an earlier attempt was lost. A name has only
     // one content, so an object of the right size is ours.

@@ -8,6 +8,7 @@
 
 #include "storage/bucket/bucket_file.h"
 #include "storage/bucket/bucket_rules.h"
+#include "storage/bucket/long_command.h"
 #include "storage/s3/s3_upload.h"
 #include "tests/storage/bucket/bucket_helpers.h"
 #include "tests/storage/s3/scripted_server.h"
@@ -87,7 +88,6 @@ TEST_F(S3BucketTest, FinalErrorsHaveTheirCodesAndNoSecrets) {
       {Error(507, "XMinioStorageFull"), Code::kResourceExhausted},
       {Http(404, "<html>NoSuchKey</html>"), Code::kUnavailable},
       {Http(404, ""), Code::kUnavailable},
-      {Http(307, "", "Location: /elsewhere\r\n"), Code::kUnavailable},
       {Http(200, "ok"), Code::kUnavailable},
       {Http(200, "0123", "ETag: \"1\"\r\n"), Code::kUnavailable},
       {Range("0-1/9", "01"), Code::kUnavailable},
@@ -124,6 +124,28 @@ TEST_F(S3BucketTest, GivesUpWithoutProgress) {
     EXPECT_THAT(Read(*bucket_, "a", 0, 1), StatusIs(Code::kUnavailable));
     EXPECT_LT(server_->heads().size(), 20U);
   }
+}
+
+TEST_F(S3BucketTest, ASilentRequestIsRepeatedOnANewConnection) {
+  patience_ = absl::Seconds(2);
+  EXPECT_OK(PutBytes(Serve({Answer{""}, Stored()}), "a", "x"));
+  EXPECT_EQ(server_->connections(), 2U);
+}
+
+TEST_F(S3BucketTest, ATemporaryRedirectIsRetriedAtTheConfiguredAddress) {
+  EXPECT_OK(PutBytes(Serve({Http(307, "", "Location: /elsewhere\r\n"), Stored()}), "a", "x"));
+  EXPECT_THAT(LastHead(), HasSubstr("PUT /name/p/a "));
+  EXPECT_EQ(server_->connections(), 2U);
+}
+
+TEST_F(S3BucketTest, ALongCommandOutlastsAnOutageOnceABucketHasAnswered) {
+  const LongCommand patient;
+  EXPECT_FALSE(LongCommand::IsPatient());
+  ASSERT_OK(PutBytes(Serve({Stored()}), "a", "x"));
+  // The pauses after four failures are longer than this.
+  patience_ = absl::Milliseconds(150);
+  const Answer down = Error(503, "ServiceUnavailable");
+  EXPECT_OK(PutBytes(Serve({down, down, down, down, Stored()}), "a", "x"));
 }
 
 TEST_F(S3BucketTest, CancellationEndsAWait) {
