@@ -1,11 +1,14 @@
 #include "daemon/http/http_dispatcher.h"
 
 #include <algorithm>
+#include <future>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "storage/base/check.h"
+#include "storage/base/request_slot.h"
 #include "storage/clock.h"
 #include "storage/os/descriptor.h"
 
@@ -21,7 +24,8 @@ std::vector<LaneLimits> AllLanes(const HttpServerOptions& options) {
 size_t HandlerThreadsMax(const HttpServerOptions& options) {
   int threads = options.connections_max;
   for (const LaneLimits& lane : options.lanes) threads += lane.is_reserved ? lane.running_max : 0;
-  return static_cast<size_t>(threads);
+  // Handlers that have yielded their slots keep their threads.
+  return static_cast<size_t>(threads) + static_cast<size_t>(options.queue_length_max);
 }
 
 // Leaves descriptors for the store.
@@ -31,6 +35,65 @@ SpoolOptions WithinDescriptorLimit(SpoolOptions options) {
 }
 
 }  // namespace
+
+// Lives on the thread of a handler.
+class HttpDispatcher::Slot final : public storage::RequestSlot {
+ public:
+  Slot(HttpDispatcher* dispatcher, size_t lane) : dispatcher_(dispatcher), lane_(lane) {}
+
+  bool Yield() override {
+    if (has_yielded_) return true;
+    if (++dispatcher_->yielded_ > dispatcher_->options_.queue_length_max) {
+      --dispatcher_->yielded_;
+      return false;
+    }
+    has_yielded_ = true;
+    dispatcher_->post_([dispatcher = dispatcher_, lane = lane_] { dispatcher->Release(lane); });
+    return true;
+  }
+
+  // The reply may have begun, so if the queue is full or too slow, the handler goes on without a
+  // slot.
+  void Regain() override {
+    REPOTXN_DCHECK(has_yielded_);
+    const auto turn = std::make_shared<Turn>();
+    std::future<bool> has_slot = turn->has_slot.get_future();
+    dispatcher_->post_([dispatcher = dispatcher_, lane = lane_, turn] {
+      turn->ticket = dispatcher->queue_.Add(lane, [turn] { turn->has_slot.set_value(true); });
+      dispatcher->waiting_ = dispatcher->queue_.waiting();
+      if (!turn->ticket) turn->has_slot.set_value(false);
+    });
+    const absl::Duration timeout = std::min(dispatcher_->options_.queue_timeout, absl::Hours(24));
+    if (has_slot.wait_for(absl::ToChronoMilliseconds(timeout)) == std::future_status::timeout) {
+      dispatcher_->post_([dispatcher = dispatcher_, lane = lane_, turn] {
+        if (!turn->ticket || !dispatcher->IsWaiting(lane, *turn->ticket)) return;
+        dispatcher->Withdraw(lane, *turn->ticket);
+        turn->has_slot.set_value(false);
+      });
+    }
+    has_yielded_ = !has_slot.get();
+    if (!has_yielded_) --dispatcher_->yielded_;
+  }
+
+  // Takes the handler's reference, so that requests always finish on the loop.
+  void End(Exchange exchange) {
+    if (has_yielded_) --dispatcher_->yielded_;
+    dispatcher_->post_([dispatcher = dispatcher_, lane = lane_, has_slot = !has_yielded_,
+                        returned = std::move(exchange)] {
+      if (has_slot) dispatcher->Release(lane);
+    });
+  }
+
+ private:
+  struct Turn {
+    std::optional<RequestQueue::Ticket> ticket;  // Used on the loop only.
+    std::promise<bool> has_slot;
+  };
+
+  HttpDispatcher* const dispatcher_;
+  const size_t lane_;
+  bool has_yielded_ = false;
+};
 
 std::string BodyTooLarge(int64_t bytes_max) {
   return absl::StrCat("the body is too large: expected at most ", bytes_max, " bytes");
@@ -84,10 +147,10 @@ void HttpDispatcher::RefuseAsBusy(HttpExchange& exchange) {
 }
 
 void HttpDispatcher::Start(const Exchange& exchange, size_t lane) {
-  // The task hands its reference back, so that requests always finish on the loop.
   const bool has_thread = pool_.TryRun([this, lane, held = exchange]() mutable {
+    Slot slot(this, lane);
     held->Run(handler_, options_.body_bytes_max);
-    post_([this, lane, returned = std::move(held)] { Release(lane); });
+    slot.End(std::move(held));
   });
   if (has_thread) return;
   Refuse(*exchange, 503, "no thread is available for the request");

@@ -52,6 +52,8 @@ class HttpDispatcher {
   bool Stop(absl::Duration grace) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  class Slot;
+
   void Start(const Exchange& exchange, size_t lane);
   void Release(size_t lane);
   void Finish(HttpExchange* exchange, absl::Duration duration) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -62,6 +64,7 @@ class HttpDispatcher {
   Spool spool_;
   RequestQueue queue_;
   std::atomic<int64_t> waiting_{0};
+  std::atomic<int64_t> yielded_{0};  // Handlers that have a thread, but no slot.
   std::atomic<int64_t> refusals_{0};
   std::atomic<bool> is_stopping_{false};
 

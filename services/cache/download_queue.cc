@@ -6,6 +6,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/request_slot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -120,7 +121,8 @@ void DownloadQueue::Run(Job& job) {
 }
 
 absl::Status DownloadQueue::Await(const Jobs& jobs, const PackRequest& request) {
-  bool waits_long = false;
+  storage::RequestSlot* const slot = storage::RequestSlot::OfThisThread();
+  bool waits_long = false, has_yielded = false;
   ++waiting_;
   const absl::Cleanup leave = [&] {
     --waiting_;
@@ -142,7 +144,7 @@ absl::Status DownloadQueue::Await(const Jobs& jobs, const PackRequest& request) 
         progress.total += job->progress.total;
         age = std::max(age, storage::MonotonicNow() - job->begun);
       }
-      if (std::ranges::all_of(jobs, has_ended)) return absl::OkStatus();
+      if (std::ranges::all_of(jobs, has_ended)) break;
     }
     REPOTXN_RETURN_IF_ERROR(request.limit.Check());
     const double share =
@@ -150,13 +152,18 @@ absl::Status DownloadQueue::Await(const Jobs& jobs, const PackRequest& request) 
     if (!waits_long && request.use == PackUse::kClient &&
         age > std::max(kDownloadTrial, share * kSlowDownload)) {
       waits_long = true;
-      if (++waiting_long_ > records_->options().slow_waiters_max)
+      // A crowd must leave room for the requests that need no download.
+      const bool is_crowd = ++waiting_long_ > records_->options().slow_waiters_max;
+      has_yielded = is_crowd && slot != nullptr && slot->Yield();
+      if (is_crowd && !has_yielded)
         return Explain(
             jobs.front()->id,
             absl::UnavailableError("too many requests wait for slow downloads; try again later"));
     }
     if (progress.done > 0) storage::ReportProgress(request.progress, progress);
   }
+  if (has_yielded) slot->Regain();
+  return absl::OkStatus();
 }
 
 void DownloadQueue::Stop() {

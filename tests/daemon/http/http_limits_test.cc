@@ -15,6 +15,7 @@
 #include "gtest/gtest.h"
 #include "http/client.h"
 #include "objects/git_child.h"
+#include "storage/base/request_slot.h"
 #include "tests/daemon/raw_http.h"
 #include "tests/runner/labels.h"
 #include "tests/support/notification.h"
@@ -70,6 +71,11 @@ class HttpLimitsTest : public ::testing::Test {
           if (request.path == "/hold") {
             holding_.Notify();
             release_.WaitForNotificationWithTimeout(absl::Seconds(60));
+          } else if (request.path == "/yield") {
+            EXPECT_TRUE(storage::RequestSlot::OfThisThread()->Yield());
+            yielded_.Notify();
+            holding_.WaitForNotificationWithTimeout(absl::Seconds(60));
+            storage::RequestSlot::OfThisThread()->Regain();
           } else if (request.path == "/large") {
             out.Start(200, "text/plain", {});
             EXPECT_THAT(out.Write(large_), IsOk());
@@ -105,6 +111,7 @@ class HttpLimitsTest : public ::testing::Test {
   repotxn::testing::TempDirectory directory_;
   repotxn::testing::Notification holding_;
   repotxn::testing::Notification release_;
+  repotxn::testing::Notification yielded_;
   bool is_released_ = false;
   std::atomic<int> served_{0};
   HttpServerOptions options_;
@@ -156,6 +163,17 @@ TEST_F(HttpLimitsTest, RequestsWaitInOrderUntilTheQueueIsFull) {
   Release();
   EXPECT_THAT(first.Read(), EndsWith("#3"));
   EXPECT_THAT(second.Read(), EndsWith("#4"));
+}
+
+TEST_F(HttpLimitsTest, AHandlerThatYieldsLetsOthersRunAndThenQueuesAgain) {
+  Serve();
+  RawConnection& yielding = Connect(GetAndClose("/yield"));
+  ASSERT_TRUE(yielded_.WaitForNotificationWithTimeout(absl::Seconds(60)));
+  Hold();
+  Await([](const auto& stats) { return stats.waiting_requests == 1; });
+  Release();
+  EXPECT_THAT(yielding.Read(), EndsWith("#2"));
+  EXPECT_THAT(RawExchange(port(), GetAndClose("/")), EndsWith("#3"));
 }
 
 TEST_F(HttpLimitsTest, ARequestThatWaitsTooLongIsRefusedAndNeverRuns) {
