@@ -32,6 +32,7 @@ struct ExpectedRepository {
   // Bundles that stay in the bucket, and those of their files that are not `present`.
   std::vector<Bundle> uploaded = {};
   std::set<std::string> evicted = {};
+  wal::PartitionId partition = 0;
 };
 
 class ArrivingRepository {

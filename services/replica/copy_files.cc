@@ -16,6 +16,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
+#include "services/scan/twin_packs.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
@@ -90,8 +91,12 @@ absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& w
   result_.has_unheld_refs =
       absl::c_any_of(result_.used, [](const CopySession* node) { return node->was_renewed(); });
   for (const RepositoryId& id : refs_.repositories()) REPOTXN_RETURN_IF_ERROR(BringRefs(id));
+  TwinPacks twins(fs_);
   for (const auto& [path, item] : wanted_) {
-    if (is_object(item)) REPOTXN_RETURN_IF_ERROR(Bring(item));
+    if (!is_object(item)) continue;
+    REPOTXN_RETURN_IF_ERROR(Bring(item));
+    const auto row = catalogue_->Get(RepositoryKey(SplitRepositoryFile(path).id));
+    if (row.ok()) REPOTXN_RETURN_IF_ERROR(twins.Share(PartitionInStoredRow(*row), path, path));
   }
   REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
   REPOTXN_RETURN_IF_ERROR(PruneBackup());

@@ -16,6 +16,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/scrub_records.h"
+#include "services/scan/twin_packs.h"
 #include "storage/base/sync.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -100,7 +101,7 @@ class RepositoryCopier {
  public:
   RepositoryCopier(storage::FileSystem* fs, storage::MetadataStore* catalogue,
                    const CopySession* source, const RepositoryCopyOptions& options)
-      : fs_(fs), catalogue_(catalogue), source_(source), options_(options) {}
+      : fs_(fs), catalogue_(catalogue), source_(source), options_(options), twins_(fs) {}
 
   absl::StatusOr<CopiedRepositories> Run() {
     REPOTXN_RETURN_IF_ERROR(Survey());
@@ -190,6 +191,7 @@ class RepositoryCopier {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow repository, DecodeRepositoryRow(versioned.second));
     REPOTXN_ASSIGN_OR_RETURN(const std::string inventory, catalogue_->Get(InventoryKey(id)));
     ExpectedRepository wanted{.id = id, .format = repository.format, .inventory = {}};
+    wanted.partition = repository.partition;
     REPOTXN_ASSIGN_OR_RETURN(wanted.inventory, DecodeInventoryRow(inventory));
     REPOTXN_ASSIGN_OR_RETURN(const std::string links, RowOrEmpty(*catalogue_, AlternatesKey(id)));
     if (!links.empty()) {
@@ -278,6 +280,7 @@ class RepositoryCopier {
       if (value.size() == 8) {
         REPOTXN_ASSIGN_OR_RETURN(is_installed, arriving->Install(wal::Lsn(wal::Load64(value, 0))));
       }
+      if (is_installed) REPOTXN_RETURN_IF_ERROR(SharePacks(*next));
       REPOTXN_RETURN_IF_ERROR(is_installed
                                   ? NoteDone(next->id, arriving->files(), std::ssize(next->present))
                                   : arriving->Salvage());
@@ -288,6 +291,15 @@ class RepositoryCopier {
     absl::Status status = source_->ReadTrees(request, take);
     if (arriving) status.Update(arriving->Salvage());
     return status;
+  }
+
+  absl::Status SharePacks(const ExpectedRepository& repository) {
+    for (const auto& [name, item] : repository.inventory.items()) {
+      if (repository.evicted.contains(name)) continue;
+      const storage::StorePath path = layout::RepositoryDirectory(repository.id) / name;
+      REPOTXN_RETURN_IF_ERROR(twins_.Share(repository.partition, path, path));
+    }
+    return absl::OkStatus();
   }
 
   absl::Status NoteDone(const RepositoryId& id, int64_t files_sent, int64_t files_kept) {
@@ -304,6 +316,7 @@ class RepositoryCopier {
   storage::MetadataStore* const catalogue_;
   const CopySession* const source_;
   const RepositoryCopyOptions& options_;
+  TwinPacks twins_;
 
   // These do not change once the streams run.
   std::vector<RepositoryId> ids_;

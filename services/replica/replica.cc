@@ -140,6 +140,7 @@ absl::StatusOr<int> Replica::ApplyPulled(int entries_max) {
 absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
   // The last attempt may have failed on a damaged payload file.
   if (is_stalled()) REPOTXN_RETURN_IF_ERROR(log_->BringPayload(entry));
+  role_->SharePacks(*state_, entry.manifest);
   absl::Status applied = applier_->ApplyFollowed(entry);  // Changes nothing if it fails.
   is_stalled_.store(!applied.ok());
   if (applied.ok()) return applied;

@@ -1,11 +1,14 @@
 #include "services/replica/replica_role.h"
 
+#include <map>
 #include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/entry_effects.h"
 
 namespace repotxn::txn {
 
@@ -39,6 +42,27 @@ absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
   log_ = sequenced.get();
   levels_ = std::make_unique<LevelAgreement>(&root, replication, log_);
   return sequenced;
+}
+
+void ReplicaRole::SharePacks(CommittedState& state, const wal::Manifest& manifest) {
+  constexpr int64_t kPackBytesMin = 64 << 10;  // Most pushes are smaller, and pay nothing.
+  constexpr uint64_t kPacksRememberedMax = 20'000;
+  std::map<RepositoryId, wal::PartitionId> created;
+  bool is_validated = false;
+  for (const wal::Operation& operation : manifest.operations) {
+    if (const auto* const create = std::get_if<wal::CreateRepository>(&operation))
+      created[create->id] = create->partition;
+    const auto* const pack = std::get_if<wal::AddPack>(&operation);
+    if (pack == nullptr || pack->pack.size < kPackBytesMin) continue;
+    // The names in an entry become paths, so an invalid one is left for the applier to refuse.
+    if (!std::exchange(is_validated, true) && !ValidateManifest(manifest).ok()) return;
+    if (packs_followed_++ % kPacksRememberedMax == 0) twins_.emplace(state.file_system());
+    const auto row = state.RowOf(pack->id, state.committed_lsn()).value_or(std::nullopt);
+    const absl::Status shared = twins_->SharePayload(row ? row->partition : created[pack->id],
+                                                     manifest.transaction_id, *pack);
+    if (!shared.ok())
+      storage::LogWarning(absl::StrCat("cannot share a pack between forks: ", shared.message()));
+  }
 }
 
 }  // namespace repotxn::txn

@@ -5,10 +5,13 @@
 #include <algorithm>
 #include <atomic>
 #include <memory>
+#include <optional>
 
 #include "services/replica/level_agreement.h"
 #include "services/replica/memory_rows.h"
+#include "services/scan/twin_packs.h"
 #include "txn/apply/payload_manager.h"
+#include "txn/state/committed_state.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"
 #include "wal/replicated/sequenced_replicator.h"
@@ -39,6 +42,10 @@ class ReplicaRole final : public NodeRole {
     memory_->AddHistory(log_->history(), rows);
   }
 
+  // Links the payload of a followed entry to equal packs that this node has lately received for
+  // related repositories. A failure only costs space, and is logged. One call at a time.
+  void SharePacks(CommittedState& state, const wal::Manifest& manifest);
+
   // Makes what the node knows of its cluster durable. Does no I/O unless that has changed.
   absl::Status SaveMemory() {
     return memory_->SaveMemory([this] { return log_->memory(); });
@@ -56,6 +63,8 @@ class ReplicaRole final : public NodeRole {
   wal::SequencedReplicator* log_ = nullptr;
   std::unique_ptr<LevelAgreement> levels_;
   std::unique_ptr<MemoryRows> memory_;
+  std::optional<TwinPacks> twins_;
+  uint64_t packs_followed_ = 0;
   std::atomic<uint64_t> trimmed_lsn_{0};
 };
 
