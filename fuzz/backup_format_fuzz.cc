@@ -27,6 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const absl::string_view bytes(reinterpret_cast<const char*>(data), size);
   CheckBackupRoundTrip(bytes, backup::DecodeDescriptor(bytes), backup::EncodeDescriptor);
   CheckBackupRoundTrip(bytes, backup::DecodeSegment(bytes), backup::EncodeSegment);
+  CheckBackupRoundTrip(bytes, backup::DecodeSplices(bytes), backup::EncodeSplices);
   CheckBackupRoundTrip(bytes, backup::DecodeChunkRef(bytes), backup::EncodeChunkRef);
   CheckBackupRoundTrip(bytes, backup::DecodeBackupStatus(bytes), backup::EncodeBackupStatus);
   CheckBackupRoundTrip(bytes, backup::DecodeBackupLedger(bytes), backup::EncodeBackupLedger);

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "services/backup/restored_keys.h"
+#include "services/intake/restored_keys.h"
 #include "services/scan/copy_stream.h"
 
 // The first byte is the size of the pieces.

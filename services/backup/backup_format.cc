@@ -89,10 +89,10 @@ class FieldReader {
     if (Load(1, 1) == 1) each(value.emplace());
   }
 
-  absl::Status ReadFormat() {
+  absl::Status ReadFormat(uint32_t newest = kBackupFormat) {
     const uint64_t format = Load(4);
     Require(format >= kBackupFormat);
-    if (format <= kBackupFormat) return absl::OkStatus();
+    if (format <= newest) return absl::OkStatus();
     return absl::UnimplementedError(
         absl::StrCat("backup format ", format, " was written by a newer version"));
   }
@@ -187,6 +187,17 @@ void SegmentFields(auto& io, auto& segment) {
   io.Time(segment.written_at);
   io.Reason(segment.gap);
   io.Flag(segment.has_predecessor);
+}
+
+void SpliceFields(auto& io, auto& splices) {
+  io.List(splices, [&io](auto& splice) {
+    io.Size(splice.at);
+    io.Lsn(splice.source.first);
+    io.Lsn(splice.source.last);
+    io.Number(splice.source.id);
+    io.Size(splice.offset);
+    io.Size(splice.bytes);
+  });
 }
 
 void MarkFields(auto& io, auto& mark) {
@@ -345,7 +356,7 @@ absl::StatusOr<Item> DecodeItem(absl::string_view bytes) {
 
 std::string EncodeSegment(const Segment& segment) {
   FieldWriter out;
-  out.Level(kBackupFormat);
+  out.Level(segment.has_splices ? kSplicedSegmentFormat : kBackupFormat);
   SegmentFields(out, segment);
   std::string bytes = out.Take();
   REPOTXN_DCHECK(bytes.size() == kSegmentBytes);
@@ -354,13 +365,28 @@ std::string EncodeSegment(const Segment& segment) {
 
 absl::StatusOr<Segment> DecodeSegment(absl::string_view bytes) {
   FieldReader in(bytes);
-  REPOTXN_RETURN_IF_ERROR(in.ReadFormat());
+  REPOTXN_RETURN_IF_ERROR(in.ReadFormat(kSplicedSegmentFormat));
   Segment segment;
+  segment.has_splices = in.has_more() && wal::Load32(bytes, 0) == kSplicedSegmentFormat;
   SegmentFields(in, segment);
   in.Require(segment.before.lsn < segment.last.lsn);
   in.Require(segment.gap != GapReason::kNone ||
              segment.last.lsn.value() - segment.before.lsn.value() <= kBucketEntries);
   return in.Finish(segment, "description of a segment");
+}
+
+std::string EncodeSplices(const std::vector<Splice>& splices) {
+  FieldWriter out;
+  SpliceFields(out, splices);
+  return out.Take();
+}
+
+absl::StatusOr<std::vector<Splice>> DecodeSplices(absl::string_view bytes) {
+  FieldReader in(bytes);
+  std::vector<Splice> splices;
+  SpliceFields(in, splices);
+  in.Require(!splices.empty() && std::ranges::is_sorted(splices, {}, &Splice::at));
+  return in.Finish(std::move(splices), "list of shared packs");
 }
 
 void AppendSegmentMark(const SegmentMark& mark, std::string* out) {

@@ -1,4 +1,4 @@
-// The files of a backup directory, format 1.
+// The files of a backup directory, formats 1 and 2.
 //
 //   store-<family>                          whose backups these are; empty
 //   backups/<id>.backup                     one frame with a Descriptor
@@ -41,6 +41,9 @@
 // A segment is an extent with entries, a frame with a SegmentMark for each, and a last frame with a
 // Segment. A segment without entries records why the archive lacks its LSNs.
 //
+// Only a segment can have format 2. It omits pack files that it or an earlier segment already has,
+// and a frame before the last one lists a Splice for each.
+//
 // Decoders return kDataLoss for malformed input and kUnimplemented for a newer format.
 // Thread-safe (pure functions).
 #ifndef REPOTXN_TXN_BACKUP_BACKUP_FORMAT_H_
@@ -65,6 +68,7 @@
 namespace repotxn::txn::backup {
 
 inline constexpr uint32_t kBackupFormat = 1;
+inline constexpr uint32_t kSplicedSegmentFormat = 2;
 inline constexpr size_t kFrameHeaderBytes = 12;
 inline constexpr size_t kFrameBytesMax = 1 << 20;  // Except for a descriptor.
 inline constexpr size_t kChunkRefBytes = 56;
@@ -121,6 +125,7 @@ struct Segment {
   absl::Time written_at;
   GapReason gap = GapReason::kNone;
   bool has_predecessor = false;  // Its writer knew that the archive reaches `before`.
+  bool has_splices = false;      // It has format 2.
 };
 
 struct SegmentMark {
@@ -131,6 +136,14 @@ struct SegmentMark {
 struct SegmentName {
   wal::Lsn first, last;
   FileId id = 0;
+};
+
+// Frames that a reader inserts among the entries of a segment.
+struct Splice {
+  int64_t at = 0;      // The offset of the frame that follows them.
+  SegmentName source;  // A segment of the same incarnation.
+  int64_t offset = 0;  // In the source.
+  int64_t bytes = 0;
 };
 
 // What a store has found out about the histories of its incarnation.
@@ -167,6 +180,8 @@ std::string EncodeItem(const Item& item);
 absl::StatusOr<Item> DecodeItem(absl::string_view bytes);
 std::string EncodeSegment(const Segment& segment);
 absl::StatusOr<Segment> DecodeSegment(absl::string_view bytes);
+std::string EncodeSplices(const std::vector<Splice>& splices);
+absl::StatusOr<std::vector<Splice>> DecodeSplices(absl::string_view bytes);
 void AppendSegmentMark(const SegmentMark& mark, std::string* out);
 absl::StatusOr<std::vector<SegmentMark>> DecodeSegmentMarks(absl::string_view bytes);
 // The part of the status that a store keeps in a row.

@@ -11,6 +11,7 @@
 #include "services/backup/directory_index.h"
 #include "services/backup/history_tree.h"
 #include "services/scan/scoped_snapshot.h"
+#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
@@ -21,6 +22,9 @@ namespace {
 constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
 // How long a bucket that does not answer delays closing the store.
 constexpr absl::Duration kLastArchivePatience = absl::Seconds(3);
+// This is well above the free space at which a cache begins to evict.
+constexpr int64_t kAmpleFreeBytes = 256 << 20;
+constexpr absl::Duration kHurriedArchiveDelay = absl::Milliseconds(250);
 
 std::string DamagedPathsText(CommittedState* state, const std::vector<RepositoryId>& ids) {
   constexpr size_t kShownMax = 10;
@@ -101,8 +105,26 @@ void BackupService::ArchiveLastEntries() {
 
 absl::Status BackupService::RunBackgroundWork() {
   if (closing_.stop_requested()) return absl::OkStatus();
+  if (is_archiving()) HurryIfSpaceIsShort();
   if (!source_.root()->options().background_thread && !watch_.directory().empty()) RunRound();
   return archiver_.LimitLag();
+}
+
+// Until an entry is archived, its payload keeps evicted and replaced packs on the disk.
+void BackupService::HurryIfSpaceIsShort() {
+  const absl::StatusOr<int64_t> free_bytes = source_.root()->file_system()->FreeBytes();
+  if (!free_bytes.ok()) return;
+  const auto hold = source_.positions()->Find(kArchiveHold);
+  const bool is_behind = hold && hold->acknowledged.lsn < source_.state()->committed_lsn();
+  const absl::Duration soon = source_.root()->clock()->Monotonic() + kHurriedArchiveDelay;
+  const bool is_failing = !source_.status().archive_error.empty();
+  const storage::MutexLock lock(&mutex_);
+  free_bytes_max_ = std::max(free_bytes_max_, *free_bytes);
+  // Large pushes can pass any fixed mark in one step, so losing half of the space counts too.
+  const bool is_short = *free_bytes < std::max(kAmpleFreeBytes, free_bytes_max_ / 2);
+  if (!is_short || !is_behind || is_failing || archive_at_ <= soon) return;
+  archive_at_ = soon;
+  worker_.Wake();
 }
 
 absl::StatusOr<BackupInfo> BackupService::Create(const std::string& directory,
@@ -145,6 +167,7 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
   const std::stop_callback on_request(options.control.cancellation, cancel);
   const CreateBackupOptions limited{options.full, {options.control.progress, either.get_token()}};
   const absl::StatusOr<BackupInfo> written = [&]() -> absl::StatusOr<BackupInfo> {
+    const storage::LongCommand patient;
     std::unique_ptr<backup::Directory> opened;
     if (directory == nullptr) {
       REPOTXN_ASSIGN_OR_RETURN(opened, source_.OpenDirectory(path, either.get_token()));
@@ -275,6 +298,7 @@ void BackupService::RunRound() {
     const storage::MutexLock lock(&mutex_);
     if (now < archive_at_) return;
     archive_at_ = now + source_.root()->options().archive_interval;
+    free_bytes_max_ = 0;
   }
   const bool is_archived = is_archiving() && ArchiveNow().ok();
   LookAtDirectory(/*is_thorough=*/false);

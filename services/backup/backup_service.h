@@ -64,6 +64,7 @@ class BackupService final : public Backups {
   // Closing the store cancels the requests to a bucket, except those of a round that `is_last`.
   absl::Status Archive(bool is_last) ABSL_EXCLUSIVE_LOCKS_REQUIRED(archive_mutex_);
   void LookAtDirectory(bool is_thorough);
+  void HurryIfSpaceIsShort();
   void RunRound();
   // Writes a backup if the directory has some, but the archive continues none of them.
   absl::Status EnsureStartingPoint();
@@ -80,6 +81,7 @@ class BackupService final : public Backups {
   storage::CondVar changed_;
   int running_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Duration archive_at_ ABSL_GUARDED_BY(mutex_);
+  int64_t free_bytes_max_ ABSL_GUARDED_BY(mutex_) = 0;  // Since the last round.
   absl::Duration check_start_at_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteDuration();
   storage::Worker worker_;
 };

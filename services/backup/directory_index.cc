@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/frame_io.h"
+#include "storage/bucket/long_command.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -39,9 +40,16 @@ absl::Status ReadSegmentEnd(Directory* directory, const StoreId& incarnation, Se
   REPOTXN_RETURN_IF_ERROR(AboutFile(file->path, segment.status()));
   file->segment = *segment;
   file->entries = segment->last.lsn.value() - segment->before.lsn.value();
+  const int64_t marks_end = segment->entry_bytes + MarksExtent(*file).bytes;
+  Extent rest{file->name.id, marks_end, offset - marks_end};
+  if (segment->has_splices) {
+    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view list, reader->ReadFrame(&rest, &buffer));
+    auto splices = DecodeSplices(list);
+    REPOTXN_RETURN_IF_ERROR(AboutFile(file->path, splices.status()));
+    file->splices = *std::move(splices);
+  }
   if (segment->incarnation != incarnation || segment->before.lsn.Next() != file->name.first ||
-      segment->last.lsn != file->name.last ||
-      segment->entry_bytes + MarksExtent(*file).bytes != offset) {
+      segment->last.lsn != file->name.last || rest.bytes != 0) {
     return AboutFile(file->path, absl::DataLossError("content does not match the name"));
   }
   return absl::OkStatus();
@@ -64,7 +72,9 @@ absl::StatusOr<Descriptor> ReadDescriptor(Directory* directory, const std::strin
 absl::Status LoadSegmentFiles(Directory* directory, const StoreId& incarnation,
                               std::vector<SegmentFile>& files) {
   std::atomic<size_t> next = 0;
-  const auto load = [&]() -> absl::Status {
+  const auto load = [&, is_patient = storage::LongCommand::IsPatient()]() -> absl::Status {
+    std::optional<storage::LongCommand> patient;
+    if (is_patient) patient.emplace(true);
     for (size_t i = next++; i < files.size(); i = next++) {
       REPOTXN_ASSIGN_OR_RETURN(files[i], LoadSegmentFile(directory, incarnation, files[i].name));
     }
@@ -266,13 +276,19 @@ bool DirectoryIndex::Continues(const SegmentFile& file, const wal::LogPosition& 
 Route DirectoryIndex::Follow(const Descriptor& backup, Marked marked) const {
   Route route{&backup, {}, backup.end, backup.info.time};
   const std::vector<SegmentFile>& files = SegmentsOf(backup.info.incarnation);
-  const auto rank = [this](const SegmentFile* file) {
-    return std::tuple(!marks_.contains(file->name.id), file->segment.written_at, file->name.last);
+  const auto is_marked = [this](const SegmentFile& file) {
+    return marks_.contains(file.name.id) ||
+           std::ranges::any_of(file.splices, [this](const Splice& splice) {
+             return marks_.contains(splice.source.id);
+           });
+  };
+  const auto rank = [&](const SegmentFile* file) {
+    return std::tuple(!is_marked(*file), file->segment.written_at, file->name.last);
   };
   std::vector<const SegmentFile*> candidates;
   for (auto next = files.begin();;) {
     for (; next != files.end() && next->name.first <= route.end.lsn.Next(); ++next) {
-      const bool is_avoided = marked == Marked::kAvoid && marks_.contains(next->name.id);
+      const bool is_avoided = marked == Marked::kAvoid && is_marked(*next);
       if (next->has_entries() && !is_avoided) candidates.push_back(&*next);
     }
     std::erase_if(candidates, [&](const auto* file) { return file->name.last <= route.end.lsn; });

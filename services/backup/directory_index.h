@@ -25,6 +25,7 @@ struct SegmentFile {
   std::string problem;  // Begins with the path.
   // In the file. `name` and `segment` end earlier if the rest belongs to an excluded history.
   uint64_t entries = 0;
+  std::vector<Splice> splices = {};
 
   bool has_entries() const { return problem.empty() && segment.gap == GapReason::kNone; }
 };

@@ -13,6 +13,7 @@
 #include "services/backup/directory_session.h"
 #include "services/backup/history_tree.h"
 #include "services/backup/restore_sources.h"
+#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -71,6 +72,7 @@ class DirectoryVerifier {
     const absl::Status stored = StoreMarks(directory_, index_.marks(), marks_);
     index_.set_marks(marks_);
     FindMissingSegments();
+    REPOTXN_RETURN_IF_ERROR(FindMissingSources());
     for (const HistorySplit& split : index_.splits()) {
       if (!index_.IsReplaced(split.incarnation))
         AddFinding(BackupsDirectory(), DescribeSplit(split));
@@ -151,6 +153,26 @@ class DirectoryVerifier {
     if (chosen.ok()) return;
     const std::string& id = plan->route.backup->info.id;
     AddFinding(DescriptorPath(id), chosen.message()).backups.push_back(id);
+  }
+
+  // The source of a splice may lie before the route, where its loss leaves no gap.
+  absl::Status FindMissingSources() {
+    std::map<storage::StorePath, const SegmentFile*> users;
+    for (const Route& route : index_.Routes()) {
+      for (const SegmentFile* file : route.segments) {
+        for (const Splice& splice : file->splices)
+          users.emplace(SegmentPath(file->segment.incarnation, splice.source), file);
+      }
+    }
+    for (const auto& [path, user] : users) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, HasFile(directory_, path));
+      if (exists) continue;
+      const std::string problem = "is missing, and has packs of " + user->path.text();
+      AddFinding(path, problem)
+          .entries.push_back(
+              {user->segment.incarnation, user->name.first, user->name.last, problem});
+    }
+    return absl::OkStatus();
   }
 
   void FindMissingSegments() {
@@ -430,6 +452,18 @@ class DirectoryPruner {
     return absl::OkStatus();
   }
 
+  // The segments whose packs are needed by those that stay.
+  std::set<FileId> SourcesAfter(const std::vector<SegmentFile>& files, wal::Lsn oldest) const {
+    std::set<FileId> sources;
+    for (const auto* list : {&files, &index_.excluded_segments()}) {
+      for (const SegmentFile& file : *list) {
+        if (list == &files ? file.name.last <= oldest : !keeps_excluded_) continue;
+        for (const Splice& splice : file.splices) sources.insert(splice.source.id);
+      }
+    }
+    return sources;
+  }
+
   absl::Status RemoveArchive() {
     for (const auto& [incarnation, files] : index_.archive()) {
       wal::Lsn oldest = wal::Lsn::Max();
@@ -440,8 +474,9 @@ class DirectoryPruner {
       if (oldest == wal::Lsn::Max() && HasArchivedSince(incarnation, kept_.front()->info.time)) {
         continue;
       }
+      const std::set<FileId> sources = SourcesAfter(files, oldest);
       for (const SegmentFile& file : files) {
-        if (file.name.last > oldest) continue;
+        if (file.name.last > oldest || sources.contains(file.name.id)) continue;
         REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
         // The newest folder stays, since an archiver may be about to use it.
         if (options_.dry_run || file.path.Parent() == files.back().path.Parent()) continue;
@@ -475,6 +510,7 @@ absl::StatusOr<BackupListing> ListDirectory(Directory* directory) {
 absl::StatusOr<BackupVerifyReport> VerifyDirectory(Directory* directory,
                                                    const BackupControl& control) {
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  const storage::LongCommand patient;
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(auto index, LoadHistories(directory, DirectoryIndex::Scope::kAll));
   return DirectoryVerifier(directory, std::move(index), control).Run(session.get());
@@ -486,6 +522,7 @@ absl::StatusOr<PruneBackupsReport> PruneDirectory(Directory* directory,
     return absl::InvalidArgumentError("invalid number of backups to keep: expected at least 1");
   }
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  const storage::LongCommand patient;
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kPrune));
   REPOTXN_ASSIGN_OR_RETURN(auto index, LoadHistories(directory, DirectoryIndex::Scope::kAll));
   return DirectoryPruner(directory, session.get(), std::move(index), options).Run();

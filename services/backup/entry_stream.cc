@@ -18,6 +18,8 @@ namespace {
 
 constexpr size_t kEntryPositionBytes = 24;
 
+}  // namespace
+
 absl::Status WritePayloadFile(storage::FileSystem* store, const TransactionId& id,
                               const wal::PayloadFile& file, PieceSink sink) {
   const storage::StorePath path = wal::PayloadPath(layout::Payload(), id, file.index);
@@ -31,8 +33,6 @@ absl::Status WritePayloadFile(storage::FileSystem* store, const TransactionId& i
   if (digest.Finish() == file.sha256) return absl::OkStatus();
   return AboutFile(path, absl::DataLossError("does not match the digest in the log"));
 }
-
-}  // namespace
 
 std::vector<wal::PayloadFile> PayloadFilesBeside(const wal::Manifest& manifest) {
   std::map<uint32_t, wal::PayloadFile> by_index;
@@ -62,7 +62,15 @@ EncodedEntry EncodeStoredEntry(const wal::DecodedEntry& entry) {
   AppendRecord(position, &records);
   AppendRecord(wal::EncodeManifest(entry.manifest), &records);
   AppendRecord(wal::EncodeDropped(entry.dropped), &records);
-  return {std::move(records), entry.transaction_id, PayloadFilesBeside(entry.manifest)};
+  EncodedEntry encoded{
+      std::move(records), entry.transaction_id, PayloadFilesBeside(entry.manifest), {}};
+  for (const wal::Operation& operation : entry.manifest.operations) {
+    const auto* const pack = std::get_if<wal::AddPack>(&operation);
+    if (pack == nullptr) continue;
+    for (const objects::PathKind kind : objects::kPackFiles)
+      encoded.pack_owners.emplace(layout::PayloadFileOf(*pack, kind).index, pack->id);
+  }
+  return encoded;
 }
 
 absl::Status WriteEntry(storage::FileSystem* store, const EncodedEntry& entry, PieceSink sink) {

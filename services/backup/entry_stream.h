@@ -6,6 +6,7 @@
 #ifndef REPOTXN_TXN_BACKUP_ENTRY_STREAM_H_
 #define REPOTXN_TXN_BACKUP_ENTRY_STREAM_H_
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -27,11 +28,15 @@ struct EncodedEntry {
   std::string records;
   TransactionId transaction_id;
   std::vector<wal::PayloadFile> payload;
+  std::map<uint32_t, RepositoryId> pack_owners;  // By the index of the payload file.
 };
 EncodedEntry EncodeStoredEntry(const wal::DecodedEntry& entry);
 // Reads the payload from `store`. kDataLoss if it is missing or damaged; part of the entry may have
 // gone to `sink` by then.
 absl::Status WriteEntry(storage::FileSystem* store, const EncodedEntry& entry, PieceSink sink);
+// The same for one of its payload files.
+absl::Status WritePayloadFile(storage::FileSystem* store, const TransactionId& id,
+                              const wal::PayloadFile& file, PieceSink sink);
 // Reads and validates an entry, up to its payload.
 absl::StatusOr<wal::DecodedEntry> ReadEntry(PieceReader* in);
 

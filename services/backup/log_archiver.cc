@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/entry_stream.h"
@@ -35,6 +36,21 @@ std::string SegmentPrefixSince(const std::optional<storage::StorePath>& newest, 
   const std::string from = absl::StrCat(name->first.value()), to = absl::StrCat(next.value());
   if (from.size() != to.size()) return "";
   return {from.begin(), std::mismatch(from.begin(), from.end(), to.begin()).first};
+}
+
+// The writer of a segment may have lost its lease before the segment appeared. A prune that has not
+// seen the segment may then be running, or have removed a source.
+absl::StatusOr<bool> HasSourcesOfSplices(Directory* directory, const SegmentFile& file) {
+  if (file.splices.empty()) return true;
+  const auto lock = directory->Begin(DirectorySession::Purpose::kBackup);
+  if (!lock.ok()) return false;
+  for (const Splice& splice : file.splices) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const bool exists,
+        HasFile(directory, SegmentPath(file.segment.incarnation, splice.source)));
+    if (!exists) return false;
+  }
+  return true;
 }
 
 }  // namespace
@@ -167,6 +183,8 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
                              HasFile(directory, DamagedDirectory() / FileIdText(name.id)));
     REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file, LoadSegmentFile(directory, incarnation, name));
     if (is_marked || !file.has_entries()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_sources, HasSourcesOfSplices(directory, file));
+    if (!has_sources) continue;
     const wal::Lsn last = std::min(name.last, round->end.lsn);
     const auto marks = ReadSegmentMarks(directory, file);
     const auto ours = ReadLogEntry(last);
@@ -241,10 +259,14 @@ absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
   if (*skipped) return held;
   Segment& segment = batch.segment;
   REPOTXN_ASSIGN_OR_RETURN(const auto file, BeginSegment(round, segment));
+  SegmentEntryWriter entries(source_, round->directory, round->identity.incarnation,
+                             {held.lsn.Next(), segment.last.lsn, file->id()}, file.get(), &packs_);
+  // After a failure the segment may exist without being durable.
+  absl::Cleanup forget = [&] {
+    std::erase_if(packs_, [&](const auto& each) { return each.second.segment.id == file->id(); });
+  };
   for (const auto& [position, entry] : batch.entries) {
-    const absl::Status written =
-        WriteEntry(source_->root()->file_system(), entry,
-                   [&file](absl::string_view piece) { return file->Append(piece); });
+    const absl::Status written = entries.Write(entry);
     if (absl::IsDataLoss(written)) {
       storage::LogError(
           absl::StrCat("cannot archive entry ", position.lsn.value(), ": ", written.message()));
@@ -253,10 +275,15 @@ absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
     }
     REPOTXN_RETURN_IF_ERROR(written);
   }
-  REPOTXN_ASSIGN_OR_RETURN(const Extent extent, file->EndExtent());
-  segment.entry_bytes = extent.bytes;
+  REPOTXN_RETURN_IF_ERROR(file->EndExtent().status());
+  segment.entry_bytes = file->size();
   REPOTXN_RETURN_IF_ERROR(file->AppendFrame(batch.marks).status());
+  segment.has_splices = !entries.splices().empty();
+  if (segment.has_splices)
+    REPOTXN_RETURN_IF_ERROR(file->AppendFrame(EncodeSplices(entries.splices())).status());
   REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
+  REPOTXN_RETURN_IF_ERROR(entries.Confirm());
+  std::move(forget).Cancel();
   return segment.last;
 }
 

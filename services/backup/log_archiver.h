@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "services/backup/archived_packs.h"
 #include "services/backup/backup_format.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/directory.h"
@@ -87,6 +88,7 @@ class LogArchiver {
   std::optional<storage::StorePath> newest_file_;
   wal::Lsn recorded_gap_end_;
   std::vector<FileId> listed_next_;
+  ArchivedPacks packs_;
   bool is_claimed_ = false;
 
   storage::Mutex lag_mutex_{storage::MutexRank::kLifecycle};

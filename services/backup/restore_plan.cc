@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "services/backup/archived_packs.h"
 #include "services/backup/data_files.h"
 #include "services/backup/entry_stream.h"
 #include "services/backup/history_tree.h"
@@ -324,8 +325,8 @@ absl::Status VisitPlannedEntries(Directory* directory, const RestorePlan& plan,
   REPOTXN_RETURN_IF_ERROR(VisitEntryRun(own.get(), done.Next(), backup.end.lsn, &done, visit));
   for (const SegmentFile* file : plan.route.segments) {
     if (done == plan.lsn) break;
-    REPOTXN_ASSIGN_OR_RETURN(auto reader, FrameReader::Open(directory, file->path, file->name.id));
-    PieceReader in(std::move(reader), {file->name.id, 0, file->segment.entry_bytes});
+    REPOTXN_ASSIGN_OR_RETURN(auto entries, OpenSegmentEntries(directory, *file));
+    PieceReader in(std::move(entries));
     REPOTXN_RETURN_IF_ERROR(
         VisitEntryRun(&in, file->name.first, std::min(file->name.last, plan.lsn), &done, visit));
   }

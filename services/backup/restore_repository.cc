@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/backup/path_history.h"
-#include "services/backup/restored_keys.h"
+#include "services/intake/restored_keys.h"
 #include "services/intake/scratch_directory.h"
 #include "services/intake/stored_export.h"
 #include "storage/status_macros.h"

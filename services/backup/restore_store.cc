@@ -16,6 +16,7 @@
 #include "services/backup/restore_target.h"
 #include "services/backup/store_builder.h"
 #include "storage/base/check.h"
+#include "storage/bucket/long_command.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -226,6 +227,7 @@ absl::StatusOr<RestoreReport> RestoreInSession(Directory* directory, DirectorySe
 absl::StatusOr<RestoreReport> RunRestore(Directory* directory, RestoreTarget* output,
                                          const RestoreOptions& options) {
   REPOTXN_DCHECK(output != nullptr || options.dry_run);
+  const storage::LongCommand patient;
   if (output != nullptr) REPOTXN_RETURN_IF_ERROR(output->Check());
   REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
   REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));

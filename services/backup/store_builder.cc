@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/repack/derived_files.h"
@@ -15,6 +16,7 @@
 #include "services/backup/log_replay.h"
 #include "services/backup/restore_sources.h"
 #include "services/scan/scoped_snapshot.h"
+#include "services/scan/twin_packs.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
@@ -46,7 +48,8 @@ class StoreBuilder {
         backup_(*plan.route.backup),
         filter_(filter),
         meter_(control),
-        data_(directory) {}
+        data_(directory),
+        twins_(store) {}
 
   absl::StatusOr<BuiltStore> Run(const StoreId& incarnation) {
     // Without the last two, opening would look for lost empty directories.
@@ -89,6 +92,10 @@ class StoreBuilder {
           return storage::WriteFile(*store_, layout::Metadata() / name, value);
         }
       }
+      if (absl::StartsWith(key, "r/")) {
+        const auto id = RepositoryId::FromBytes(key.substr(2));
+        if (id.ok()) partitions_[*id] = PartitionInStoredRow(value);
+      }
       if (filter_.KeepsRow(key)) batch.Put(key, value);
       batch_bytes += std::ssize(key) + std::ssize(value);
       if (batch_bytes < kRestoredRowBatchBytes) return absl::OkStatus();
@@ -127,6 +134,7 @@ class StoreBuilder {
     if (item.is_damaged) flagged_.emplace(file.id, file.name);
     const auto content = data_.Open(item.extent);
     absl::Status written = content.ok() ? WriteItem(item, content->get()) : content.status();
+    if (written.ok()) return twins_.Share(partitions_[file.id], item.file.path, item.file.path);
     if (!absl::IsDataLoss(written) || file.name.empty()) return written;
     unreadable_[file.id].emplace(file.name, written.message());
     return storage::RemoveTree(*store_, item.file.path);
@@ -276,12 +284,25 @@ class StoreBuilder {
       REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*store_, path.Parent()));
       REPOTXN_RETURN_IF_ERROR(WriteContent(path, 0444, file.size, payload));
     }
+    REPOTXN_RETURN_IF_ERROR(SharePayload(entry->manifest));
     // A repository that was given back has left the store, and the copy may have only part of it.
     for (wal::Operation& operation : entry->manifest.operations) {
       if (const auto* const pack = std::get_if<wal::AddPack>(&operation)) filled_.insert(pack->id);
       if (auto* const remove = std::get_if<wal::RemoveRepository>(&operation)) {
         remove->released_to.clear();
       }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status SharePayload(const wal::Manifest& manifest) {
+    for (const wal::Operation& operation : manifest.operations) {
+      if (const auto* const created = std::get_if<wal::CreateRepository>(&operation))
+        partitions_[created->id] = created->partition;
+      const auto* const pack = std::get_if<wal::AddPack>(&operation);
+      if (pack == nullptr) continue;
+      REPOTXN_RETURN_IF_ERROR(
+          twins_.SharePayload(partitions_[pack->id], manifest.transaction_id, *pack));
     }
     return absl::OkStatus();
   }
@@ -297,6 +318,8 @@ class StoreBuilder {
   const RestoreFilter& filter_;
   ProgressMeter meter_;
   DataReader data_;
+  TwinPacks twins_;
+  absl::flat_hash_map<RepositoryId, wal::PartitionId> partitions_;
   // The first file of each repository that the backup has found damaged.
   std::map<RepositoryId, std::string> flagged_;
   // The files that could not be read from the backup, and why.

@@ -1,8 +1,8 @@
 // The keys at the start of the stream of a BackedUpRepository (services/restore_repository.h).
 //
 // Thread-safe.
-#ifndef REPOTXN_TXN_BACKUP_RESTORED_KEYS_H_
-#define REPOTXN_TXN_BACKUP_RESTORED_KEYS_H_
+#ifndef REPOTXN_SERVICES_INTAKE_RESTORED_KEYS_H_
+#define REPOTXN_SERVICES_INTAKE_RESTORED_KEYS_H_
 
 #include <string>
 #include <utility>
@@ -24,4 +24,4 @@ absl::StatusOr<RestoredKeys> ReadRestoredKeys(const ByteSource& stream);
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_BACKUP_RESTORED_KEYS_H_
+#endif  // REPOTXN_SERVICES_INTAKE_RESTORED_KEYS_H_

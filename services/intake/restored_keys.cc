@@ -1,4 +1,4 @@
-#include "services/backup/restored_keys.h"
+#include "services/intake/restored_keys.h"
 
 #include <algorithm>
 #include <cstddef>
