@@ -116,6 +116,15 @@ struct UnreadableRepositories {
   std::string reason;
 };
 
+// The oldest hold that one kind of holder has on a repository, or on the whole store.
+struct HeldFiles {
+  std::string holder;             // Such as "reader", "hook" or "backup".
+  std::string keeps;              // Such as "objects", "files on disk" or "payload".
+  std::string repository;         // Its path, or else its id. Empty for the whole store.
+  std::optional<wal::Lsn> since;  // Unset if it only prevents eviction.
+  int64_t replaced_packs = 0;     // Those that cannot be deleted because of it.
+};
+
 // See Store::activity(). Thread-safe. After Store::Close(), calls that return a status give
 // kUnavailable, and repositories are named by their ids.
 class Activity {
@@ -160,6 +169,9 @@ class Activity {
   // Costs nothing while Git is new enough or the store has never used such a format. Otherwise it
   // runs Git and may look at every repository, but keeps the result for a hundred times that long.
   virtual UnreadableRepositories RepositoriesGitCannotRead() { return {}; }
+  // Who keeps files on this node: at most 20, those with the most replaced packs first, and then
+  // the oldest.
+  virtual std::vector<HeldFiles> Holds() { return {}; }
 };
 
 struct HealthReason {

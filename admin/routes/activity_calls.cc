@@ -90,6 +90,19 @@ Json LastBackupJson(const txn::BackupStatus& status) {
   return json;
 }
 
+Json HoldsJson(const Matched& matched) {
+  Json list = Json::array();
+  for (const txn::HeldFiles& held : matched.store.activity()->Holds()) {
+    if (!held.repository.empty() && !matched.call.prefix.Covers(held.repository)) continue;
+    list.push_back({{"holder", held.holder},
+                    {"keeps", held.keeps},
+                    {"repository", held.repository.empty() ? Json() : Json(held.repository)},
+                    {"since_lsn", held.since ? Json(held.since->value()) : Json()},
+                    {"replaced_packs", held.replaced_packs}});
+  }
+  return list;
+}
+
 absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
   txn::Store& store = matched.store;
   const std::vector<txn::HealthReason> reasons = txn::CheckHealth(store);
@@ -112,6 +125,7 @@ absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
   body["commits"] = metrics.commits;
   body["conflicts"] = metrics.conflicts;
   body["open_transactions"] = store.activity()->OpenTransactions().size();
+  body["holds"] = HoldsJson(matched);
   body["disk"] = DiskStatusJson(matched);
   body["backup"] = LastBackupJson(store.backups()->Status());
   const txn::ScrubOverview scrub = store.ScrubStatus();

@@ -148,7 +148,8 @@ ShapeTable UpkeepShapes() {
        {"getStatus",
         "healthy!:bool reasons!:[{severity! code! message!}] time incarnation committed_lsn:int "
         "materialized_lsn:int applied_lsn:int oldest_snapshot_lsn:int commits:int conflicts:int "
-        "open_transactions:int disk:{} backup:{} scrub:{} bucket:{}? cluster:{}?"}},
+        "open_transactions:int disk:{} backup:{} scrub:{} bucket:{}? cluster:{}? "
+        "holds:[{holder! keeps! repository:string? since_lsn:int? replaced_packs!:int}]"}},
       {"GET activity", {"getActivity", "from_owner!:bool samples!:[{}]"}},
       {"GET conflicts", {"listConflicts", "from_owner!:bool conflicts!:[{}] contended_keys!:[{}]"}},
       {"GET transactions", {"listTransactions", "from_owner!:bool total!:int transactions!:[{}]"}},

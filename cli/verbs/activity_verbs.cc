@@ -79,6 +79,19 @@ void WriteClusterNodes(const Json& cluster, std::ostream& out) {
   WriteRows(rows, out);
 }
 
+void WriteHolds(const Json& holds, std::ostream& out) {
+  if (holds.empty()) return;
+  TextRows rows = {{"HOLDER", "KEEPS", "OF", "SINCE LSN", "REPLACED PACKS"}};
+  for (const Json& hold : holds) {
+    rows.push_back(
+        {ActivityCell(hold, "holder"), ActivityCell(hold, "keeps"),
+         hold.at("repository").is_null() ? "the store" : ActivityCell(hold, "repository"),
+         ActivityCell(hold, "since_lsn"), ActivityCell(hold, "replaced_packs")});
+  }
+  out << "\n";
+  WriteRows(rows, out);
+}
+
 void WriteStoreStatus(const Json& body, std::ostream& out) {
   out << (body.at("healthy").get<bool>() ? "healthy\n" : "unhealthy\n");
   for (const Json& reason : body.at("reasons")) {
@@ -114,6 +127,7 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
   if (!cluster.is_null()) rows.insert(rows.begin(), {"this node", ActivityCell(cluster, "node")});
   out << "\n";
   WriteRows(rows, out);
+  WriteHolds(body.value("holds", Json::array()), out);
   if (!cluster.is_null()) WriteClusterNodes(cluster, out);
 }
 

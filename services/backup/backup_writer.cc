@@ -95,9 +95,7 @@ class BackupPass {
 
   // The data is durable on return. It is a usable backup only if obstacle() is OK.
   absl::StatusOr<Descriptor> Run() {
-    SnapshotRegistry* const registry = source_->state()->registry();
-    const wal::Lsn pinned = registry->EnterDirectory();
-    const auto unpin = absl::MakeCleanup([&] { registry->LeaveDirectory(pinned); });
+    const FileHold hold(source_->state()->registry(), HoldOwner::kBackup);
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("taking a checkpoint"));
     // A store in trouble needs a backup most. As in recovery, the last checkpoint will do.
     const absl::Status checkpointed = source_->checkpointer()->Checkpoint();

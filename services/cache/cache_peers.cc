@@ -116,10 +116,7 @@ absl::StatusOr<bool> CachePeers::IsUnusedHere(absl::string_view row) {
   if (!retired || checkpointer_->applied_lsn() < retired->version) return false;
   if (REPOTXN_PLANT("cache.delete_under_reader")) return true;
   // Transactions, snapshot directories, backups and copies of the store all count.
-  const auto open = state.FindState(id);
-  if (state.registry()->OldestUseOf(
-          id, open != nullptr ? open->objects_removed() : wal::Lsn::Max()) < retired->version)
-    return false;
+  if (state.registry()->HolderOf(state.DeletionOfPack(id, retired->version))) return false;
   // The records should leave nothing to find here, but a lost one must not cost a pack.
   REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, records_->ReadHoldings(id));
   for (const auto& [stem, local] : holdings.local) {

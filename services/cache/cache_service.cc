@@ -141,8 +141,8 @@ absl::Status CacheService::TendDisk(bool is_paced, const storage::CancellationTo
   for (const auto& state : repositories->set_aside_count() > 0 ? repositories->All()
                                                                : decltype(repositories->All())()) {
     if (!IsEvicted(state->fault())) continue;
-    const auto hold =
-        records_.state().HoldPacks({state->id()}, {PackUse::kUpkeep, {.cancellation = cancel}});
+    const auto hold = records_.state().Hold(
+        {state->id()}, {HoldOwner::kUpkeep, {PackUse::kUpkeep, {.cancellation = cancel}}});
     const storage::MutexLock latch(state->latch());
     status.Update(hold.ok() ? materializer_->MaterializeRepository(state.get(),
                                                                    records_.state().committed_lsn())
@@ -239,13 +239,17 @@ absl::StatusOr<PackHold> CacheService::Hold(const RepositoryPath& path, absl::Ti
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(path));
   if (!is_in_use()) return nullptr;
   bool was_cached = true;
-  auto hold = downloads_.Hold(chain,
-                              {PackUse::kClient,
-                               {records_.root().clock(), deadline, control.cancellation},
-                               control.progress},
-                              &was_cached);
+  FileHold hold(records_.state().registry(), chain,
+                {HoldOwner::kReader, HoldStrength::kOnDisk, kCurrentFiles});
+  auto pin = downloads_.Hold(chain,
+                             {PackUse::kClient,
+                              {records_.root().clock(), deadline, control.cancellation},
+                              control.progress},
+                             &was_cached);
   ++(was_cached ? hits_ : misses_);
-  return hold;
+  REPOTXN_RETURN_IF_ERROR(pin.status());
+  hold.SetPin(*std::move(pin));
+  return PackHold(std::move(hold).Share());
 }
 
 absl::StatusOr<PackHold> CacheService::Hold(absl::Span<const RepositoryId> ids,

@@ -60,12 +60,6 @@ void CacheTable::Release(absl::Span<const RepositoryId> ids) {
   changed_.SignalAll();
 }
 
-bool CacheTable::IsHeld(const RepositoryId& id) const {
-  const storage::MutexLock lock(&mutex_);
-  const auto found = entries_.find(id);
-  return found != entries_.end() && found->second.holds > 0;
-}
-
 void CacheTable::SetWhole(const RepositoryId& id, bool is_whole) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(entries_.at(id).holds > 0);

@@ -39,7 +39,6 @@ class CacheTable {
   // them the most recently used.
   std::vector<RepositoryId> Hold(absl::Span<const RepositoryId> ids, std::optional<absl::Time> now);
   void Release(absl::Span<const RepositoryId> ids);
-  bool IsHeld(const RepositoryId& id) const;
   // The caller holds it.
   void SetWhole(const RepositoryId& id, bool is_whole);
 

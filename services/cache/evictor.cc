@@ -11,6 +11,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/state/marker_sync.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn::cache {
 namespace {
@@ -24,6 +25,14 @@ constexpr absl::Duration kDiskRoomPatience = absl::Seconds(30);
 constexpr int kRefusedEvictionsMax = 16;
 constexpr int64_t kLastFreeBytes = 4 << 20;
 constexpr int64_t kNoCacheLimit = std::numeric_limits<int64_t>::max();
+
+bool NeedsPacksOnDisk(CommittedState& state, const RepositoryId& id) {
+  const FileRemoval eviction{FileRemoval::Kind::kEviction, id};
+  if (state.registry()->HolderOf(eviction) && !REPOTXN_PLANT("cache.evict_held")) return true;
+  // A conversion of refs peels tags after its transaction has ended, so this comes second.
+  const auto open = state.FindState(id);
+  return open != nullptr && open->RefFormatChangedAfter(open->materialized_lsn());
+}
 
 }  // namespace
 
@@ -84,15 +93,15 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
   REPOTXN_RETURN_IF_ERROR(records_->ReadAttached(snapshot.lsn()).status());
   REPOTXN_ASSIGN_OR_RETURN(Holdings now, records_->ReadHoldings(id, snapshot.lsn()));
   // The work that a repository owes may need its objects.
-  if (state->packs_changed() > snapshot.lsn() || !state->fault().ok() ||
-      state->RefFormatChangedAfter(state->materialized_lsn()))
+  if (state->packs_changed() > snapshot.lsn() ||
+      !CheckUsable(records_->state(), *state, RepositoryUse::kWriteDirectory, snapshot.lsn()).ok())
     return absl::AbortedError("the repository is being written");
-  // A hold from before a link does not name the pool, and a conversion of refs has no hold at all.
+  if (NeedsPacksOnDisk(records_->state(), id))
+    return absl::AbortedError("the repository is in use");
+  // A hold from before a link does not name the pool.
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, records_->state().BorrowersOf(id, snapshot.lsn()));
   for (const RepositoryId& borrower : borrowers) {
-    const bool is_held = table_->IsHeld(borrower);
-    const auto open = records_->state().FindState(borrower);
-    if (is_held || (open != nullptr && open->RefFormatChangedAfter(open->materialized_lsn())))
+    if (NeedsPacksOnDisk(records_->state(), borrower))
       return absl::AbortedError("a repository that borrows from it is in use");
   }
   int64_t freed = 0;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <map>
 #include <tuple>
 #include <utility>
 
@@ -14,6 +15,8 @@
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "txn/retention/log_holds.h"
+#include "txn/state/usability.h"
 #include "wal/format/format_level.h"
 
 namespace repotxn::txn {
@@ -23,6 +26,7 @@ constexpr absl::Duration kActivitySampleInterval = absl::Seconds(5);
 constexpr size_t kActivitySamplesMax = 720;
 constexpr absl::Duration kDiskWalkPerRound = absl::Milliseconds(5);
 constexpr size_t kSetAsideNamedMax = 10;
+constexpr size_t kHoldsNamedMax = 20;
 // Keeps frequent requests for the status from taking more than a hundredth of a core.
 constexpr int kUnreadableKeptFactor = 100;
 constexpr int kUnreadablePageSize = 1000;
@@ -103,11 +107,13 @@ const char* ConflictKindName(locks::KeyKind kind) {
 }  // namespace
 
 ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
-                                 CommitPipeline* pipeline)
+                                 CommitPipeline* pipeline,
+                                 std::function<wal::Positions()> positions)
     : root_(root),
       state_(state),
       outcomes_(outcomes),
       pipeline_(pipeline),
+      positions_(std::move(positions)),
       committer_(pipeline->committer()),
       disk_(root->evictable()->disk(), root->clock()),
       sampled_at_(root->clock()->Monotonic()) {}
@@ -306,6 +312,43 @@ std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
   return lines;
 }
 
+std::vector<HeldFiles> ActivityMonitor::Holds() {
+  if (root_->is_closed()) return {};
+  const wal::Lsn committed = state_->committed_lsn();
+  std::vector<HoldTerms> holds = state_->registry()->Holds();
+  const wal::Positions positions = positions_();
+  for (const wal::ConsumerPosition& each : positions.consumers) {
+    if (IsLogHold(each)) holds.push_back(TermsOf(each));
+  }
+  std::map<std::optional<RepositoryId>, std::vector<FileRemoval>> by_scope;
+  for (const CondemnedFiles::Pack& pack : state_->condemned().RemovedUpTo(committed)) {
+    by_scope[pack.id].push_back(state_->DeletionOfPack(pack.id, pack.lsn));
+    by_scope[std::nullopt].push_back(by_scope[pack.id].back());
+  }
+  std::vector<std::pair<int64_t, HoldTerms>> counted;
+  for (const HoldTerms& hold : holds) {
+    // A hold on the store that is up to date keeps nothing yet.
+    if (!hold.repository && hold.since >= committed) continue;
+    const auto keeps = [&](const FileRemoval& pack) {
+      return FindHolder(pack, {hold}).has_value();
+    };
+    counted.emplace_back(absl::c_count_if(by_scope[hold.repository], keeps), hold);
+  }
+  absl::c_stable_sort(counted, [](const auto& a, const auto& b) {
+    return std::tie(b.first, a.second.since) < std::tie(a.first, b.second.since);
+  });
+  counted.resize(std::min(counted.size(), kHoldsNamedMax));
+  std::vector<HeldFiles> list;
+  list.reserve(counted.size());
+  for (const auto& [packs, hold] : counted) {
+    list.push_back({std::string(HoldOwnerName(hold.owner)),
+                    std::string(HoldStrengthName(hold.strength)),
+                    hold.repository ? NameOf(*hold.repository) : "",
+                    hold.since != kCurrentFiles ? std::optional(hold.since) : std::nullopt, packs});
+  }
+  return list;
+}
+
 UnreadableRepositories ActivityMonitor::RepositoriesGitCannotRead() {
   if (root_->is_closed() || root_->format_level() < wal::FormatLevelOf(RefFormat::kReftable)) {
     return {};
@@ -326,7 +369,7 @@ UnreadableRepositories ActivityMonitor::RepositoriesGitCannotRead() {
 // A repository that cannot be listed or looked at is a matter for the scrubber.
 UnreadableRepositories ActivityMonitor::FindUnreadable() {
   const absl::Status readable = RequireGitFor(RefFormat::kReftable);
-  if (!absl::IsFailedPrecondition(readable)) return {};
+  if (WhyUnusable(readable) != Unusable::kGitTooOld) return {};
   UnreadableRepositories found{0, "", std::string(readable.message())};
   for (std::string after;;) {
     const auto page = state_->ListRepositories("", after, kUnreadablePageSize);

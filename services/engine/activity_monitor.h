@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,13 +20,14 @@
 #include "txn/commit/outcome_table.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
+#include "wal/log/positions.h"
 
 namespace repotxn::txn {
 
 class ActivityMonitor final : public Activity {
  public:
   ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
-                  CommitPipeline* pipeline);
+                  CommitPipeline* pipeline, std::function<wal::Positions()> positions);
 
   // Part of each round of background work.
   void RunRound();
@@ -41,6 +43,7 @@ class ActivityMonitor final : public Activity {
   absl::StatusOr<std::optional<DiskUsage>> MeasureDisk(absl::Duration patience) override;
   absl::StatusOr<int64_t> FreeBytes() override;
   std::vector<std::string> RepositoriesSetAside() override;
+  std::vector<HeldFiles> Holds() override;
   UnreadableRepositories RepositoriesGitCannotRead() override ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
@@ -54,6 +57,7 @@ class ActivityMonitor final : public Activity {
   CommittedState* const state_;
   OutcomeTable* const outcomes_;
   CommitPipeline* const pipeline_;
+  const std::function<wal::Positions()> positions_;
   Committer* const committer_;
   DiskMeter disk_;
 

@@ -189,37 +189,37 @@ absl::StatusOr<std::shared_ptr<ObjectStaging>> Store::StageObjects(const Transac
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
     const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, Held::kFiles));
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, HoldStrength::kOnDisk));
   return KeepingStore(impl_, std::move(snapshot));
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return KeepingStore(impl_, impl_->KeepFiles());
+  return KeepingStore(impl_, FileHold(impl_->state().registry(), HoldOwner::kProgram).Share());
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path, Held::kFiles));
-  return KeepingStore(impl_, std::move(hold));
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->Hold(path, HoldStrength::kOnDisk));
+  return KeepingStore(impl_, std::move(hold).Share());
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesById(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->HoldFilesOf(id, ScopedSnapshot(impl_->state().registry()).lsn(), Held::kFiles));
-  return KeepingStore(impl_, std::move(hold));
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->state().Hold({id}, {}));
+  return KeepingStore(impl_, std::move(hold).Share());
 }
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, Held::kObjects));
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, HoldStrength::kObjects));
   return KeepingStore(impl_, std::move(snapshot));
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::PinObjectsOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path, Held::kObjects));
-  return KeepingStore(impl_, std::move(hold));
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->Hold(path, HoldStrength::kObjects));
+  return KeepingStore(impl_, std::move(hold).Share());
 }
 
 absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
@@ -280,10 +280,10 @@ absl::Status Store::EstablishInventories() {
 
 absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& id, Accepted what) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  PackHold packs;
+  FileHold hold;
   if (PackGate* const gate = impl_->state().gate(); gate != nullptr && what == Accepted::kEverything) {
     REPOTXN_RETURN_IF_ERROR(gate->CheckCopies(id, PackGate::Check::kAccept, nullptr).status());
-    REPOTXN_ASSIGN_OR_RETURN(packs, gate->Hold({id}, {PackUse::kUpkeep}));
+    REPOTXN_ASSIGN_OR_RETURN(hold, impl_->state().HoldOnly({id}, {HoldOwner::kUpkeep, {PackUse::kUpkeep}}));
   }
   std::set<RepositoryId> doubted;
   const auto doubt = [&]() -> absl::Status {
@@ -423,10 +423,9 @@ void Store::NoteFetched(const RepositoryPath& path) {
   if (!id.ok()) return;
   impl_->scrub().Offer(*id);
   // A fetch that was answered in process or from a cache has taken no snapshot directory.
-  const wal::Lsn at = impl_->state().registry()->Enter();
-  const auto live = impl_->state().StateOf(*id, at);
+  const ScopedSnapshot snapshot(impl_->state().registry());
+  const auto live = impl_->state().StateOf(*id, snapshot.lsn());
   if (live.ok()) impl_->maintenance().housekeeper.NoteRead(live->get());
-  impl_->state().registry()->Leave(at);
 }
 
 absl::StatusOr<ReconcileReport> Store::Reconcile(const ReconcileOptions& options) {

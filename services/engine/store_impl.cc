@@ -18,6 +18,7 @@
 #include "txn/retention/unlink_condemned.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/open_checks.h"
+#include "txn/state/usability.h"
 #include "wal/format/entry_codec.h"
 
 namespace repotxn::txn {
@@ -193,7 +194,8 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
       std::make_unique<CommitPipeline>(&root_, state_.get(), role_.get(), payloads_.get(),
                                        applier_.get(), std::move(log), tail, std::move(queue));
   activity_ =
-      std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(), pipeline_.get());
+      std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(), pipeline_.get(),
+                                        [this] { return feed_->table()->positions(); });
   transactions_ =
       std::make_unique<TransactionManager>(&root_, state_.get(), applier_.get(), pipeline_.get(),
                                            outcomes_.get(), payloads_.get(), Waker());
@@ -366,29 +368,21 @@ absl::Status Store::Impl::Readiness() {
   return background_.failure();
 }
 
-absl::StatusOr<PackHold> Store::Impl::HoldPacksOf(const RepositoryPath& path, Held held) {
-  if (held == Held::kObjects || state_->gate() == nullptr) return nullptr;
+absl::StatusOr<FileHold> Store::Impl::DownloadAhead(const RepositoryPath& path,
+                                                    HoldStrength strength) {
+  if (strength != HoldStrength::kOnDisk || state_->gate() == nullptr) return FileHold();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, state_->IdOf(path));
-  return state_->HoldPacks({id}, {});
-}
-
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::HoldFilesOf(const RepositoryId& id,
-                                                                         wal::Lsn at, Held held) {
-  REPOTXN_ASSIGN_OR_RETURN(auto files, state_->HoldFilesOf(id, at, held));
-  if (held == Held::kObjects || state_->gate() == nullptr) return files;
-  REPOTXN_ASSIGN_OR_RETURN(PackHold packs, state_->HoldPacks({id}, {}));
-  return std::shared_ptr<const wal::Lsn>(files.get(), [files, packs](const wal::Lsn*) {});
+  return state_->Hold({id}, {.since = kCurrentFiles});
 }
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
-    const RepositoryPath& path, Held held) {
-  // A download takes long, so it comes before the snapshot.
-  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
+    const RepositoryPath& path, HoldStrength strength) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold downloaded, DownloadAhead(path, strength));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return RepositoryNotFound(path);
   REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, newest.lsn()));
-  REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), newest.lsn()));
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(*state_, *live, RepositoryUse::kBorrowObjects, newest.lsn()));
   maintenance_->housekeeper.NoteRead(live.get());
   auto snapshot = applier_->snapshots()->Share(live.get());
   if (storage::IsOutOfSpace(snapshot.status())) {
@@ -398,21 +392,20 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   }
   REPOTXN_RETURN_IF_ERROR(snapshot.status());
   // The refs of an older directory are still current, so the current packs have their objects.
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto files, HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn()), held));
-  const auto both = std::make_shared<
-      std::pair<std::shared_ptr<const wal::Lsn>, std::shared_ptr<const SnapshotDirectory>>>(
-      std::move(files), *std::move(snapshot));
+  const wal::Lsn since = std::max(newest.lsn(), (*snapshot)->lsn());
+  REPOTXN_ASSIGN_OR_RETURN(FileHold hold,
+                           state_->Hold({live->id()}, {.strength = strength, .since = since}));
+  const auto both = std::make_shared<std::pair<FileHold, std::shared_ptr<const SnapshotDirectory>>>(
+      std::move(hold), *std::move(snapshot));
   return std::shared_ptr<const SnapshotDirectory>(both, both->second.get());
 }
 
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(const RepositoryPath& path,
-                                                                         Held held) {
-  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, HoldPacksOf(path, held));
+absl::StatusOr<FileHold> Store::Impl::Hold(const RepositoryPath& path, HoldStrength strength) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold downloaded, DownloadAhead(path, strength));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return RepositoryNotFound(path);
-  return HoldFilesOf(*row->repository, newest.lsn(), held);
+  return state_->Hold({*row->repository}, {.strength = strength, .since = newest.lsn()});
 }
 
 absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const RepositoryId& id) {
@@ -428,14 +421,6 @@ absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const Repositor
   REPOTXN_RETURN_IF_ERROR(scrub_->scrubber().Doubt(ids));
   for (const RepositoryId& each : ids) scrub_->Suspect(each);
   return ids;
-}
-
-std::shared_ptr<const wal::Lsn> Store::Impl::KeepFiles() {
-  SnapshotRegistry* const registry = state_->registry();
-  return {new wal::Lsn(registry->EnterDirectory()), [registry](const wal::Lsn* kept) {
-            registry->LeaveDirectory(*kept);
-            delete kept;
-          }};
 }
 
 StoreMetrics Store::Impl::Metrics() {

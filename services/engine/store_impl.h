@@ -76,16 +76,11 @@ class Store::Impl {
   absl::Status RunBackgroundWork();
   absl::Status Readiness();
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path,
-                                                                        Held held);
+                                                                        HoldStrength strength);
   // Lists the repository and its borrowers as damaged until Git has checked them, and returns them.
   // An inventory cannot show which refs have lost their history with a pack.
   absl::StatusOr<std::set<RepositoryId>> DoubtObjects(const RepositoryId& id);
-  std::shared_ptr<const wal::Lsn> KeepFiles();
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path,
-                                                              Held held);
-  // CommittedState::HoldFilesOf(), which for files also keeps them from eviction.
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
-                                                              Held held);
+  absl::StatusOr<FileHold> Hold(const RepositoryPath& path, HoldStrength strength);
   StoreMetrics Metrics();
   absl::Status Close();
   // kFailedPrecondition in a process that was forked from the one that opened the store.
@@ -125,8 +120,8 @@ class Store::Impl {
   void Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogTail& tail,
                 wal::Positions positions, std::set<RepositoryId> set_aside);
   absl::Status OpenReplica(const Replication& replication);
-  // Passes the gate, unless only the objects are to be kept.
-  absl::StatusOr<PackHold> HoldPacksOf(const RepositoryPath& path, Held held);
+  // A download takes long, so it comes before the snapshot at which a reader looks up `path`.
+  absl::StatusOr<FileHold> DownloadAhead(const RepositoryPath& path, HoldStrength strength);
 
   // Starts the threads.
   void Start(const Replication* replication);

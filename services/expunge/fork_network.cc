@@ -84,8 +84,7 @@ class Surveyor {
 
  private:
   struct OwnObjects {
-    PackHold packs;
-    std::shared_ptr<const wal::Lsn> files;
+    FileHold hold;
     std::shared_ptr<RepositoryState> state;
     std::unique_ptr<objects::ObjectSet> set;
   };
@@ -107,9 +106,8 @@ class Surveyor {
     REPOTXN_RETURN_IF_ERROR(limit_.Check());
     CommittedState& state = *parts_.state;
     OwnObjects own;
-    REPOTXN_ASSIGN_OR_RETURN(own.packs, state.HoldPacks({member.id}, {PackUse::kClient, limit_}));
-    const ScopedSnapshot snapshot(state.registry());
-    REPOTXN_ASSIGN_OR_RETURN(own.files, state.HoldFilesOf(member.id, snapshot.lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        own.hold, state.Hold({member.id}, {HoldOwner::kUpkeep, {PackUse::kClient, limit_}}));
     own.state = state.OpenState(member.id, member.row);
     const auto is_condemned = PackingOptions(state, member.row.format).is_condemned;
     REPOTXN_ASSIGN_OR_RETURN(own.set, objects::ObjectSet::Open(*state.file_system(),

@@ -42,6 +42,15 @@ absl::StatusOr<std::set<std::string>> ListBackupDirectories(const std::string& p
   return found;
 }
 
+std::string WhyReplacedPackStays(const std::optional<HoldTerms>& holder) {
+  if (!holder) return "its replaced packs are not deleted yet";
+  if (holder->owner == HoldOwner::kSnapshot) return "an older transaction is still open";
+  const bool is_reader = holder->owner == HoldOwner::kReader;
+  return absl::StrCat("an older ",
+                      is_reader ? "fetch, ref listing or snapshot" : HoldOwnerName(holder->owner),
+                      " still uses its packs");
+}
+
 }  // namespace
 
 std::shared_ptr<void> NodeSweeper::Listen(Expunger::Listener listener) {
@@ -206,14 +215,17 @@ void NodeSweeper::NameLogHolders(wal::Lsn last, const std::string& archive_error
                                  NodeAnswer* answer) {
   const size_t before = answer->holders.size();
   for (const wal::ConsumerPosition& consumer : parts_.consumers->positions().consumers) {
-    if (consumer.dropped || consumer.acknowledged.lsn >= last) continue;
-    if (!IsLogHold(consumer)) {
+    const auto holder = FindHolder(
+        {.kind = FileRemoval::Kind::kPayload, .lsn = last, .needed_by = HoldStrength::kEntries},
+        {TermsOf(consumer)});
+    if (!holder) continue;
+    if (holder->owner == HoldOwner::kConsumer) {
       answer->holders.push_back({Kind::kConsumer, consumer.name,
                                  "it keeps old log entries; let it catch up, or drop it"});
-    } else if (absl::StartsWith(consumer.name, kCopyHoldPrefix)) {
+    } else if (holder->owner == HoldOwner::kNodeCopy) {
       answer->holders.push_back({Kind::kNode, consumer.name.substr(kCopyHoldPrefix.size()),
                                  "it copies the store, and needs old log entries for that"});
-    } else if (consumer.name != kArchiveHold) {
+    } else if (holder->owner == HoldOwner::kBackup) {
       answer->holders.push_back(
           {Kind::kArchive, "backup", "a running backup keeps old log entries"});
     } else {
@@ -274,11 +286,8 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
       answer->holders.push_back(
           {Kind::kFile, file.text(), "this pack has no index, so it cannot be searched"});
     } else if (removed != wal::Lsn::Zero()) {
-      answer->holders.push_back(
-          {Kind::kReader, row->path,
-           state.registry()->OldestReader() < removed
-               ? "an older transaction is still open"
-               : "an older fetch, ref listing or snapshot still uses its packs"});
+      const auto holder = state.registry()->HolderOf(state.DeletionOfPack(*id, removed));
+      answer->holders.push_back({Kind::kReader, row->path, WhyReplacedPackStays(holder)});
     } else if (row->is_removed()) {
       answer->holders.push_back(
           {Kind::kRepository, row->path, DeletedForkHolder(*id, *row).detail});

@@ -57,15 +57,15 @@ std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
   return tasks;
 }
 
-// A repack reads the packs of all borrowers, to learn what they need.
-absl::StatusOr<PackHold> HoldPacksFor(CommittedState& state, const RepositoryId& id, HousekeepingTask task,
-                                      const PackRequest& request) {
+// Fails if the task would have to download. A repack reads the packs of all borrowers, to learn what they need.
+absl::StatusOr<FileHold> HoldIfCached(CommittedState& state, const RepositoryId& id, HousekeepingTask task) {
+  if (state.gate() == nullptr) return FileHold();
   std::vector<RepositoryId> ids = {id};
-  if (task == HousekeepingTask::kRepack && state.gate() != nullptr) {
+  if (task == HousekeepingTask::kRepack) {
     REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, state.BorrowersOf(id, ScopedSnapshot(state.registry()).lsn()));
     ids.insert(ids.end(), borrowers.begin(), borrowers.end());
   }
-  return state.HoldPacks(ids, request);
+  return state.Hold(ids, {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .since = kCurrentFiles});
 }
 
 StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
@@ -334,7 +334,7 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
       if (!GoesOn(work)) return first_failure;
       was_run[IndexOf(need.task)] = true;
       if (need.task == HousekeepingTask::kIndexes && work.is_background && PostponeIndexes(id)) continue;
-      const absl::StatusOr<PackHold> packs = HoldPacksFor(*state_, id, need.task, {PackUse::kIfCached});
+      const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, need.task);
       if (IsEvicted(packs.status())) continue;
       const TaskResult result = RunTask(id, need.task, work.run);
       if (result.outcome() == TaskOutcome::kFailed && !absl::IsNotFound(result.status)) {
@@ -415,7 +415,7 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   plan.needs = WhatIsNeeded(judged, rules_, now);
   std::erase_if(plan.needs, [&](const TaskNeed& need) {
     // An idle repository is not downloaded for its upkeep, nor for that of its pool.
-    if (IsEvicted(HoldPacksFor(*state_, id, need.task, {PackUse::kIfCached}).status())) return true;
+    if (IsEvicted(HoldIfCached(*state_, id, need.task).status())) return true;
     return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
   });
   const storage::MutexLock lock(&mutex_);
@@ -526,8 +526,8 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
 
 void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result) {
   const RepositoryId& id = repository->id();
-  const absl::StatusOr<PackHold> packs =
-      HoldPacksFor(*state_, id, result->task, {PackUse::kUpkeep, {root_->clock(), run.deadline, run.cancellation}, run.progress});
+  const PackRequest download{PackUse::kUpkeep, {root_->clock(), run.deadline, run.cancellation}, run.progress};
+  const absl::StatusOr<FileHold> packs = state_->Hold({id}, {.owner = HoldOwner::kUpkeep, .download = download, .since = kCurrentFiles});
   result->status = packs.status();
   if (!packs.ok()) return;
   if (result->task == HousekeepingTask::kPackRefs) {

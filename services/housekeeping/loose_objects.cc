@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
 #include "storage/status_macros.h"
@@ -23,8 +22,7 @@ absl::Status DropPackedLooseObjects(CommittedState& committed, const RepositoryS
                            objects::ListLooseObjects(*committed.file_system(), objects, repository.format()));
   if (loose.empty()) return absl::OkStatus();
   // Packs that are listed stay until they are read.
-  const wal::Lsn kept = committed.registry()->EnterDirectory();
-  const auto leave = absl::MakeCleanup([&] { committed.registry()->LeaveDirectory(kept); });
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, committed.Hold({repository.id()}, {HoldOwner::kUpkeep, {PackUse::kUpkeep}}));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacks(committed, repository.id()));
   PacksOf packs(committed.file_system(), repository, std::move(names));
   std::set<std::string> changed;

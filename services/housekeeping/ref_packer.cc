@@ -9,6 +9,7 @@
 #include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 
@@ -20,8 +21,8 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, repository->NewestLooseRefs());
   if (loose.size() <= static_cast<size_t>(loose_max)) return 0;
   // Loose refs are no reason for a download.
-  const absl::StatusOr<PackHold> packs =
-      state_->HoldPacks({repository->id()}, {PackUse::kIfCached});
+  const absl::StatusOr<FileHold> packs =
+      state_->Hold({repository->id()}, {HoldOwner::kUpkeep, {PackUse::kIfCached}});
   if (IsEvicted(packs.status())) return 0;
   REPOTXN_RETURN_IF_ERROR(packs.status());
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, repository->Objects());
@@ -68,7 +69,7 @@ wal::Lsn RefPacker::PackCrowdedRepositories() {
   if (pipeline_->refusal().ok() && !pipeline_->committer()->is_draining()) {
     for (const auto& repository : state_->repositories()->Dirty()) {
       // Its fault has been logged, and it takes no commits.
-      if (!repository->fault().ok()) continue;
+      if (!CheckUsable(*state_, *repository, RepositoryUse::kWriteDirectory, judged).ok()) continue;
       // One that cannot be packed must not stand in the way of the others.
       // Aborted: the next round looks again.
       const absl::Status packed =

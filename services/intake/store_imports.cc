@@ -314,13 +314,15 @@ class StoreImports::Job {
       report_.lenders.push_back(lender.text());
       directories.push_back(layout::RepositoryDirectory(*id) / "objects");
     }
-    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_, owner_.state_->HoldPacks(lenders_, {}));
+    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_,
+                             owner_.state_->Hold(lenders_, {.since = kCurrentFiles}));
     return BorrowFrom(directories);
   }
 
   // Links keep the objects from a repack, and make no chain of alternates longer.
   absl::Status BorrowStoredObjects() {
-    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_, owner_.state_->HoldPacks({updated_}, {}));
+    REPOTXN_ASSIGN_OR_RETURN(borrowed_packs_,
+                             owner_.state_->Hold({updated_}, {.since = kCurrentFiles}));
     // While the snapshot is in use, the store remembers every later removal of objects.
     borrowed_at_ = snapshot_.emplace(owner_.state_->registry()).lsn();
     const StorePath objects = stored_objects_.directory() / "objects";
@@ -576,7 +578,7 @@ class StoreImports::Job {
   UnpackedRepository unpacked_;
   std::vector<RepositoryId> lenders_;
   wal::Lsn borrowed_at_;
-  PackHold borrowed_packs_;
+  FileHold borrowed_packs_;
   std::vector<std::shared_ptr<StagedObjects>> packs_;
   RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;

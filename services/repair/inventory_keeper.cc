@@ -110,8 +110,10 @@ absl::Status InventoryKeeper::CheckCanLog() {
 absl::Status InventoryKeeper::ScanAndLog(RepositoryState* state, ScanDepth depth, Poll poll,
                                          const objects::ReadPacer& pacer) {
   REPOTXN_RETURN_IF_ERROR(CheckCanLog());
-  REPOTXN_ASSIGN_OR_RETURN(const PackHold packs,
-                           state_->HoldPacks({state->id()}, {PackUse::kUpkeep}));
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold hold,
+                           state_->Hold({state->id()}, {.owner = HoldOwner::kUpkeep,
+                                                        .download = {PackUse::kUpkeep},
+                                                        .since = kCurrentFiles}));
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(state->id(), depth, pacer));
   if (!damage.empty()) {
     return absl::DataLossError(DamageLine(damage.front()));

@@ -176,14 +176,10 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   if (reachable.empty()) return absl::UnavailableError("no other node is reachable");
 
   // A pack that is removed from now on stays condemned, so it cannot be mistaken for a lost one.
-  const wal::Lsn pinned = registry_->EnterDirectory();
-  attempt.scratch = layout::Staging() / absl::StrCat("repair-", attempts_.fetch_add(1));
-  const absl::Cleanup finish = [&] {
-    registry_->LeaveDirectory(pinned);
-    RemoveTemporary(*fs_, attempt.scratch, root_->leftovers());
-  };
-  // It keeps the versions of all refs that change from now on.
+  // The versions of all refs that change from now on are kept too.
   const ScopedSnapshot snapshot(registry_);
+  attempt.scratch = layout::Staging() / absl::StrCat("repair-", attempts_.fetch_add(1));
+  const absl::Cleanup finish = [&] { RemoveTemporary(*fs_, attempt.scratch, root_->leftovers()); };
   attempt.pacer = pacer;
   REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
   REPOTXN_ASSIGN_OR_RETURN(attempt.alternates, inspector_->AlternatesOf(id));

@@ -121,8 +121,6 @@ CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views,
 
 CopySource::~CopySource() {
   for (const absl::string_view method : kCopyMethods) link_->Serve(method, nullptr);
-  const storage::MutexLock lock(&mutex_);
-  for (const auto& [node, copy] : copies_) state_->registry()->LeaveDirectory(copy.pinned);
 }
 
 absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request, const wal::ByteSource& body,
@@ -140,24 +138,14 @@ absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request, 
 
 absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
   REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, root_->format_level()));
-  // The pin first: what the checkpoint covers is still there when it is read.
-  const wal::Lsn pinned = state_->registry()->EnterDirectory();
-  const absl::Status checkpointed = checkpointer_->Checkpoint();
-  wal::Lsn released = pinned;
-  bool has_released = !checkpointed.ok();
-  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
-  if (checkpointed.ok()) {
+  // The hold first: what the checkpoint covers is still there when it is read.
+  FileHold hold(state_->registry(), HoldOwner::kNodeCopy);
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  Copy closed;  // removes its files outside the mutex
+  {
     const storage::MutexLock lock(&mutex_);
-    const auto [place, is_new] = copies_.try_emplace(request.from);
-    if (!is_new) {
-      released = place->second.pinned;
-      has_released = true;
-      closed = std::move(place->second.view);
-    }
-    place->second = Copy{pinned, root_->clock()->Monotonic(), nullptr};
+    closed = std::exchange(copies_[request.from], Copy{std::move(hold), root_->clock()->Monotonic(), nullptr});
   }
-  if (has_released) state_->registry()->LeaveDirectory(released);
-  REPOTXN_RETURN_IF_ERROR(checkpointed);
   begun_.fetch_add(1, std::memory_order_relaxed);
   const wal::LogPosition position = checkpointer_->AppliedPosition();
   if (!replica_->log()->HoldLogFor(request.from, position).ok()) {
@@ -173,7 +161,6 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
     if (found == copies_.end()) return NoCopySession();
-    state_->registry()->LeaveDirectory(found->second.pinned);
     closed = std::move(found->second.view);
     copies_.erase(found);
   }
@@ -203,7 +190,6 @@ void CopySource::EndSilent() {
       ++copy;
       continue;
     }
-    state_->registry()->LeaveDirectory(copy->second.pinned);
     closed.push_back(std::move(copy->second.view));
     copy = copies_.erase(copy);
   }

@@ -46,6 +46,7 @@
 #include "storage/file_system.h"
 #include "storage/random.h"
 #include "storage/wait_limit.h"
+#include "txn/state/file_hold.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/node_name.h"
@@ -73,7 +74,7 @@ class CopySource {
 
  private:
   struct Copy {
-    wal::Lsn pinned;
+    FileHold hold;
     absl::Duration heard_at;
     std::shared_ptr<CopyView> view;  // opened after the rows
   };

@@ -301,8 +301,9 @@ absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id, Damage
 absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
                                                  const objects::ReadPacer& pacer, GitCheck* git,
                                                  Damage* damage) {
-  const auto packs = state_->HoldPacks(
-      {state->id()}, {git->skips_evicted ? PackUse::kIfCached : PackUse::kUpkeep});
+  const PackUse use = git->skips_evicted ? PackUse::kIfCached : PackUse::kUpkeep;
+  const auto packs = state_->Hold(
+      {state->id()}, {.owner = HoldOwner::kUpkeep, .download = {use}, .since = kCurrentFiles});
   git->was_evicted = git->skips_evicted && IsEvicted(packs.status());
   if (git->was_evicted) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(packs.status());

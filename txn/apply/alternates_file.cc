@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <string>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/read/alternates.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 
@@ -38,12 +38,11 @@ absl::Status AlternatesWriter::Apply(const ChangedAlternates& changed, wal::Lsn 
 int AlternatesWriter::Repair(const RepositoryId& id) {
   // Until then the disk of a replica may be ahead of its catalogue.
   if (!state_->inventories()->is_caught_up()) return 0;
-  const wal::Lsn at = state_->registry()->Enter();
-  const absl::Cleanup leave = [&] { state_->registry()->Leave(at); };
+  const ScopedSnapshot snapshot(state_->registry());
   int count = 0;
   absl::Status status;
-  for (const RepositoryId& each : state_->ChainOf(id, at, &status)) {
-    const absl::StatusOr<bool> has_written = RepairAt(each, at);
+  for (const RepositoryId& each : state_->ChainOf(id, snapshot.lsn(), &status)) {
+    const absl::StatusOr<bool> has_written = RepairAt(each, snapshot.lsn());
     status.Update(has_written.status());
     if (!has_written.value_or(false)) continue;
     storage::LogWarning(absl::StrCat("repaired objects/info/alternates of repository ",
@@ -73,7 +72,7 @@ absl::StatusOr<bool> AlternatesWriter::RepairAt(const RepositoryId& id, wal::Lsn
   const auto repository = state_->OpenState(id, *row);
   const storage::MutexLock latch(repository->latch());
   // One that is set aside may still wait for the packs that replace a pool.
-  if (!repository->CheckNotPurged().ok() || !repository->fault().ok()) return false;
+  if (!CheckUsable(*state_, *repository, RepositoryUse::kWriteDirectory, at).ok()) return false;
   REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(fs, directory));
   const storage::MutexLock lock(&mutex_);
   if (!exists || newest_applied_ > at) return false;

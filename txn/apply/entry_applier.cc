@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "objects/format/git_path.h"
@@ -276,13 +275,12 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositorySt
 absl::StatusOr<std::vector<FileDamage>> EntryApplier::CompareFiles(const RepositoryId& id,
                                                                    bool accept) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot.lsn()));
   if (!row) return RepositoryNotFound(id);
   if (checksums() == nullptr) return std::vector<FileDamage>();
   const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
-  auto differences = CompareFilesOf(state.get(), at, accept);
+  auto differences = CompareFilesOf(state.get(), snapshot.lsn(), accept);
   if (!differences.ok() && !state->CheckNotPurged().ok()) return RepositoryNotFound(id);
   return differences;
 }

@@ -1,7 +1,9 @@
 #include "txn/apply/payload_retention.h"
-#include "wal/format/manifest_codec.h"
 
 #include <algorithm>
+
+#include "txn/state/hold_rules.h"
+#include "wal/format/manifest_codec.h"
 
 namespace repotxn::txn {
 
@@ -38,6 +40,16 @@ void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manif
   const storage::MutexLock lock(&mutex_);
   payloads_.push_back({lsn, id, manifest_bytes, file_bytes});
   LowerFirst(payloads_.back());
+}
+
+bool PayloadRetention::Payload::IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const {
+  FileRemoval removal{.kind = FileRemoval::Kind::kPayload, .lsn = lsn};
+  if (file_bytes > 0) removal.needed_by = HoldStrength::kLargeFiles;
+  if (manifest_bytes > 0) removal.needed_by = HoldStrength::kEntries;
+  const HoldTerms holds[] = {{HoldOwner::kRecovery, HoldStrength::kPayload, applied},
+                             {HoldOwner::kConsumer, HoldStrength::kLargeFiles, files_mark},
+                             {HoldOwner::kConsumer, HoldStrength::kEntries, low_water_mark}};
+  return FindHolder(removal, holds).has_value();
 }
 
 void PayloadRetention::LowerFirst(const Payload& payload) {

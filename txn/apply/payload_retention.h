@@ -57,9 +57,7 @@ class PayloadRetention {
     int64_t manifest_bytes = 0;
     int64_t file_bytes = 0;
 
-    bool IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const {
-      return lsn > applied || (manifest_bytes > 0 && lsn > low_water_mark) || (file_bytes > 0 && lsn > files_mark);
-    }
+    bool IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const;
   };
 
   void LowerFirst(const Payload& payload) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

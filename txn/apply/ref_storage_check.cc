@@ -5,6 +5,7 @@
 #include "objects/config/ref_format_config.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -60,8 +61,10 @@ absl::StatusOr<std::vector<FileDamage>> FindRefStorageDamage(storage::FileSystem
 }
 
 absl::Status RequireGitFor(RefFormat format) {
-  return objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git,
-                             absl::StrCat("the ref format ", RefFormatName(format)));
+  const absl::Status status =
+      objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git,
+                          absl::StrCat("the ref format ", RefFormatName(format)));
+  return absl::IsFailedPrecondition(status) ? MarkUnusable(Unusable::kGitTooOld, status) : status;
 }
 
 }  // namespace repotxn::txn

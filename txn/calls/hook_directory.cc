@@ -19,6 +19,7 @@
 #include "txn/staging/private_files.h"
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
+#include "txn/state/committed_state.h"
 #include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
@@ -58,7 +59,6 @@ class HookCopy final : public HookDirectory {
         fs_(*context_.fs),
         live_(pushed->live()),
         format_(pushed->format()),
-        kept_(context_.registry->EnterDirectory()),
         original_(context_.snapshots->NewPath()),
         copy_(context_.snapshots->NewPath()),
         pushed_(std::move(pushed)) {}
@@ -67,7 +67,6 @@ class HookCopy final : public HookDirectory {
     for (const storage::StorePath& path : {original_, copy_}) {
       RemoveTemporary(fs_, path, context_.leftovers);
     }
-    context_.registry->LeaveDirectory(kept_);
   }
 
   absl::Status Fill(const std::vector<ObjectId>& shallow) {
@@ -76,7 +75,11 @@ class HookCopy final : public HookDirectory {
       REPOTXN_RETURN_IF_ERROR(objects::WriteSkeleton(fs_, original_, format_));
     } else {
       REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(original_));
-      REPOTXN_RETURN_IF_ERROR(context_.snapshots->LinkInto(live_.get(), original_).status());
+      const ScopedSnapshot snapshot(context_.registry.get());
+      HoldRequest request{.owner = HoldOwner::kHook, .strength = HoldStrength::kFiles};
+      REPOTXN_ASSIGN_OR_RETURN(request.since, context_.snapshots->LinkInto(live_.get(), original_));
+      // The refs may need a pool that was linked after the push took its own hold.
+      REPOTXN_ASSIGN_OR_RETURN(hold_, context_.state->Hold({live_->id()}, request));
       REPOTXN_RETURN_IF_ERROR(context_.snapshots->MakeObjectsOnly(*live_, copy_));
     }
     REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));
@@ -341,7 +344,7 @@ class HookCopy final : public HookDirectory {
   storage::FileSystem& fs_;
   const std::shared_ptr<RepositoryState> live_;
   const ObjectFormat format_;
-  const wal::Lsn kept_;  // Registered, so that removed packs stay on disk.
+  FileHold hold_;
   const storage::StorePath original_, copy_;
   std::shared_ptr<StagedObjects> pushed_;
   std::string absolute_path_;

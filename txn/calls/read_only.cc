@@ -3,11 +3,11 @@
 #include <memory>
 #include <string>
 
-#include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/staging/read_only_check.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -32,12 +32,8 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
         !StagesNewContent(repository) || StagesReadOnlySwitch(repository)) {
       continue;
     }
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only,
-                             repository.live->IsReadOnly(changes.snapshot_lsn));
-    if (!is_read_only) continue;
-    const auto info = committed.Describe(id, changes.snapshot_lsn);
-    return absl::PermissionDeniedError(
-        absl::StrCat("repository ", info.ok() ? info->path : id.ToHex(), " is read-only"));
+    REPOTXN_RETURN_IF_ERROR(CheckUsable(committed, *repository.live, RepositoryUse::kChangeContent,
+                                        changes.snapshot_lsn));
   }
   return absl::OkStatus();
 }

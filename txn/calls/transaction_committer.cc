@@ -17,6 +17,7 @@
 #include "txn/staging/object_looks.h"
 #include "txn/staging/read_only_check.h"
 #include "txn/staging/written_packs.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -50,10 +51,13 @@ void LogNewInventories(const StagedChanges& changes, CommitPipeline& pipeline, w
 }
 
 // This also loads the inventories that the entry changes, which its publication needs.
-absl::Status CheckNoneIsBlocked(const StagedChanges& changes, const EntryEffects& effects) {
+absl::Status CheckNoneIsBlocked(CommittedState& committed, const StagedChanges& changes,
+                                const EntryEffects& effects) {
   for (const InventoryChange& change : effects.inventories) {
     const std::shared_ptr<RepositoryState>& live = changes.repositories.at(change.id).live;
-    if (live != nullptr) REPOTXN_RETURN_IF_ERROR(live->CheckWritable());
+    if (live == nullptr) continue;
+    REPOTXN_RETURN_IF_ERROR(
+        CheckUsable(committed, *live, RepositoryUse::kChangeInventory, changes.snapshot_lsn));
   }
   return absl::OkStatus();
 }
@@ -193,7 +197,7 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   if (!prepared.ok()) return refuse(prepared);
   if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
     return refuse(std::move(set_aside));
-  if (absl::Status intact = CheckNoneIsBlocked(*changes, commit->effects); !intact.ok())
+  if (absl::Status intact = CheckNoneIsBlocked(*state_, *changes, commit->effects); !intact.ok())
     return refuse(std::move(intact));
   if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
     return refuse(std::move(writable));
@@ -319,11 +323,8 @@ absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects)
   if (state_->repositories()->set_aside_count() == 0) return absl::OkStatus();
   const auto check = [this](const RepositoryId& id) -> absl::Status {
     const auto state = state_->repositories()->Find(id);
-    const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();
-    if (fault.ok()) return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
-    return absl::UnavailableError(absl::StrCat(
-        "repository is set aside because its directory cannot be written: ", fault.message()));
+    if (state == nullptr) return absl::OkStatus();
+    return CheckUsable(*state_, *state, RepositoryUse::kWriteDirectory, state_->committed_lsn());
   };
   for (const RepositoryEffects& changed : effects.repositories)
     REPOTXN_RETURN_IF_ERROR(check(changed.id));
@@ -352,8 +353,9 @@ absl::Status TransactionCommitter::CheckNotDeferred(const StagedChanges& changes
       REPOTXN_RETURN_IF_ERROR(failure);
       for (const RepositoryId& other : related) {
         if (!applier_->deferred()->Concerns(other)) continue;
-        return absl::UnavailableError(absl::StrCat("the transaction depends on repository ",
-                                                   other.ToHex(), ", which is set aside"));
+        return MarkUnusable(Unusable::kDeferred, absl::UnavailableError(absl::StrCat(
+                                                     "the transaction depends on repository ",
+                                                     other.ToHex(), ", which is set aside")));
       }
     }
   }

@@ -35,6 +35,7 @@
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
+#include "txn/state/usability.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -256,8 +257,8 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), changes_->snapshot_lsn));
   if (live == nullptr) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(*state_, *live, RepositoryUse::kBorrowObjects, changes_->snapshot_lsn));
   REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {

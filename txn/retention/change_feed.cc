@@ -5,7 +5,6 @@
 #include <map>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -231,8 +230,7 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   for (const ConsumedRepositoryChange& change : consumed.repository_changes) {
     if (change.kind != ConsumedRepositoryChange::Kind::kRemoved) paths[change.repository] = change.path;
   }
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  const ScopedSnapshot snapshot(state_->registry());
   for (const wal::RefChange& change : manifest.note.ref_changes) {
     ConsumedRefChange ref;
     ref.repository = change.id;
@@ -242,7 +240,7 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
     if (const auto known = paths.find(change.id); known != paths.end()) {
       ref.path = known->second;
     } else {
-      auto row = state_->Describe(change.id, at);
+      auto row = state_->Describe(change.id, snapshot.lsn());
       if (!row.ok() && !absl::IsNotFound(row.status())) return row.status();
       ref.path = row.ok() ? row->path : "";
       paths.emplace(change.id, ref.path);

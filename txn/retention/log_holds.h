@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
+#include "txn/state/hold_rules.h"
 #include "wal/log/positions.h"
 
 namespace repotxn::txn {
@@ -23,6 +24,15 @@ inline bool IsLogHoldName(absl::string_view name) { return absl::StartsWith(name
 
 inline bool IsLogHold(const wal::ConsumerPosition& consumer) {
   return IsLogHoldName(consumer.name);
+}
+
+// What a hold or an ordinary consumer keeps at least.
+inline HoldTerms TermsOf(const wal::ConsumerPosition& consumer) {
+  const wal::Lsn since = consumer.dropped ? wal::Lsn::Max() : consumer.acknowledged.lsn;
+  if (!IsLogHold(consumer)) return {HoldOwner::kConsumer, HoldStrength::kEntries, since};
+  if (consumer.name == kArchiveHold) return {HoldOwner::kArchive, HoldStrength::kPayload, since};
+  const bool is_copy = absl::StartsWith(consumer.name, kCopyHoldPrefix);
+  return {is_copy ? HoldOwner::kNodeCopy : HoldOwner::kBackup, HoldStrength::kPayload, since};
 }
 
 // The lower of `mark` and the oldest hold.

@@ -7,7 +7,6 @@
 // before the purge would let an undeletion bring back a part of them.
 #include "txn/retention/purger.h"
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/kv/metadata_store.h"
@@ -36,7 +35,7 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored->value));
   if (row.removed_at_ns != due.removed_at_ns) return false;
   // Somebody may still look at it as it was.
-  if (waits_for_readers && state_->registry()->OldestUseOf(due.id) < stored->version) return false;
+  if (waits_for_readers && state_->registry()->HolderOf({.repository = due.id, .lsn = stored->version})) return false;
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   wal::RemoveRepository purge;
   purge.id = due.id;
@@ -91,15 +90,14 @@ absl::StatusOr<bool> Purger::DeleteLeftKeys() {
     keys = std::move(left_.front());
     left_.pop_front();
   }
-  const wal::Lsn snapshot = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  const ScopedSnapshot snapshot(state_->registry());
   LeftKeys rest = keys;
   wal::Manifest manifest = pipeline_->NewOwnManifest();
-  const absl::StatusOr<bool> is_last = AddDeletions(snapshot, &rest, &manifest);
+  const absl::StatusOr<bool> is_last = AddDeletions(snapshot.lsn(), &rest, &manifest);
   absl::Status status = is_last.status();
   if (status.ok() && !manifest.operations.empty()) {
     auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot;
+    commit->snapshot_lsn = snapshot.lsn();
     status = pipeline_->CommitOwn(manifest, std::move(commit)).status;
   }
   if (!status.ok() || !*is_last) NoteLeft(status.ok() ? std::move(rest) : std::move(keys));
@@ -115,12 +113,11 @@ absl::Status Purger::SearchForLeftKeys() {
     if (!search_after_) return absl::OkStatus();
     after = *search_after_;
   }
-  const wal::Lsn snapshot = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  const ScopedSnapshot snapshot(state_->registry());
   const size_t partition_end = KeyOfKeySpace(0, "").size();
   bool is_done = false;
   for (int count = 0; count < kKeySpacesMax; ++count) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(kKeyRows, after, snapshot, 1));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(kKeyRows, after, snapshot.lsn(), 1));
     is_done = rows.empty();
     if (is_done) break;
     const std::string& row = rows.front().key;
@@ -128,7 +125,7 @@ absl::Status Purger::SearchForLeftKeys() {
     after = key ? storage::PrefixEnd(row.substr(0, row.size() - key->key.size())) : row;
     if (IsBucketRow(row)) after = storage::PrefixEnd(RowOfBucketKey(wal::kBucketKeyPrefix));
     if (!key || !key->repository) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(*key->repository, snapshot));
+    REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(*key->repository, snapshot.lsn()));
     if (!repository) NoteLeft({PartitionOfKeyRow(row), KeyPrefixOfRepository(*key->repository)});
   }
   const storage::MutexLock lock(&mutex_);
@@ -139,15 +136,14 @@ absl::Status Purger::SearchForLeftKeys() {
 absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool waits_for_readers) {
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   {
-    const wal::Lsn snapshot = state_->registry()->Enter();
-    const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot));
+    const ScopedSnapshot snapshot(state_->registry());
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
     if (!row || !locks::IsNetworkPool(id, row->path)) return true;
     // Deleted members count, since they may come back.
-    REPOTXN_ASSIGN_OR_RETURN(const auto links, state_->rows()->Scan(LinksToPoolPrefix(id), "", snapshot, 1));
+    REPOTXN_ASSIGN_OR_RETURN(const auto links, state_->rows()->Scan(LinksToPoolPrefix(id), "", snapshot.lsn(), 1));
     if (!links.empty()) return true;
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
-    if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot, "", waits_for_readers);
+    if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot.lsn(), "", waits_for_readers);
     // The deletion conflicts with a repository that links to it meanwhile.
     wal::RemoveRepository removal;
     removal.id = id;
@@ -156,7 +152,7 @@ absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool wai
     removal.facts.format = row->format;
     manifest.operations.push_back(std::move(removal));
     auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot;
+    commit->snapshot_lsn = snapshot.lsn();
     const absl::Status deleted = pipeline_->CommitOwn(manifest, std::move(commit)).status;
     if (absl::IsAborted(deleted)) return false;
     REPOTXN_RETURN_IF_ERROR(deleted);
@@ -224,23 +220,22 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
   root_->space()->Update();
   std::vector<RepositoryId> pools;
   {
-    const wal::Lsn snapshot = state_->registry()->Enter();
-    const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot));
+    const ScopedSnapshot snapshot(state_->registry());
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
     if (!row) return absl::NotFoundError("no deleted repository has this id");
     if (!row->is_removed()) return absl::FailedPreconditionError("only a deleted repository can be purged: delete it first");
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, state_->LinksTo(id, snapshot));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, state_->LinksTo(id, snapshot.lsn()));
     if (!links.empty()) {
       return absl::FailedPreconditionError(
           absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
     }
-    REPOTXN_ASSIGN_OR_RETURN(pools, state_->AlternatesOf(id, snapshot));
+    REPOTXN_ASSIGN_OR_RETURN(pools, state_->AlternatesOf(id, snapshot.lsn()));
     // Open, so that readers learn of the purge before the directory moves.
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     RemovedRow removed;
     removed.id = id;
     removed.removed_at_ns = row->removed_at_ns;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot, "", /*waits_for_readers=*/false));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot.lsn(), "", /*waits_for_readers=*/false));
     if (!is_purged) {
       return absl::AbortedError("the repository was undeleted or purged concurrently");
     }
@@ -262,19 +257,18 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
 
 absl::Status Purger::PurgeDue() {
   const int64_t due_ns = absl::ToUnixNanos(root_->clock()->Now() - root_->options().undelete_retention);
-  const wal::Lsn snapshot = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  const ScopedSnapshot snapshot(state_->registry());
   std::string after;
   {
     const storage::MutexLock lock(&mutex_);
     after = std::exchange(purge_after_, "");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, after.empty() ? state_->rows()->ScanRemoved(due_ns, snapshot, kPurgedMax) : state_->rows()->Scan("d/", after, snapshot, kPurgedMax));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, after.empty() ? state_->rows()->ScanRemoved(due_ns, snapshot.lsn(), kPurgedMax) : state_->rows()->Scan("d/", after, snapshot.lsn(), kPurgedMax));
   absl::Status status;
   for (const Row& row : rows) {
     const absl::StatusOr<RemovedRow> removed = DecodeRemovedKey(row.key);
     if (removed.ok() && removed->removed_at_ns > due_ns) return status;
-    status.Update(removed.ok() ? PurgeRepository(*removed, snapshot).status() : removed.status());
+    status.Update(removed.ok() ? PurgeRepository(*removed, snapshot.lsn()).status() : removed.status());
   }
   // The next round goes on from here, so that those that are held or fail do not stop the others.
   const storage::MutexLock lock(&mutex_);

@@ -64,8 +64,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   std::vector<CondemnedFiles::Pack> packs =
       committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestReader()));
   std::erase_if(packs, [&](const auto& pack) {
-    const std::shared_ptr<RepositoryState> state = committed.FindState(pack.id);
-    return committed.registry()->OldestUseOf(pack.id, state != nullptr ? state->objects_removed() : wal::Lsn::Max()) < pack.lsn;
+    return committed.registry()->HolderOf(committed.DeletionOfPack(pack.id, pack.lsn)).has_value();
   });
   while (!packs.empty()) {
     // Those of one repository together, in the order of removals.

@@ -27,6 +27,9 @@ class NeedsOfBorrower {
 
   absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, WatchedUser* watched,
                        std::vector<ObjectId>* needs) {
+    // Borrowers are held one at a time, because together they may exceed the disk.
+    const auto take = [&] { return state_->Hold({borrower->id()}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}}); };
+    REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, state_->gate() != nullptr ? validator_->RunLongStep(changes_, take) : take());
     storage::FileSystem& fs = *state_->file_system();
     const storage::StorePath objects = borrower->directory() / "objects";
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> packs, ListPacks(*state_, borrower->id()));
@@ -78,7 +81,6 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, std::vector(borrowers.begin(), borrowers.end())));
   REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
                                                                     RemovedAtSnapshot(committed, *changes)));
   for (const RepositoryId& borrower : borrowers) {

@@ -25,6 +25,7 @@ namespace repotxn::txn {
 
 // Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
 // `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
+// The caller holds the repositories of `directories`.
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,

@@ -12,12 +12,12 @@ void MovableSnapshot::Advance() {
   const storage::MutexLock lock(&mutex_);
   if (is_finished_) return;
   // Take the new snapshot first, so that validation covers every entry up to it.
-  const wal::Lsn newest = registry_->Enter();
+  const ScopedSnapshot newest(registry_);
   if (conflict_.ok()) conflict_ = validate_(lsn_);
   if (!conflict_.ok()) life_->Fail(conflict_);
   registry_->KeepFiles(life_);
   registry_->Move(life_, newest);
-  lsn_ = newest;
+  lsn_ = newest.lsn();
 }
 
 absl::Status MovableSnapshot::Finish(wal::Lsn* lsn) {

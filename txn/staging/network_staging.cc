@@ -20,6 +20,7 @@
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -124,10 +125,8 @@ absl::StatusOr<std::vector<RepositoryId>> NetworkStaging::CommittedChain(const R
 absl::Status NetworkStaging::Link(const RepositoryId& user, const LinkedObjects& request,
                                   StagedRepository* to) {
   REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(committed_, *changes_, user));
-  // A lost pack would pass for one that was never there.
-  const std::shared_ptr<RepositoryState>& live = changes_->Find(user)->live;
-  REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
-  REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(committed_, live.get(), changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(committed_, *changes_->Find(user)->live,
+                                      RepositoryUse::kReadObjects, changes_->snapshot_lsn));
   return ConflictOr(committed_, validator_, changes_, user,
                     StageLinkedObjects(committed_, validator_, stager_, changes_, request, to));
 }

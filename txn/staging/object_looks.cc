@@ -103,10 +103,6 @@ std::set<std::string> Without(const std::set<std::string>& all, const std::set<s
 
 }  // namespace
 
-ObjectLooks::~ObjectLooks() {
-  if (is_entered_) state_->registry()->Leave(entered_);
-}
-
 absl::Status ObjectLooks::Take() {
   if (rounds_ == 0) REPOTXN_RETURN_IF_ERROR(TakeFirst());
   ObjectRemoval* const removal = changes_->removal.get();
@@ -122,10 +118,8 @@ absl::Status ObjectLooks::Take() {
   }
   if (removal != nullptr && rounds_ > kRoundsBeforeTurn && !turn_.is_held()) TakeTurn(*removal);
   // Later files stay and later writes are remembered; those before are looked at.
-  const wal::Lsn at = state_->registry()->Enter();
-  if (is_entered_) state_->registry()->Leave(entered_);
-  entered_ = at;
-  is_entered_ = true;
+  snapshot_ = ScopedSnapshot(state_->registry());
+  const wal::Lsn at = snapshot_->lsn();
   if (rounds_ > 1 || must_prove_) {
     REPOTXN_RETURN_IF_ERROR(ProveUses(at));
     commit_->objects_checked = at;
@@ -289,11 +283,13 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
 absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, ObjectRemoval* removal, wal::Lsn at) {
   storage::FileSystem* const fs = state_->file_system();
   WatchedUser& watched = removal->watched.at(id);
-  // Pushes wait for the turn, so a borrower that came with evicted packs aborts the prune instead.
-  if (turn_.is_held() && IsEvicted(state_->HoldPacks({id}, {PackUse::kIfCached}).status())) {
-    return absl::AbortedError("a repository with evicted packs was linked concurrently");
+  // Pushes wait for the turn, so a borrower with evicted packs aborts the prune instead.
+  const PackUse use = turn_.is_held() ? PackUse::kIfCached : PackUse::kUpkeep;
+  const absl::StatusOr<FileHold> hold = state_->HoldOnly({id}, {HoldOwner::kTransaction, {use, changes_->limit}});
+  if (turn_.is_held() && IsEvicted(hold.status())) {
+    return absl::AbortedError("a repository with evicted packs was linked or changed concurrently");
   }
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
+  REPOTXN_RETURN_IF_ERROR(hold.status());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);

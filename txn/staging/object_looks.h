@@ -69,7 +69,6 @@ class ObjectLooks {
   ObjectLooks(CommittedState* state, CommitPipeline* pipeline, locks::IntentQueue* intents, StagedChanges* changes,
               PendingCommit* commit)
       : state_(state), pipeline_(pipeline), intents_(intents), changes_(changes), commit_(commit) {}
-  ~ObjectLooks();
   ObjectLooks(const ObjectLooks&) = delete;
   ObjectLooks& operator=(const ObjectLooks&) = delete;
 
@@ -95,8 +94,7 @@ class ObjectLooks {
   PendingCommit* const commit_;
   int rounds_ = 0;
   bool must_prove_ = false;  // whatever was removed
-  bool is_entered_ = false;
-  wal::Lsn entered_;  // registered, so that history and files since are kept
+  std::optional<ScopedSnapshot> snapshot_;  // of the last round, so that history and files since are kept
   locks::IntentQueue::Turn turn_;
 };
 

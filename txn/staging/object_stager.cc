@@ -1,12 +1,10 @@
 #include "txn/staging/object_stager.h"
 
-#include <algorithm>
 #include <memory>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "storage/status_macros.h"
-#include "txn/staging/visible_objects.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -17,20 +15,23 @@ absl::StatusOr<std::string> ShallowFileOf(RepositoryState& repository, wal::Lsn 
   return shallow.content != nullptr ? *shallow.content : "";
 }
 
+// Null if there is no repository at `path`.
+absl::StatusOr<std::shared_ptr<RepositoryState>> OpenForPush(CommittedState& state,
+                                                             const RepositoryPath& path) {
+  const ScopedSnapshot snapshot(state.registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state.LookUpPath(path.text(), snapshot.lsn()));
+  if (!row || !row->repository) return nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(auto live, state.StateOf(*row->repository, snapshot.lsn()));
+  // Otherwise the sender would be blamed for the objects of a lost pack.
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(state, *live, RepositoryUse::kReadObjects, snapshot.lsn()));
+  return live;
+}
+
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
     const TransactionId& id, const RepositoryPath& path, ObjectFormat format_if_absent) {
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), at));
-  std::shared_ptr<RepositoryState> live;
-  if (row && row->repository) {
-    REPOTXN_ASSIGN_OR_RETURN(live, state_->StateOf(*row->repository, at));
-    // Otherwise the sender would be blamed for the objects of a lost pack.
-    REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
-    REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), at));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<RepositoryState> live, OpenForPush(*state_, path));
   const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
   // A push brings its own list of shallow commits, and must not pay for reading ours.
   return Create(id, std::move(live), format,
@@ -41,9 +42,8 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
     const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
     StagingOptions options) {
   if (live != nullptr && !options.shallow) {
-    const wal::Lsn at = state_->registry()->Enter();
-    absl::StatusOr<std::string> shallow = ShallowFileOf(*live, at);
-    state_->registry()->Leave(at);
+    absl::StatusOr<std::string> shallow =
+        ShallowFileOf(*live, ScopedSnapshot(state_->registry()).lsn());
     // A repository that is blocked for damage must stay open to its repair.
     if (!absl::IsDataLoss(shallow.status())) REPOTXN_RETURN_IF_ERROR(shallow.status());
     if (shallow.ok()) options.shallow = *std::move(shallow);
@@ -70,14 +70,15 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
   };
   context.check_open = [root = root_] { return root->CheckNotClosed(); };
   context.unlinks_seen = state_->unlinks();
+  context.state = state_;
   if (live != nullptr) {
-    absl::Status failure;
     // Only a push holds a small pack. For other stagings the transaction has counted as the use.
     const PackUse use = options.holds_small_pack ? PackUse::kClient : PackUse::kUpkeep;
-    REPOTXN_ASSIGN_OR_RETURN(context.packs, state_->HoldPacks({live->id()}, {use, options.limit}));
-    context.links_from = state_->ChainOf(live->id(), state_->committed_lsn(), &failure);
-    REPOTXN_RETURN_IF_ERROR(failure);
-    std::sort(context.links_from.begin(), context.links_from.end());
+    const HoldOwner owner = options.holds_small_pack ? HoldOwner::kPush : HoldOwner::kTransaction;
+    REPOTXN_ASSIGN_OR_RETURN(FileHold hold,
+                             state_->Hold({live->id()}, {owner, {use, options.limit}}));
+    context.links_from = hold.repositories();
+    context.packs = std::move(hold).Share();
     context.are_links_doubtful = [this, repository = live->id()] {
       return state_->HasRemovedObjectsOnDisk(repository);
     };

@@ -22,6 +22,7 @@
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/private_files.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
 namespace {
@@ -51,10 +52,10 @@ absl::string_view HeldFile(const objects::IndexedPack& pack, objects::PathKind k
 StagedObjects::StagedObjects(const Context& context, const TransactionId& id,
                              std::shared_ptr<RepositoryState> live, ObjectFormat format)
     : context_(context), id_(id), live_(std::move(live)), format_(format) {
-  if (context_.registry != nullptr) kept_ = context_.registry->EnterDirectory();
+  if (context_.registry != nullptr) begun_ = ScopedSnapshot(context_.registry.get()).lsn();
   links_from_ = context_.links_from;
   // After that: what is removed from here on stays on disk, and is met at commit.
-  if (!context_.are_links_doubtful || !context_.are_links_doubtful()) links_checked_ = kept_;
+  if (!context_.are_links_doubtful || !context_.are_links_doubtful()) links_checked_ = begun_;
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> StagedObjects::Create(
@@ -101,7 +102,6 @@ absl::Status StagedObjects::MakeDirectory() {
 StagedObjects::~StagedObjects() {
   if (!directory_.IsRoot()) RemoveTemporary(*context_.fs, directory_, context_.leftovers);
   if (hook_directory_) RemoveTemporary(*context_.fs, *hook_directory_, context_.leftovers);
-  if (context_.registry != nullptr) context_.registry->LeaveDirectory(kept_);
 }
 
 absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackOptions& options) {
@@ -213,7 +213,7 @@ absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLoo
     REPOTXN_RETURN_IF_ERROR(StageIndexedPack(indexed->name, indexed->pack, indexed->index, indexed->reverse_index));
   }
   // Nobody is answered from a removed file: unlike those of a child, these looks are not in doubt.
-  links_checked_ = kept_;
+  links_checked_ = begun_;
   return true;
 }
 

@@ -28,6 +28,8 @@
 
 namespace repotxn::txn {
 
+class CommittedState;
+
 struct StagingOptions {
   // Content of `shallow` in the object snapshot; unset: the live repository's.
   std::optional<std::string> shallow{};
@@ -49,7 +51,7 @@ class StagedObjects final : public ObjectStaging {
     storage::FileSystem* fs = nullptr;
     TransactionPayloads* payloads = nullptr;
     SnapshotMaker* snapshots = nullptr;
-    // Told while a Git child works, and that object files which are there now must stay; may be null.
+    // Told while a Git child works; may be null.
     std::shared_ptr<SnapshotRegistry> registry;
     storage::Clock* clock = nullptr;
     int lock_descriptor = -1;
@@ -69,8 +71,9 @@ class StagedObjects final : public ObjectStaging {
     std::function<absl::Status()> check_open = nullptr;
     // A handle that the store has given out, which keeps what these fields point to in memory; may be null.
     std::shared_ptr<const void> store_handle = nullptr;
-    // Keeps the packs of the live repository and its pools from eviction.
+    // The hold on the live repository and its pools.
     PackHold packs = nullptr;
+    CommittedState* state = nullptr;  // Needed for a HookDirectory.
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.
@@ -158,7 +161,7 @@ class StagedObjects final : public ObjectStaging {
   const TransactionId id_;
   const std::shared_ptr<RepositoryState> live_;
   const ObjectFormat format_;
-  wal::Lsn kept_;  // registered
+  wal::Lsn begun_;  // the committed LSN when it was made
   wal::Lsn links_checked_;
   std::vector<RepositoryId> links_from_;
   storage::StorePath directory_;

@@ -33,28 +33,20 @@ absl::Status TransactionValidator::DeriveFootprint(const StagedChanges& changes,
 
 absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
   // The new snapshot first: what is checked below then covers everything up to it, and more.
-  const wal::Lsn extended = state_->registry()->Enter();
+  const ScopedSnapshot extended(state_->registry());
   // Staged writes are checked too: the commit only looks at what comes after the new snapshot.
-  absl::Status checked = REPOTXN_PLANT("check.extend") ? absl::OkStatus() : Validate(*changes);
-  if (!checked.ok()) {
-    state_->registry()->Leave(extended);
-    return checked;
-  }
+  if (!REPOTXN_PLANT("check.extend")) REPOTXN_RETURN_IF_ERROR(Validate(*changes));
   MoveSnapshot(changes, extended);
   return absl::OkStatus();
 }
 
-void TransactionValidator::MoveSnapshot(StagedChanges* changes, wal::Lsn entered) {
+void TransactionValidator::MoveSnapshot(StagedChanges* changes, const ScopedSnapshot& snapshot) {
   // A capture is validated from the LSN of its directories, so the history since then has to stay.
   const bool awaits_capture =
       std::any_of(changes->write_snapshots.begin(), changes->write_snapshots.end(),
                   [](const auto& directories) { return !directories->is_captured(); });
-  if (awaits_capture) {
-    state_->registry()->Leave(entered);
-  } else {
-    state_->registry()->Move(changes->life.get(), entered);
-  }
-  changes->snapshot_lsn = entered;
+  if (!awaits_capture) state_->registry()->Move(changes->life.get(), snapshot);
+  changes->snapshot_lsn = snapshot.lsn();
 }
 
 absl::Status TransactionValidator::RunWithMovableSnapshot(StagedChanges* changes,

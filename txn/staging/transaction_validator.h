@@ -29,8 +29,8 @@ class TransactionValidator {
   absl::Status ExtendSnapshot(StagedChanges* changes);
   // Sets the snapshot and the locks of `commit` without writing any payload.
   absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
-  // Makes `entered`, from SnapshotRegistry::Enter(), the snapshot of the transaction.
-  void MoveSnapshot(StagedChanges* changes, wal::Lsn entered);
+  // Makes `snapshot` that of the transaction.
+  void MoveSnapshot(StagedChanges* changes, const ScopedSnapshot& snapshot);
 
   // Runs `step` inside an ActiveCall. The step must not read refs, files or rows at the snapshot,
   // which may be newer on return. After kAborted every call of the transaction fails.

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/str_cat.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_list.h"
@@ -14,7 +13,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
-#include "txn/state/inventory_check.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -81,18 +80,15 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
 
 }  // namespace
 
-absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
-                         absl::Span<const RepositoryId> ids) {
-  if (committed.gate() == nullptr) return absl::OkStatus();
-  if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
-  std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
+absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& committed,
+                                                           const StagedChanges& changes,
+                                                           absl::Span<const RepositoryId> ids) {
   std::set<RepositoryId> seen;
-  std::vector<RepositoryId> left(ids.begin(), ids.end()), wanted;
+  std::vector<RepositoryId> left(ids.begin(), ids.end());
   while (!left.empty()) {
     const RepositoryId id = left.back();
     left.pop_back();
     if (!seen.insert(id).second) continue;
-    if (!holds.contains(id)) wanted.push_back(id);
     // Lookups and Git follow the alternates files, which may be newer than the snapshot.
     for (const wal::Lsn at : {changes.snapshot_lsn, committed.committed_lsn()}) {
       REPOTXN_ASSIGN_OR_RETURN(const auto pools, committed.AlternatesOf(id, at));
@@ -101,10 +97,22 @@ absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes
     if (const StagedRepository* const staged = changes.Find(id); staged && staged->alternates)
       left.insert(left.end(), staged->alternates->begin(), staged->alternates->end());
   }
+  return std::vector(seen.begin(), seen.end());
+}
+
+absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
+                         absl::Span<const RepositoryId> ids) {
+  if (committed.gate() == nullptr) return absl::OkStatus();
+  if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
+  std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
+  REPOTXN_ASSIGN_OR_RETURN(auto wanted, WithVisiblePools(committed, changes, ids));
+  std::erase_if(wanted, [&holds](const RepositoryId& id) { return holds.contains(id); });
   if (wanted.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const PackHold hold,
-                           committed.gate()->Hold(wanted, {changes.pack_use, changes.limit}));
-  for (const RepositoryId& id : wanted) holds.emplace(id, hold);
+  REPOTXN_ASSIGN_OR_RETURN(
+      FileHold hold,
+      committed.HoldOnly(wanted, {HoldOwner::kTransaction, {changes.pack_use, changes.limit}}));
+  const PackHold shared = std::move(hold).Share();
+  for (const RepositoryId& id : wanted) holds.emplace(id, shared);
   // A pool may have been linked and evicted just before the hold began.
   return HoldPacksOf(committed, changes, ids);
 }
@@ -133,38 +141,11 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
   return directories;
 }
 
-absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
-                                      wal::Lsn at) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, committed.AlternatesOf(repository, at));
-  for (const RepositoryId& id : pools) {
-    // The pool of a deleted repository may have left.
-    const auto pool = committed.StateOf(id, at);
-    if (!pool.ok()) continue;
-    REPOTXN_RETURN_IF_ERROR((*pool)->CheckObjectsAreInPlace());
-    if (absl::Status status = (*pool)->CheckReadable(); absl::IsDataLoss(status)) {
-      const std::vector<FileDamage> damage = committed.inventories()->blocked()[id];
-      const auto pack =
-          absl::c_find_if(damage, [](const FileDamage& one) { return IsPackItem(one.file); });
-      REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, committed.Describe(id, at));
-      if (pack != damage.end()) {
-        const absl::Status blocked =
-            BlockedError(id, *pack, committed.inventories()->options().is_replica);
-        return absl::DataLossError(absl::StrCat("objects are borrowed from ", info.path,
-                                                ", and that ", blocked.message()));
-      }
-    }
-    REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(committed, pool->get(), at));
-  }
-  return absl::OkStatus();
-}
-
 absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* changes,
                                  const StagedRepository& repository) {
-  // An object in a lost pack would pass for one that was never there.
   if (repository.live != nullptr) {
-    REPOTXN_RETURN_IF_ERROR(repository.live->CheckReadable());
-    REPOTXN_RETURN_IF_ERROR(
-        CheckPoolsHaveTheirPacks(committed, repository.live.get(), changes->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(CheckUsable(committed, *repository.live, RepositoryUse::kReadObjects,
+                                        changes->snapshot_lsn));
   }
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {repository.id}));
   // An ordinary push: nothing is staged elsewhere on the chain.
@@ -233,13 +214,10 @@ absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedCha
     const StagedRepository* const staged = changes.Find(each);
     const auto state = staged != nullptr ? staged->live : committed.FindState(each);
     if (state == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
-    if (state->fault().ok()) continue;
-    // Refs that could not be written do not matter here.
-    if (absl::Status objects = state->Objects().status(); absl::IsUnavailable(objects))
-      return objects;
+    REPOTXN_RETURN_IF_ERROR(
+        CheckUsable(committed, *state, RepositoryUse::kListPacks, changes.snapshot_lsn));
   }
-  return HoldPacksOf(committed, changes, std::vector(ids.begin(), ids.end()));
+  return HoldPacksOf(committed, changes, {id});
 }
 
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,

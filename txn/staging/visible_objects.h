@@ -15,8 +15,12 @@
 
 namespace repotxn::txn {
 
-// Passes the gate (txn/state/pack_gate.h) for `ids` and all that they borrow from, by committed or
-// staged links. The packs stay until the transaction ends. Declares no read.
+// `ids` and all that they borrow from, by committed or staged links. Declares no read.
+absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& committed,
+                                                           const StagedChanges& changes,
+                                                           absl::Span<const RepositoryId> ids);
+
+// Keeps the packs of those on the disk until the transaction ends.
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
                          absl::Span<const RepositoryId> ids);
 
@@ -48,15 +52,10 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
 
-// The error of a pool of `repository` that is blocked because of a pack, or is set aside before a
-// pack or link was in place. Other faults of a pool do not concern its borrowers. `at` is a
-// snapshot in use.
-absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
-                                      wal::Lsn at);
-
 // For calls that read object directories themselves: those of the repository and its pools, and
 // with `has_borrowers` those of its borrowers. kAborted if one was purged since the snapshot, and
-// kUnavailable if one is set aside and may lack committed files.
+// kUnavailable if one is set aside and may lack committed files. It holds the repository and its
+// pools, but no borrower.
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
                                       const RepositoryId& id, bool has_borrowers = false);
 

@@ -70,6 +70,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
     REPOTXN_RETURN_IF_ERROR(made->AddPart(*repository));
   }
   REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn(changes));
+  REPOTXN_RETURN_IF_ERROR(made->HoldParts());
   for (Part& part : made->parts_) {
     REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
     if (HasStagedObjects(*changes)) REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
@@ -99,6 +100,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
     part.image = live->disk_refs();
   }
   made->lsn_ = changes->snapshot_lsn;
+  REPOTXN_RETURN_IF_ERROR(made->HoldParts());
   REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
   REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
@@ -108,8 +110,13 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
   return made;
 }
 
+absl::Status WriteDirectories::HoldParts() {
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> ids, WithVisiblePools(*state_, *changes_, ids_));
+  hold_ = FileHold(state_->registry(), std::move(ids), {HoldOwner::kTransaction, HoldStrength::kFiles, lsn_});
+  return HoldPacksOf(*state_, *changes_, ids_);
+}
+
 absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes, {part->id}));
   const StagedRepository& repository = changes->repositories.at(part->id);
   if (part->live == nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(*state_->file_system(), part->path, part->format));
@@ -137,8 +144,7 @@ WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* 
     : state_(state),
       validator_(validator),
       snapshots_(snapshots),
-      changes_(changes),
-      kept_(state->registry()->EnterDirectory()) {}
+      changes_(changes) {}
 
 WriteDirectories::~WriteDirectories() {
   // Only a commit that passed its conflict check leaves the record admitted.
@@ -146,7 +152,6 @@ WriteDirectories::~WriteDirectories() {
     WarnOfLostChanges();
   }
   for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
-  state_->registry()->LeaveDirectory(kept_);
 }
 
 void WriteDirectories::WarnOfLostChanges() const {
@@ -174,14 +179,10 @@ absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
 
 absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
   const Latches latches(parts_);
-  SnapshotRegistry* const registry = state_->registry();
-  const wal::Lsn target = registry->Enter();
-  if (absl::Status linked = LinkAll(changes, target); !linked.ok()) {
-    registry->Leave(target);
-    return linked;
-  }
+  const ScopedSnapshot target(state_->registry());
+  REPOTXN_RETURN_IF_ERROR(LinkAll(changes, target.lsn()));
   validator_->MoveSnapshot(changes, target);
-  lsn_ = target;
+  lsn_ = target.lsn();
   return absl::OkStatus();
 }
 

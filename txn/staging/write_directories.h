@@ -23,6 +23,7 @@
 #include "storage/file_system.h"
 #include "txn/capture.h"
 #include "txn/directory_state.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/repository_state.h"
 #include "txn/write_snapshot.h"
 #include "wal/operation.h"
@@ -85,6 +86,8 @@ class WriteDirectories final : public WriteSnapshot {
 
   const Part& PartOf(const RepositoryId& id) const;
   absl::Status AddPart(const StagedRepository& repository);
+  // The transaction holds the whole store, but its snapshot may move on or end before the directories do.
+  absl::Status HoldParts();
   // Steps 1 to 5.
   absl::Status LinkAtOneLsn(StagedChanges* changes);
   absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
@@ -98,7 +101,7 @@ class WriteDirectories final : public WriteSnapshot {
   TransactionValidator* const validator_;  // null for a view
   SnapshotMaker* const snapshots_;
   const StagedChanges* const changes_;
-  const wal::Lsn kept_;      // registered: object files that were there then stay on disk
+  FileHold hold_;
   std::vector<Part> parts_;  // sorted by id
   std::vector<RepositoryId> ids_;
   wal::Lsn lsn_;

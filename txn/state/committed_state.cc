@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
@@ -204,19 +203,18 @@ absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::
 
 absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListRepositories(
     absl::string_view prefix, absl::string_view after, int limit) {
-  const wal::Lsn at = registry_->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  const ScopedSnapshot snapshot(registry());
   std::vector<RepositoryInfo> listed;
   std::string next = after.empty() ? std::string() : PathKey(after);
   while (static_cast<int>(listed.size()) < limit) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             rows_->Scan(PathKey(prefix), next, at, limit));
+                             rows_->Scan(PathKey(prefix), next, snapshot.lsn(), limit));
     if (rows.empty()) break;
     next = rows.back().key;
     for (const Row& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(const PathRow path, DecodePathRow(row.value));
       if (!path.repository || static_cast<int>(listed.size()) >= limit) continue;
-      REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info, Describe(*path.repository, at));
+      REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info, Describe(*path.repository, snapshot.lsn()));
       if (locks::IsNetworkPool(info.id, info.path) &&
           !absl::StartsWith(prefix, locks::kNetworkPathPrefix)) {
         next = absl::StrCat(PathKey(locks::kNetworkPathPrefix), "\xff");
@@ -332,9 +330,8 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
 
 absl::StatusOr<RepositoryId> CommittedState::IdOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
-  const wal::Lsn at = registry_->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUpPath(path.text(), at));
+  const ScopedSnapshot snapshot(registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUpPath(path.text(), snapshot.lsn()));
   if (!row || !row->repository) return RepositoryNotFound(path);
   return *row->repository;
 }
@@ -368,22 +365,51 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(cons
 absl::StatusOr<PackHold> CommittedState::HoldPacks(absl::Span<const RepositoryId> ids,
                                                    const PackRequest& request) {
   if (gate() == nullptr) return nullptr;
-  PackHold hold;
-  // A pool may have been linked and evicted just before the hold began.
-  for (std::vector<RepositoryId> held;;) {
-    std::vector<RepositoryId> all;
+  REPOTXN_ASSIGN_OR_RETURN(FileHold hold, Hold(ids, {.download = request, .since = kCurrentFiles}));
+  return PackHold(std::move(hold).Share());
+}
+
+absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids,
+                                              const HoldRequest& request) {
+  FileHold hold;
+  // A pool may have been linked and evicted just before the hold began, so this repeats.
+  for (bool is_first = true;; is_first = false) {
+    std::optional<ScopedSnapshot> newest(registry());
+    const wal::Lsn since = is_first ? request.since.value_or(newest->lsn()) : hold.lsn();
+    const wal::Lsn at = is_first ? std::min(since, newest->lsn()) : newest->lsn();
+    std::vector<RepositoryId> all = hold.repositories();
     absl::Status failure;
-    const wal::Lsn at = registry_->Enter();
     for (const RepositoryId& id : ids)
       std::ranges::copy(ChainOf(id, at, &failure), std::back_inserter(all));
-    registry_->Leave(at);
     REPOTXN_RETURN_IF_ERROR(failure);
     std::ranges::sort(all);
     all.erase(std::unique(all.begin(), all.end()), all.end());
-    if (std::ranges::includes(held, all)) return hold;
-    REPOTXN_ASSIGN_OR_RETURN(hold, gate()->Hold(all, request));
-    held = std::move(all);
+    if (!is_first && all == hold.repositories()) return hold;
+    FileHold wider(registry(), std::move(all), {request.owner, request.strength, since});
+    if (request.strength != HoldStrength::kOnDisk || gate() == nullptr) return wider;
+    // A download takes long, and must not hold the whole store.
+    newest.reset();
+    REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(wider.repositories(), request.download));
+    wider.SetPin(std::move(pin));
+    hold = std::move(wider);
   }
+}
+
+absl::StatusOr<FileHold> CommittedState::HoldOnly(std::vector<RepositoryId> ids,
+                                                  const HoldRequest& request) {
+  FileHold hold(registry(), std::move(ids),
+                {request.owner, request.strength, request.since.value_or(kCurrentFiles)});
+  if (request.strength != HoldStrength::kOnDisk || gate() == nullptr) return hold;
+  REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(hold.repositories(), request.download));
+  hold.SetPin(std::move(pin));
+  return hold;
+}
+
+FileRemoval CommittedState::DeletionOfPack(const RepositoryId& id, wal::Lsn removed) const {
+  const std::shared_ptr<RepositoryState> state = FindState(id);
+  return {.repository = id,
+          .lsn = removed,
+          .objects_removed = state != nullptr ? state->objects_removed() : wal::Lsn::Max()};
 }
 
 int64_t CommittedState::DropReplacedVersions() {

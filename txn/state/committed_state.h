@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "storage/kv/metadata_store.h"
 #include "txn/state/condemned_files.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/inventory_table.h"
 #include "txn/state/pack_gate.h"
 #include "txn/state/publisher.h"
@@ -24,6 +25,14 @@
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {
+
+struct HoldRequest {
+  HoldOwner owner = HoldOwner::kReader;
+  PackRequest download{};  // Only for files on the disk.
+  HoldStrength strength = HoldStrength::kOnDisk;
+  // kCurrentFiles, or an LSN that is not older than a snapshot of the caller. Unset: the newest.
+  std::optional<wal::Lsn> since{};
+};
 
 class CommittedState {
  public:
@@ -99,15 +108,19 @@ class CommittedState {
   // During recovery, when nobody reads: keeps only the newest version of each file and row. Returns
   // the bytes that are left.
   int64_t DropReplacedVersions();
-  // Keeps the files that the repository and its pools have at `at` on disk, for as long as the
-  // result exists. The caller has a snapshot in use that is not newer than `at`.
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
-                                                              Held held = Held::kFiles);
+  // Holds the repositories and their pools, which the result lists in order. For files on the disk,
+  // the caller must hold no mutex, and the errors are those of PackGate::Hold().
+  absl::StatusOr<FileHold> Hold(absl::Span<const RepositoryId> ids, const HoldRequest& request);
+  // The same without the pools. An unset `since` stands for kCurrentFiles here.
+  absl::StatusOr<FileHold> HoldOnly(std::vector<RepositoryId> ids, const HoldRequest& request);
+  // The deletion of a pack that the entry at `removed` has replaced.
+  FileRemoval DeletionOfPack(const RepositoryId& id, wal::Lsn removed) const;
   // Null unless the store uses a bucket.
   PackGate* gate() const { return gate_.load(std::memory_order_acquire); }
   void set_gate(PackGate* gate) { gate_.store(gate); }
-  // Passes the gate for the repositories and the pools that they have now. The result is null
-  // without a gate. Errors: those of PackGate::Hold().
+  // Two released calls, which Hold() has replaced.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
+                                                              Held held = Held::kFiles);
   absl::StatusOr<PackHold> HoldPacks(absl::Span<const RepositoryId> ids,
                                      const PackRequest& request);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }

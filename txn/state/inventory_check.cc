@@ -11,6 +11,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -147,7 +148,7 @@ absl::Status NotCaughtUpError() {
 }
 
 absl::Status BlockedError(const RepositoryId& id, const FileDamage& damage, bool is_replica) {
-  return absl::DataLossError(absl::StrCat(
+  absl::Status blocked = absl::DataLossError(absl::StrCat(
       "repository is damaged: ", layout::RepositoryDirectory(id).text(), "/", DamageLine(damage),
       is_replica ? "; this node repairs it from the others: try again, or see `scrub status`"
                  : "; put the file back and run `scrub run`, restore the repository from a backup, "
@@ -155,6 +156,7 @@ absl::Status BlockedError(const RepositoryId& id, const FileDamage& damage, bool
       is_replica                ? ""
       : IsPackItem(damage.file) ? "objects`"
                                 : "files`"));
+  return MarkUnusable(Unusable::kReadsBlocked, std::move(blocked));
 }
 
 }  // namespace repotxn::txn

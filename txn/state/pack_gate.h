@@ -1,9 +1,8 @@
 // What the kernel and the services below services/cache/ need of the cache. It exists only in a
 // store that uses a bucket. Thread-safe.
 //
-// Whoever reads packs, or lets Git read them, holds them first. A reader in this process that does
-// not gets an error for an evicted file, and never finds it absent
-// (txn/state/evictable_file_system.h).
+// Readers pass it by taking a hold (txn/state/file_hold.h). One in this process that does not gets
+// an error for an evicted file, and never finds it absent (txn/state/evictable_file_system.h).
 #ifndef REPOTXN_TXN_STATE_PACK_GATE_H_
 #define REPOTXN_TXN_STATE_PACK_GATE_H_
 

@@ -16,6 +16,7 @@
 #include "txn/ref_selection.h"
 #include "txn/state/inventory_check.h"
 #include "txn/state/inventory_table.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 namespace {
@@ -155,7 +156,8 @@ absl::Status RepositoryState::CheckAccessLatched(Allowed wanted) {
       const storage::MutexLock lock(&mutex_);
       if (inventory_.is_compared() && inventory_.is_damaged()) {
         const auto& damage = inventory_.damage().empty() ? inventory_.corrupt() : inventory_.damage();
-        return BlockedError(id_, damage.front(), inventories_->options().is_replica);
+        return MarkUnusable(inventory_.damage().empty() ? Unusable::kWritesBlocked : Unusable::kReadsBlocked,
+                            BlockedError(id_, damage.front(), inventories_->options().is_replica));
       }
     }
     REPOTXN_RETURN_IF_ERROR(CompareLatched().status());
@@ -536,7 +538,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   uint64_t dropped = 0;
   {
     const storage::MutexLock lock(&mutex_);
-    if (set_aside_.owes_directory_work()) return set_aside_.fault();  // A committed pack or link may be missing.
+    if (set_aside_.owes_directory_work()) return MarkUnusable(Unusable::kDeferred, set_aside_.fault());
     if (objects_ != nullptr) return objects_;
     dropped = lookups_dropped_;
   }
@@ -604,14 +606,20 @@ absl::Status RepositoryState::CheckCreated() const {
   }
   // The work of a purged repository is never done, so its fault would never pass.
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : fault;
+  return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : MarkUnusable(Unusable::kDeferred, fault);
+}
+
+absl::Status RepositoryState::CheckNotDeferred() const {
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  const storage::MutexLock lock(&mutex_);
+  return set_aside_.owes_directory_work() ? MarkUnusable(Unusable::kDeferred, set_aside_.fault()) : absl::OkStatus();
 }
 
 absl::Status RepositoryState::CheckObjectsAreInPlace() const {
   const storage::MutexLock lock(&mutex_);
   if (!set_aside_.may_lack_objects()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  return set_aside_.fault();
+  return MarkUnusable(Unusable::kDeferred, set_aside_.fault());
 }
 
 void RepositoryState::NotePurged() {
@@ -621,8 +629,8 @@ void RepositoryState::NotePurged() {
 }
 
 absl::Status RepositoryState::CheckNotPurged() const {
-  return is_purged_.load() ? absl::AbortedError("repository was purged after the snapshot of the transaction")
-                           : absl::OkStatus();
+  if (!is_purged_.load()) return absl::OkStatus();
+  return MarkUnusable(Unusable::kPurged, absl::AbortedError("repository was purged after the snapshot of the transaction"));
 }
 
 void RepositoryState::NotePacksChanged(wal::Lsn lsn) {
@@ -685,11 +693,7 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, const Invento
 }
 
 absl::StatusOr<RepositoryState::Batch> RepositoryState::CollectBatch(wal::Lsn target) {
-  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (set_aside_.owes_directory_work()) return set_aside_.fault();
-  }
+  REPOTXN_RETURN_IF_ERROR(CheckNotDeferred());
   REPOTXN_RETURN_IF_ERROR(LoadImage());
   return Lock(&versions_)->BeginBatch(target);
 }

@@ -215,6 +215,8 @@ class RepositoryState : public PackCounts {
   }
   // Nothing is materialized while it does (txn/apply/deferred_work.h).
   void SetOwesDirectoryWork(bool owes, bool changes_objects = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  // Fails while it does, and once the repository is purged.
+  absl::Status CheckNotDeferred() const ABSL_LOCKS_EXCLUDED(mutex_);
   // For borrowers: the fault while a committed pack or link may be missing from the directory.
   absl::Status CheckObjectsAreInPlace() const ABSL_LOCKS_EXCLUDED(mutex_);
   bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&set_aside_)->IsWorthATry(now); }

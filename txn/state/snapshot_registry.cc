@@ -1,9 +1,12 @@
 #include "txn/state/snapshot_registry.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 
+#include "absl/container/inlined_vector.h"
 #include "storage/base/check.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
 
@@ -37,42 +40,33 @@ void SnapshotRegistry::Drop(wal::Lsn lsn, Counts* counts) {
   if (is_counted && --it->second == 0) counts->erase(it);
 }
 
-wal::Lsn SnapshotRegistry::Enter() {
+wal::Lsn SnapshotRegistry::HoldStore(HoldOwner owner) {
   const storage::MutexLock lock(&mutex_);
-  return Take(&readers_);
+  return Take(owner == HoldOwner::kSnapshot ? &readers_ : &holds_[{std::nullopt, owner, HoldStrength::kFiles}]);
 }
 
-void SnapshotRegistry::Leave(wal::Lsn lsn) {
+void SnapshotRegistry::HoldRepositories(absl::Span<const RepositoryId> ids, const HoldTerms& terms) {
   const storage::MutexLock lock(&mutex_);
-  Drop(lsn, &readers_);
+  for (const RepositoryId& id : ids) Add(terms.since, &holds_[{id, terms.owner, terms.strength}]);
 }
 
-wal::Lsn SnapshotRegistry::EnterDirectory() {
+void SnapshotRegistry::Release(absl::Span<const RepositoryId> ids, const HoldTerms& terms) {
   const storage::MutexLock lock(&mutex_);
-  return Take(&directories_);
+  if (terms.owner == HoldOwner::kSnapshot) return Drop(terms.since, &readers_);
+  if (ids.empty()) DropHold({std::nullopt, terms.owner, terms.strength}, terms.since);
+  for (const RepositoryId& id : ids) DropHold({id, terms.owner, terms.strength}, terms.since);
 }
 
-void SnapshotRegistry::LeaveDirectory(wal::Lsn lsn) {
-  const storage::MutexLock lock(&mutex_);
-  Drop(lsn, &directories_);
+void SnapshotRegistry::DropHold(const HoldKey& key, wal::Lsn since) {
+  const auto held = holds_.find(key);
+  if (REPOTXN_NEVER(held == holds_.end())) return;
+  Drop(since, &held->second);
+  if (held->second.empty()) holds_.erase(held);
 }
 
 std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held) {
-  {
-    const storage::MutexLock lock(&mutex_);
-    REPOTXN_DCHECK(OldestUseOfAll() <= lsn);
-    for (const RepositoryId& id : repositories) Add(lsn, &(held == Held::kFiles ? holds_ : object_holds_)[id]);
-  }
-  return {new wal::Lsn(lsn), [this, held, repositories = std::move(repositories)](const wal::Lsn* kept) {
-            const std::unique_ptr<const wal::Lsn> owned(kept);
-            const storage::MutexLock lock(&mutex_);
-            auto& holds = held == Held::kFiles ? holds_ : object_holds_;
-            for (const RepositoryId& id : repositories) {
-              Counts& counts = holds[id];
-              Drop(*owned, &counts);
-              if (counts.empty()) holds.erase(id);
-            }
-          }};
+  const HoldStrength strength = held == Held::kFiles ? HoldStrength::kFiles : HoldStrength::kObjects;
+  return FileHold(this, std::move(repositories), {HoldOwner::kProgram, strength, lsn}).Share();
 }
 
 wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
@@ -92,7 +86,7 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
   Drop(life->registered_lsn_, &readers_);
-  if (life->files_lsn_) Drop(*life->files_lsn_, &directories_);
+  if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
 }
 
 bool SnapshotRegistry::Close(TransactionLife* life) {
@@ -102,9 +96,17 @@ bool SnapshotRegistry::Close(TransactionLife* life) {
   return true;
 }
 
+void SnapshotRegistry::Move(TransactionLife* life, const ScopedSnapshot& snapshot) { MoveTo(life, snapshot.lsn()); }
+
 void SnapshotRegistry::Move(TransactionLife* life, wal::Lsn entered) {
+  MoveTo(life, entered);
+  Leave(entered);
+}
+
+void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(life->is_registered_ && life->registered_lsn_ <= entered);
+  Add(entered, &readers_);
   Drop(life->registered_lsn_, &readers_);
   life->registered_lsn_ = entered;
   // Others may have come meanwhile with a newer one: back from the end, past a few.
@@ -118,7 +120,7 @@ void SnapshotRegistry::KeepFiles(TransactionLife* life) {
   REPOTXN_DCHECK(life->is_registered_);
   if (life->files_lsn_) return;
   life->files_lsn_ = life->registered_lsn_;
-  Add(life->registered_lsn_, &directories_);
+  Add(life->registered_lsn_, &holds_[{std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}]);
 }
 
 void SnapshotRegistry::AddMovable(std::shared_ptr<MovableSnapshot> snapshot) {
@@ -212,28 +214,36 @@ wal::Lsn SnapshotRegistry::OldestReader() const {
   return OldestReaderLocked();
 }
 
-wal::Lsn SnapshotRegistry::OldestUseOfAll() const {
-  const wal::Lsn reader = OldestReaderLocked();
-  return directories_.empty() ? reader : std::min(reader, directories_.begin()->first);
+std::vector<HoldTerms> SnapshotRegistry::Holds() const {
+  const storage::MutexLock lock(&mutex_);
+  std::vector<HoldTerms> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestReaderLocked()}};
+  for (const auto& [key, counts] : holds_) {
+    const auto& [id, owner, strength] = key;
+    holds.push_back({owner, strength, counts.front().first, id});
+  }
+  return holds;
 }
 
-wal::Lsn SnapshotRegistry::OldestInUse() const {
+std::optional<HoldTerms> SnapshotRegistry::HolderOf(const FileRemoval& removal) const {
+  if (REPOTXN_PLANT("rest.hold_whole_store")) return FindHolder(removal, {HoldTerms{.since = OldestInUse()}});
   const storage::MutexLock lock(&mutex_);
-  wal::Lsn oldest = OldestUseOfAll();
-  for (const auto& [id, counts] : holds_) oldest = std::min(oldest, counts.front().first);
-  for (const auto& [id, counts] : object_holds_) oldest = std::min(oldest, counts.front().first);
-  return oldest;
+  absl::InlinedVector<HoldTerms, 8> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestReaderLocked()}};
+  // Commits need the mutex, so the holds of other repositories are not visited.
+  for (const auto& scope : {std::optional<RepositoryId>(), std::optional(removal.repository)}) {
+    for (auto held = holds_.lower_bound({scope, HoldOwner{}, HoldStrength{}}); held != holds_.end(); ++held) {
+      const auto& [id, owner, strength] = held->first;
+      if (id != scope) break;
+      holds.push_back({owner, strength, held->second.front().first, id});
+    }
+  }
+  return FindHolder(removal, holds);
 }
+
+wal::Lsn SnapshotRegistry::OldestInUse() const { return std::ranges::min(Holds(), std::less(), &HoldTerms::since).since; }
 
 wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed) const {
-  if (REPOTXN_PLANT("rest.hold_whole_store")) return OldestInUse();
-  const storage::MutexLock lock(&mutex_);
-  const auto oldest_in = [&id](const auto& holds) {
-    const auto held = holds.find(id);
-    return held == holds.end() ? wal::Lsn::Max() : held->second.front().first;
-  };
-  const wal::Lsn of_objects = oldest_in(object_holds_);
-  return std::min({OldestUseOfAll(), oldest_in(holds_), of_objects < objects_removed ? of_objects : wal::Lsn::Max()});
+  const auto holder = HolderOf({.repository = id, .lsn = wal::Lsn::Max(), .objects_removed = objects_removed});
+  return holder ? holder->since : wal::Lsn::Max();
 }
 
 }  // namespace repotxn::txn

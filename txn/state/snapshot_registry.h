@@ -1,4 +1,4 @@
-// Snapshots in use: what the oldest reader still needs, and which open transaction that is.
+// Snapshots and holds in use (txn/state/file_hold.h): what the oldest reader still needs, and which open transaction that is.
 //
 // Enter() and Open() take S and publish the slot under one mutex with OldestReader(), so that nobody can compute an oldest
 // snapshot between the two [hard case A14]. A transaction can be ended from outside (TransactionLife): one that lies
@@ -22,6 +22,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -32,38 +33,34 @@
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "txn/state/hold_rules.h"
 #include "txn/state/transaction_life.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
 
 class MovableSnapshot;
+class ScopedSnapshot;
 
-// What a hold keeps on disk. With kObjects, a pack may go if its repository has lost no object since the hold began.
+// For the released calls; see HoldStrength.
 enum class Held : bool { kFiles, kObjects };
 
-class SnapshotRegistry {
+class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
  public:
   // `committed`: the store's committed LSN; outlives the registry.
   explicit SnapshotRegistry(const std::atomic<uint64_t>* committed) : committed_(committed) {}
 
-  // Takes the newest committed LSN as a snapshot in use, for a moment.
-  wal::Lsn Enter() ABSL_LOCKS_EXCLUDED(mutex_);
-  void Leave(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same for a snapshot directory.
-  wal::Lsn EnterDirectory() ABSL_LOCKS_EXCLUDED(mutex_);
-  void LeaveDirectory(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Keeps the files that `repositories` have at `lsn` until the result is destroyed. The caller has a snapshot in use
-  // that is not newer. The result must not outlive the registry.
-  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held = Held::kFiles)
-      ABSL_LOCKS_EXCLUDED(mutex_);
+  // The oldest hold of each owner, strength and scope. The first is that of the snapshots, including future ones.
+  std::vector<HoldTerms> Holds() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // FindHolder() among the present holds. A hold that begins later prevents no deletion that is allowed now.
+  std::optional<HoldTerms> HolderOf(const FileRemoval& removal) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Takes the newest committed LSN as the snapshot of a transaction. The life must outlive Close().
   wal::Lsn Open(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets the transaction's snapshot go. False: somebody did before.
   bool Close(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Gives the transaction the snapshot `entered` (from Enter(), taken over) in place of its own.
-  void Move(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Gives the transaction the LSN of `snapshot` in place of its own.
+  void Move(TransactionLife* life, const ScopedSnapshot& snapshot);
   // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
   void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -99,13 +96,29 @@ class SnapshotRegistry {
   // Smallest snapshot that reads versions and history, or the committed LSN when there is none: what every later
   // Enter() and Open() is at or above.
   wal::Lsn OldestReader() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same with the directories.
+  // The same with all holds.
   wal::Lsn OldestInUse() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same without the holds that do not cover this repository. A hold of objects counts only if it is older than
-  // `objects_removed`, the last entry by which the repository lost some.
-  wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Released calls, which FileHold and HolderOf() have replaced.
+  wal::Lsn Enter() { return HoldStore(HoldOwner::kSnapshot); }
+  void Leave(wal::Lsn lsn) { Release({}, {HoldOwner::kSnapshot, HoldStrength::kFiles, lsn}); }
+  wal::Lsn EnterDirectory() { return HoldStore(HoldOwner::kProgram); }
+  void LeaveDirectory(wal::Lsn lsn) { Release({}, {HoldOwner::kProgram, HoldStrength::kFiles, lsn}); }
+  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held = Held::kFiles);
+  void Move(TransactionLife* life, wal::Lsn entered);
+  wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const;
 
  private:
+  friend class FileHold;
+  using HoldKey = std::tuple<std::optional<RepositoryId>, HoldOwner, HoldStrength>;
+
+  wal::Lsn HoldStore(HoldOwner owner) ABSL_LOCKS_EXCLUDED(mutex_);
+  void HoldRepositories(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_LOCKS_EXCLUDED(mutex_);
+  // No `ids` stand for the whole store.
+  void Release(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_LOCKS_EXCLUDED(mutex_);
+  void DropHold(const HoldKey& key, wal::Lsn since) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void MoveTo(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);
+
   // Sorted by LSN. Snapshots are taken at the end, so a vector allocates and moves little.
   using Counts = std::vector<std::pair<wal::Lsn, int64_t>>;
   static Counts::iterator PlaceOf(wal::Lsn lsn, Counts* counts);
@@ -114,13 +127,11 @@ class SnapshotRegistry {
   static void Drop(wal::Lsn lsn, Counts* counts);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestReaderLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  wal::Lsn OldestUseOfAll() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::atomic<uint64_t>* const committed_;
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
-  Counts readers_ ABSL_GUARDED_BY(mutex_), directories_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_map<RepositoryId, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
-  absl::flat_hash_map<RepositoryId, Counts> object_holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
+  Counts readers_ ABSL_GUARDED_BY(mutex_);  // The snapshots are apart, because every commit takes one.
+  std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);

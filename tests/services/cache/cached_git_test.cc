@@ -65,6 +65,33 @@ TEST_P(CachedGitTest, UpkeepDownloadsNothingButAPruneOnRequestDoes) {
   ExpectSoundAtRest({fork});
 }
 
+TEST_P(CachedGitTest, APruneHoldsOneBorrowerAtATime) {
+  world_.Close();
+  world_.Open(WithBucket(GitStore::Options(), bucket_, /*cache_bytes=*/1));
+  LeaveBehind();
+  const std::vector<std::string> forks = {"a", "b", "c"};
+  for (const std::string& fork : forks) {
+    Fork(id_, fork);
+    AddTaggedBlob(store(), fork, fork);
+    UploadAndEvict(store(), fork);
+  }
+  const auto cached_forks = [&] {
+    return std::ranges::count_if(
+        forks, [&](const auto& fork) { return cache().IsCached(Path(fork)).value(); });
+  };
+
+  const auto prune = StageRepack(id_);
+  EXPECT_EQ(cached_forks(), 1);
+  // The commit has to look at each of them again.
+  for (const std::string& fork : forks) AddTaggedBlob(store(), fork, "later");
+  for (const std::string& fork : forks) UploadAndEvict(store(), fork);
+  ASSERT_OK(prune->Commit().status);
+
+  EXPECT_EQ(cached_forks(), 1);
+  EXPECT_FALSE(Exists(4));
+  for (const std::string& fork : forks) EXPECT_OK(ReadTaggedBlob(store(), fork, fork));
+}
+
 TEST_P(CachedGitTest, EvictsLargeDerivedFilesAndKeepsTheirTimes) {
   git().Run(
       "cd work; { for i in $(seq 3000); do printf 'commit refs/heads/long\\ncommitter A "

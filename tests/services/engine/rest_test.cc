@@ -14,7 +14,11 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
 #include "tests/txn/world.h"
+#include "txn/activity.h"
 #include "txn/format/catalogue.h"
+#include "txn/hook_directory.h"
+#include "txn/read_only.h"
+#include "txn/state/usability.h"
 #include "txn/verify.h"
 
 REPOTXN_LABEL("*.ScrubsAgainWhatAFailedScrubHasTakenForDamage", kThreads);
@@ -282,6 +286,64 @@ TEST_P(RestWithGitTest, AReaderHoldsOnlyItsRepositoryAndPoolsAndOnlyWhileItStays
   EXPECT_EQ(later->path(), reader->path());
   reader.reset();
   EXPECT_EQ(CondemnedAtRest(), 0);
+}
+
+TEST_P(RestWithGitTest, AHookHoldsOnlyItsRepositoryAndIsNamed) {
+  const RepositoryId other = world_.Create("other");
+  Push(1, "refs/heads/main", -1, "other");
+  Push(2, "refs/heads/main", 1, "other");
+  Push(3, "refs/heads/main", 2);
+  auto hook = txn::HookDirectory::Make(Stage(4, 3).staging).value();
+
+  ASSERT_OK(TryRepack(other));
+  EXPECT_EQ(CondemnedAtRest(), 0);
+  RepackNow();
+  EXPECT_EQ(CondemnedAtRest(), 2);
+  EXPECT_THAT(store().activity()->Holds(),
+              ::testing::Contains(::testing::FieldsAre("hook", "files", "r", ::testing::_, 2)));
+
+  hook.reset();
+  EXPECT_EQ(CondemnedAtRest(), 0);
+  EXPECT_TRUE(store().activity()->Holds().empty());
+}
+
+TEST_P(RestWithGitTest, ATransactionThatWasEndedAsIdleHoldsNothingOfOthers) {
+  txn::StoreOptions options = GitStore::Options();
+  options.idle_lease = absl::Nanoseconds(1);
+  options.undelete_retention = absl::ZeroDuration();
+  world_.Close();
+  world_.Open(options);
+  const RepositoryId other = world_.Create("other");
+  Pushing idle = Stage(3, 2);
+  ASSERT_OK(Begin(&idle, 3, "refs/heads/main"));
+  ASSERT_OK(idle.transaction->OpenWriteSnapshot({id_}, {}));
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.DeleteRepository(other); }));
+
+  for (int round = 0; round < 2; ++round) ASSERT_OK(store().RunBackgroundWork());
+
+  EXPECT_THAT(idle.transaction->Describe(id_), StatusIs(absl::StatusCode::kAborted));
+  EXPECT_THAT(store().PurgeRepository(other), StatusIs(absl::StatusCode::kNotFound));
+}
+
+TEST_P(RestWithGitTest, ARefusalHasATypedReason) {
+  const auto write = [this] {
+    return txn::WhyUnusable(SetRef(id_, "refs/heads/new", refs::RefValue::Object(Oid(1))));
+  };
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn::SetReadOnly(txn, id_, true); }));
+  EXPECT_EQ(write(), txn::Unusable::kReadOnly);
+
+  world_.Close();
+  git().Run("rm -f " + GitStore::Directory(id_) + "/objects/pack/*.pack");
+  world_.Open();
+  EXPECT_EQ(write(), txn::Unusable::kReadsBlocked);
+
+  const RepositoryId other = world_.Create("other");
+  const auto older = store().Begin({}).value();
+  ASSERT_OK(older->OpenRepository(Path("other")));
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.DeleteRepository(other); }));
+  ASSERT_OK(store().PurgeRepository(other));
+  EXPECT_EQ(txn::WhyUnusable(older->MergePacks(other, {}).status()), txn::Unusable::kPurged);
+  EXPECT_EQ(txn::WhyUnusable(older->OpenRepository(Path("absent")).status()), std::nullopt);
 }
 
 TEST_P(RestWithGitTest, RecoversFromOneErrorWhileAnIndexIsPutInPlace) {
