@@ -44,6 +44,7 @@ class ExpungeRun {
     WarnAboutNames();
     if (!options_.dry_run && survey_.holders.empty()) {
       REPOTXN_RETURN_IF_ERROR(AskAll(Step::kRenewLog));
+      REPOTXN_RETURN_IF_ERROR(MakeRoomForDownloads());
       REPOTXN_RETURN_IF_ERROR(Remove());
     }
     if (options_.dry_run || !survey_.holders.empty()) {
@@ -109,6 +110,14 @@ class ExpungeRun {
           oid.ToHex(),
           " is not a blob: the files that it refers to stay, unless they are named too"));
     }
+  }
+
+  // The renewal has added a log file, in the space that evicted members need. The old one can go
+  // once an entry is in the new one.
+  absl::Status MakeRoomForDownloads() {
+    if (parts_.state->gate() == nullptr || survey_.targets.empty()) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
+    return sweeper_.FreeFiles().status();
   }
 
   absl::Status Repack(const NetworkSurvey::Target& target) {

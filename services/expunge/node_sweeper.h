@@ -26,6 +26,8 @@ class NodeSweeper {
   absl::StatusOr<NodeAnswer> Run(const NodeRequest& request, const FileSearch::Pace& pace);
   // See Expunger::Listen().
   std::shared_ptr<void> Listen(Expunger::Listener listener);
+  // Deletes what nobody holds. Returns why the log cannot be archived, if it cannot.
+  absl::StatusOr<std::string> FreeFiles();
 
  private:
   struct Listeners {
@@ -34,8 +36,6 @@ class NodeSweeper {
   };
 
   absl::Status CallListeners(const RepositoryId& id);
-  // Returns why the log cannot be archived, if it cannot.
-  absl::StatusOr<std::string> FreeFiles();
   absl::Status SearchRepositories(const NodeRequest& request, FileSearch& search,
                                   NodeAnswer* answer);
   absl::Status SearchRepository(const storage::StorePath& directory, ObjectFormat format,
