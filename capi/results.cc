@@ -5,6 +5,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "locks/verdict.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::capi {
 namespace {
@@ -70,7 +71,8 @@ repotxn_error* NewError(const absl::Status& status) noexcept try {
   if (status.ok()) return nullptr;
   // The library's messages are constant. The names and values are in payloads, which are text.
   std::string message(status.message());
-  status.ForEachPayload([&](absl::string_view, const absl::Cord& payload) {
+  status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
+    if (url == txn::kUnusablePayload) return;
     absl::StrAppend(&message, " (", std::string(payload), ")");
   });
   Output out;

@@ -18,6 +18,7 @@
 #include "storage/bucket.h"
 #include "storage/log.h"
 #include "storage/os/standard_streams.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::cli {
 namespace {
@@ -48,6 +49,7 @@ Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& er
 std::string Details(const absl::Status& status) {
   std::string details;
   status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
+    if (url == txn::kUnusablePayload) return;
     absl::StrAppend(&details, details.empty() ? " (" : ", ", url.substr(url.rfind('/') + 1), " ",
                     Printable(std::string(payload)));
   });

@@ -32,8 +32,11 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
         !StagesNewContent(repository) || StagesReadOnlySwitch(repository)) {
       continue;
     }
-    REPOTXN_RETURN_IF_ERROR(CheckUsable(committed, *repository.live, RepositoryUse::kChangeContent,
-                                        changes.snapshot_lsn));
+    const absl::Status usable = CheckUsable(committed, *repository.live,
+                                            RepositoryUse::kChangeContent, changes.snapshot_lsn);
+    // Callers may compare this refusal as a whole, so it leaves without a payload.
+    if (WhyUnusable(usable) == Unusable::kReadOnly) return {usable.code(), usable.message()};
+    REPOTXN_RETURN_IF_ERROR(usable);
   }
   return absl::OkStatus();
 }

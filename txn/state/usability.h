@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -37,6 +38,9 @@ enum class RepositoryUse : uint8_t {
 // errors are those of the disk.
 absl::Status CheckUsable(CommittedState& committed, RepositoryState& repository, RepositoryUse use,
                          wal::Lsn at);
+
+// The payload with the reason. The message says the same, so it is not shown to users.
+inline constexpr absl::string_view kUnusablePayload = "repotxn/unusable";
 
 // Nothing if `status` is no refusal of a repository.
 std::optional<Unusable> WhyUnusable(const absl::Status& status);

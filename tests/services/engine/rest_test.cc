@@ -17,9 +17,9 @@
 #include "txn/activity.h"
 #include "txn/format/catalogue.h"
 #include "txn/hook_directory.h"
-#include "txn/read_only.h"
 #include "txn/state/usability.h"
 #include "txn/verify.h"
+#include "txn/write_snapshot.h"
 
 REPOTXN_LABEL("*.ScrubsAgainWhatAFailedScrubHasTakenForDamage", kThreads);
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
@@ -326,16 +326,11 @@ TEST_P(RestWithGitTest, ATransactionThatWasEndedAsIdleHoldsNothingOfOthers) {
 }
 
 TEST_P(RestWithGitTest, ARefusalHasATypedReason) {
-  const auto write = [this] {
-    return txn::WhyUnusable(SetRef(id_, "refs/heads/new", refs::RefValue::Object(Oid(1))));
-  };
-  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn::SetReadOnly(txn, id_, true); }));
-  EXPECT_EQ(write(), txn::Unusable::kReadOnly);
-
   world_.Close();
   git().Run("rm -f " + GitStore::Directory(id_) + "/objects/pack/*.pack");
   world_.Open();
-  EXPECT_EQ(write(), txn::Unusable::kReadsBlocked);
+  EXPECT_EQ(txn::WhyUnusable(SetRef(id_, "refs/heads/new", refs::RefValue::Object(Oid(1)))),
+            txn::Unusable::kReadsBlocked);
 
   const RepositoryId other = world_.Create("other");
   const auto older = store().Begin({}).value();
