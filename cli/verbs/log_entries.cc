@@ -154,8 +154,10 @@ absl::StatusOr<Json> OfBucketRecord(const std::string& key, const std::string* v
   }
   const auto parts = txn::SplitBucketRow(txn::RowOfBucketKey(key));
   if (!parts) return absl::DataLossError("unknown bucket record");
-  if (absl::StartsWith(key, txn::kRetiredKeys)) {
-    Json json = Start(value != nullptr ? "bucket_retire" : "bucket_forget_retired", parts->first);
+  if (!absl::StartsWith(key, txn::kUploadedKeys)) {
+    Json json = absl::StartsWith(key, txn::kRetiredKeys)
+                    ? Start(value != nullptr ? "bucket_retire" : "bucket_forget_retired", parts->first)
+                    : Start(value != nullptr ? "bucket_share" : "bucket_forget_share", parts->first);
     SetBytes(json, "object", parts->second);
     return json;
   }

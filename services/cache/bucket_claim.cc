@@ -60,8 +60,9 @@ absl::Status BucketClaim::DropRecords() {
       return absl::OkStatus();
     });
   };
-  REPOTXN_RETURN_IF_ERROR(records_->VisitPages(RowOfBucketKey(kUploadedKeys), drop));
-  return records_->VisitPages(RowOfBucketKey(kRetiredKeys), drop);
+  for (const absl::string_view keys : {kUploadedKeys, kRetiredKeys, wal::kSharerKeyPrefix})
+    REPOTXN_RETURN_IF_ERROR(records_->VisitPages(RowOfBucketKey(keys), drop));
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Attachment> BucketClaim::Attach(const std::optional<Attachment>& before,

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
@@ -20,6 +19,7 @@ constexpr size_t kUploadsAtOnce = 4;
 constexpr absl::Duration kUploadRoundMax = absl::Seconds(30);
 constexpr absl::Duration kUploadRoundBeforeRepairMax = absl::Seconds(1);
 constexpr absl::Duration kFailedUploadPause = absl::Minutes(1);
+constexpr absl::Duration kFailedUploadPauseMax = absl::Minutes(5);
 constexpr size_t kCacheProblemsListedMax = 10;
 
 FileDamage FindingOfCopy(const std::string& stem, const std::string& object,
@@ -38,26 +38,6 @@ bool IsCurrentCopy(const Holdings& holdings, const Bundle& copy) {
 
 }  // namespace
 
-absl::Status BucketKeeper::InTurn(const storage::CancellationToken& cancel,
-                                  absl::FunctionRef<absl::Status()> work) {
-  {
-    const storage::WaitLimit limit{.cancellation = cancel};
-    const storage::CancellationWaker waker(limit, &mutex_, &turn_ended_);
-    const storage::MutexLock lock(&mutex_);
-    ++awaiting_turn_;
-    while (is_turn_taken_ && limit.Check().ok()) turn_ended_.Wait(&mutex_);
-    --awaiting_turn_;
-    REPOTXN_RETURN_IF_ERROR(limit.Check());
-    is_turn_taken_ = true;
-  }
-  const absl::Cleanup end = [this] {
-    const storage::MutexLock lock(&mutex_);
-    is_turn_taken_ = false;
-    turn_ended_.SignalAll();
-  };
-  return work();
-}
-
 void BucketKeeper::Suspect(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
   suspects_.insert(id);
@@ -73,16 +53,21 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
   const StoreRoot& root = records_->root();
   REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment,
                            claim_.Ensure(BucketClaim::Want::kSession, control.cancellation));
+  REPOTXN_RETURN_IF_ERROR(
+      uploader_.DiscardUnread(attachment.sessions.back(), control.cancellation));
+  // Until each repository is measured, a fork may not find the object that it could share.
+  if (waits_to_settle && !meter_->has_passed()) return absl::OkStatus();
   const absl::Time due = waits_to_settle ? root.clock()->Now() : absl::InfiniteFuture();
   const absl::Duration begun = root.clock()->Monotonic();
   std::vector<RepositoryId> ids = table_->Due(due);
   {
     std::set<RepositoryId> all(ids.begin(), ids.end());
     const storage::MutexLock lock(&mutex_);
-    std::erase_if(failed_uploads_, [&](const auto& each) {
-      return !is_paced || each.second.retry_at <= begun || !all.contains(each.first);
-    });
-    for (const auto& [id, failure] : failed_uploads_) all.erase(id);
+    std::erase_if(failed_uploads_,
+                  [&](const auto& each) { return !is_paced || !all.contains(each.first); });
+    for (const auto& [id, failure] : failed_uploads_) {
+      if (failure.retry_at > begun) all.erase(id);
+    }
     std::erase_if(ids, [&all](const RepositoryId& id) { return !all.contains(id); });
   }
   absl::Status of_one;  // Guarded by the mutex.
@@ -95,7 +80,7 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
           const absl::Duration spent = root.clock()->Monotonic() - begun;
           const storage::MutexLock lock(&mutex_);
           if (spent > (suspects_.empty() ? kUploadRoundMax : kUploadRoundBeforeRepairMax) ||
-              awaiting_turn_ > 0)
+              turn_.has_waiters())
             return absl::OkStatus();
         }
         if (std::this_thread::get_id() == caller)
@@ -104,6 +89,7 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
         before_upload_(ids[i]);
         absl::Status status = uploader_.Sync(
             attachment, ids[i], due - records_->options().settle_time, control.cancellation);
+        if (const storage::MutexLock lock(&mutex_); status.ok()) failed_uploads_.erase(ids[i]);
         if (status.ok() || !records_->refusal().ok()) return status;
         // One damaged repository must not hold up the others. So the claim is written again, to see
         // whether the fault is the bucket's.
@@ -111,11 +97,14 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
             *bucket_, attachment.claims() + attachment.sessions.back(), "", control.cancellation));
         std::string text =
             absl::StrCat("cannot upload ", records_->NameOf(ids[i]), ": ", status.message());
-        const absl::Duration pause =
+        const absl::Duration first_pause =
             absl::IsDataLoss(status) ? kFailedUploadPause : 5 * records_->options().interval;
         const storage::MutexLock lock(&mutex_);
         of_one.Update({status.code(), text});
-        failed_uploads_[ids[i]] = {std::move(text), root.clock()->Monotonic() + pause};
+        Failure& failure = failed_uploads_[ids[i]];
+        const absl::Duration pause =
+            std::max(first_pause, std::min(2 * failure.pause, kFailedUploadPauseMax));
+        failure = {std::move(text), root.clock()->Monotonic() + pause, pause};
         return absl::OkStatus();
       });
   REPOTXN_RETURN_IF_ERROR(all_tried);
@@ -133,6 +122,7 @@ absl::Status BucketKeeper::Collect(const storage::CancellationToken& cancel) {
       std::clamp(records_->options().grace, absl::Seconds(10), absl::Hours(24));
   if (absl::AbsDuration(records_->root().clock()->Now() - attachment.swept_at) >= period)
     status.Update(collector_.Sweep(cancel));
+  if (status.ok() && claim_.MayDeleteInherited()) return collector_.RemoveUnfinished(cancel);
   return status;
 }
 
@@ -184,9 +174,12 @@ absl::Status BucketKeeper::RunRound(bool is_paced, const storage::CancellationTo
 absl::StatusOr<int64_t> BucketKeeper::Upload(const CacheControl& control) {
   const int64_t before = uploader_.uploaded_bytes();
   REPOTXN_RETURN_IF_ERROR(meter_->MeasureAll(control.cancellation));
-  REPOTXN_RETURN_IF_ERROR(InTurn(control.cancellation, [&] {
+  const auto upload = [&] {
+    // The operator may have mended something that helps only new objects, such as their key.
+    REPOTXN_RETURN_IF_ERROR(uploader_.DiscardUnread(/*session=*/"", control.cancellation));
     return UploadDue(/*waits_to_settle=*/false, /*is_paced=*/false, control);
-  }));
+  };
+  REPOTXN_RETURN_IF_ERROR(InTurn(control.cancellation, upload));
   if (const auto id = table_->FindStuck()) {
     REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, records_->ReadHoldings(*id));
     if (holdings.exists && !holdings.inventory)
@@ -237,6 +230,9 @@ absl::Status BucketKeeper::Replace(const RepositoryId& id, const Bundle& bad,
                                    const absl::Status& fault,
                                    const storage::CancellationToken& cancel) {
   storage::Clock* const clock = records_->root().clock();
+  // This finds the forks that have an intact copy. The repair is worth trying even without them.
+  if (const absl::Status measured = meter_->MeasureAll(cancel); !measured.ok())
+    storage::LogWarning(absl::StrCat("cannot measure the cache: ", measured.message()));
   return InTurn(cancel, [&]() -> absl::Status {
     // While new objects are refused too, the whole cache would be uploaded over and over.
     if (IsRefusedObject(fault) && clock->Monotonic() < replace_refused_at_) return fault;
@@ -337,6 +333,10 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
 
 absl::Status BucketKeeper::Search(BucketSearch* search, bool deletes,
                                   const storage::CancellationToken& cancel) {
+  search->repositories.clear();
+  search->left.clear();
+  // This takes nearly all the time, and uploads go on meanwhile.
+  REPOTXN_RETURN_IF_ERROR(collector_.ReadIndexes(search, cancel));
   return InTurn(cancel, [&] { return collector_.Search(search, deletes, cancel); });
 }
 

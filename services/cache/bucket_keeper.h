@@ -72,11 +72,13 @@ class BucketKeeper {
  private:
   struct Failure {
     std::string text;
-    absl::Duration retry_at;
+    absl::Duration retry_at, pause;
   };
 
   absl::Status InTurn(const storage::CancellationToken& cancel,
-                      absl::FunctionRef<absl::Status()> work) ABSL_LOCKS_EXCLUDED(mutex_);
+                      absl::FunctionRef<absl::Status()> work) {
+    return turn_.Run({"bucket"}, cancel, work);
+  }
   // These two need the turn.
   absl::Status UploadDue(bool waits_to_settle, bool is_paced, const CacheControl& control);
   absl::Status Collect(const storage::CancellationToken& cancel);
@@ -101,6 +103,7 @@ class BucketKeeper {
   CachePeers* const peers_;
   const std::function<void(const RepositoryId&)> before_upload_;
   std::atomic<bool> is_hurried_{false};
+  Turns turn_;
   // The turn guards these.
   BucketClaim claim_;
   Uploader uploader_;
@@ -108,9 +111,6 @@ class BucketKeeper {
   absl::Duration collect_at_, replace_refused_at_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::CondVar turn_ended_;
-  bool is_turn_taken_ ABSL_GUARDED_BY(mutex_) = false;
-  int awaiting_turn_ ABSL_GUARDED_BY(mutex_) = 0;
   std::set<RepositoryId> suspects_ ABSL_GUARDED_BY(mutex_);
   std::map<RepositoryId, Failure> failed_uploads_ ABSL_GUARDED_BY(mutex_);
   LossSink note_loss_ ABSL_GUARDED_BY(mutex_);

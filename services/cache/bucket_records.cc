@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "locks/verdict.h"
+#include "services/cache/bundle_transfer.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -41,6 +42,12 @@ void RecordEdit::Put(absl::string_view key, std::string value) {
 }
 
 void RecordEdit::Delete(absl::string_view key) { keys_[std::string(key)] = std::nullopt; }
+
+void RecordEdit::Record(const RepositoryId& id, const Bundle& bundle) {
+  RelyOn(id, bundle);
+  Put(UploadedKey(id, bundle.stem()), Encode(bundle));
+  if (HasOtherOrigin(bundle.object, id)) Put(SharerKey(id, bundle.object), "");
+}
 
 void RecordEdit::Retire(const RepositoryId& id, const Bundle& bundle, absl::Time now) {
   Put(RetiredKey(id, bundle.object), Encode(Retired{now, bundle.bytes(), bundle}));
@@ -118,12 +125,61 @@ absl::StatusOr<Holdings> BucketRecords::ReadHoldings(const RepositoryId& id, At 
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at.value_or(newest.lsn())));
   holdings.exists = row.has_value();
   if (!row) return holdings;
+  holdings.partition = row->partition;
   // The row of a repository that is not open is up to date, and a pass over all must not open them.
   const auto open = state_->repositories()->IsOpen(id) ? state_->FindState(id) : nullptr;
   REPOTXN_ASSIGN_OR_RETURN(holdings.inventory,
                            open != nullptr ? open->Inventory() : state_->inventories()->Load(id));
   REPOTXN_ASSIGN_OR_RETURN(holdings.local, files().ListBundles(id));
   return holdings;
+}
+
+absl::StatusOr<std::optional<Bundle>> BucketRecords::ReadBundle(const RepositoryId& id,
+                                                                const std::string& stem, At at) {
+  const ScopedSnapshot newest(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto row,
+      state_->rows()->Get(RowOfBucketKey(UploadedKey(id, stem)), at.value_or(newest.lsn())));
+  if (!row) return std::nullopt;
+  return DecodeBundle(row->value);
+}
+
+absl::StatusOr<std::optional<Bundle>> BucketRecords::FindBundle(const RepositoryId& id,
+                                                                const std::string& object, At at) {
+  REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, ReadUploaded(id, at));
+  for (const auto& [stem, bundle] : uploaded) {
+    if (bundle.object == object) return bundle;
+  }
+  return std::nullopt;
+}
+
+absl::StatusOr<std::set<RepositoryId>> BucketRecords::HoldersOf(const std::string& object, At at) {
+  const ScopedSnapshot newest(state_->registry());
+  const wal::Lsn lsn = at.value_or(newest.lsn());
+  std::set<RepositoryId> holders;
+  const auto name = ParseBundleName(object);
+  if (!name) return holders;
+  const auto add = [&holders](const std::vector<Row>& rows) {
+    // The prefix alone is long enough to be split.
+    for (const Row& row : rows) holders.insert(SplitBucketRow(row.key)->first);
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitPages(RowOfBucketKey(SharerKeys(object)), add, lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto bundle, FindBundle(name->id, object, lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto retired,
+                           state_->rows()->Get(RowOfBucketKey(RetiredKey(name->id, object)), lsn));
+  if (bundle || retired) holders.insert(name->id);
+  return holders;
+}
+
+absl::StatusOr<std::map<RepositoryId, Bundle>> BucketRecords::UsersOf(const std::string& object) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto holders, HoldersOf(object));
+  std::map<RepositoryId, Bundle> users;
+  for (const RepositoryId& id : holders) {
+    REPOTXN_ASSIGN_OR_RETURN(auto bundle, FindBundle(id, object));
+    if (bundle) users.emplace(id, *std::move(bundle));
+  }
+  return users;
 }
 
 absl::StatusOr<std::vector<Bundle>> BucketRecords::CopiesOf(const RepositoryId& id,
@@ -140,12 +196,8 @@ absl::StatusOr<std::vector<Bundle>> BucketRecords::CopiesOf(const RepositoryId& 
       copies.push_back(std::move(copy));
   };
   // After a repair, the record names another object than the marker does.
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto row, state_->rows()->Get(RowOfBucketKey(UploadedKey(id, stem)), snapshot.lsn()));
-  if (row) {
-    REPOTXN_ASSIGN_OR_RETURN(Bundle recorded, DecodeBundle(row->value));
-    add(std::move(recorded));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto recorded, ReadBundle(id, stem, snapshot.lsn()));
+  if (recorded) add(*recorded);
   if (marker.ok()) add(*marker);
   if (copies.empty()) return marker.status();
   const auto add_retired = [&](const std::vector<Row>& rows) -> absl::Status {
@@ -155,7 +207,7 @@ absl::StatusOr<std::vector<Bundle>> BucketRecords::CopiesOf(const RepositoryId& 
     }
     return absl::OkStatus();
   };
-  if (!row)
+  if (!recorded)
     REPOTXN_RETURN_IF_ERROR(
         VisitPages(RowOfBucketKey(RetiredKey(id, "")), add_retired, snapshot.lsn()));
   return copies;
@@ -210,8 +262,7 @@ absl::Status BucketRecords::Redate(const RepositoryId& id, const Bundle& checked
     const Bundle* const recorded = holdings.Uploaded(checked.stem());
     if (recorded == nullptr || *recorded != checked) return absl::OkStatus();
     edit->RelyOnKeys(key);
-    edit->RelyOn(id, checked);
-    edit->Put(key, Encode(redated));
+    edit->Record(id, redated);
     return absl::OkStatus();
   });
 }

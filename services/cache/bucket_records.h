@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,6 +24,7 @@ using Bundles = std::map<std::string, Bundle>;  // By stem.
 // One repository as the log and this node's disk have it.
 struct Holdings {
   bool exists = false;
+  wal::PartitionId partition = 0;
   std::optional<RepositoryInventory> inventory;  // It may be newer than `uploaded`.
   Bundles uploaded;
   LocalBundles local;
@@ -42,6 +44,8 @@ class RecordEdit {
  public:
   void Put(absl::string_view key, std::string value);
   void Delete(absl::string_view key);
+  // Makes `bundle` the record of its stem, and the repository a sharer unless it is the origin.
+  void Record(const RepositoryId& id, const Bundle& bundle);
   void Retire(const RepositoryId& id, const Bundle& bundle, absl::Time now);
   // The entry conflicts with one that adds, replaces or removes these files.
   void RelyOn(const RepositoryId& id, const Bundle& bundle);
@@ -65,6 +69,15 @@ class BucketRecords {
   absl::StatusOr<Attachment> ReadAttached(At at = {});
   absl::StatusOr<Bundles> ReadUploaded(const RepositoryId& id, At at = {});
   absl::StatusOr<Holdings> ReadHoldings(const RepositoryId& id, At at = {});
+  absl::StatusOr<std::optional<Bundle>> ReadBundle(const RepositoryId& id, const std::string& stem,
+                                                   At at = {});
+  // The repository's Bundle that names `object`.
+  absl::StatusOr<std::optional<Bundle>> FindBundle(const RepositoryId& id,
+                                                   const std::string& object, At at = {});
+  // The repositories that have a Bundle or a Retired for `object`. It stays while there is one.
+  absl::StatusOr<std::set<RepositoryId>> HoldersOf(const std::string& object, At at = {});
+  // Those of them that have a Bundle.
+  absl::StatusOr<std::map<RepositoryId, Bundle>> UsersOf(const std::string& object);
   // Visits the rows that begin with `prefix` a page at a time. Without `at`, no snapshot is in use
   // during a visit.
   absl::Status VisitPages(absl::string_view prefix,
@@ -83,6 +96,8 @@ class BucketRecords {
   absl::Status ReplaceAttachment(const std::optional<Attachment>& before, const Attachment& after);
   // Records a new time of the object of `checked`, unless its record has changed meanwhile.
   absl::Status Redate(const RepositoryId& id, const Bundle& checked, absl::Time stored_at);
+  // Raises the store, and its cluster, to the format level that has sharers.
+  absl::Status AllowSharers() { return pipeline_->RequireFormatLevel(wal::kSharingFormatLevel); }
   // Why this node cannot commit, or OK.
   absl::Status refusal() const { return pipeline_->refusal(); }
 

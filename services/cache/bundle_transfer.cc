@@ -26,6 +26,27 @@ absl::Status AbsenceAsLoss(const absl::Status& read) {
   return absl::IsOutOfRange(read) ? absl::DataLossError("is too short") : read;
 }
 
+Source FromFiles(storage::FileSystem* fs,
+                 const std::function<storage::StorePath(const BundledFile&)>& path_of) {
+  return [fs, path_of](const Bundle& bundle, Sink sink) -> absl::Status {
+    for (const BundledFile& each : bundle.files) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto file, fs->OpenForRead(path_of(each)));
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file->Size());
+      if (size != each.content.size) return absl::DataLossError("has the wrong size");
+      std::string buffer(static_cast<size_t>(std::min<int64_t>(size, 256 << 10)), '\0');
+      for (int64_t offset = 0; offset < size; offset += std::ssize(buffer)) {
+        REPOTXN_ASSIGN_OR_RETURN(const size_t got, file->ReadAt(offset, absl::MakeSpan(buffer)));
+        REPOTXN_RETURN_IF_ERROR(sink(absl::string_view(buffer.data(), got)));
+      }
+    }
+    return absl::OkStatus();
+  };
+}
+
+storage::StorePath StagedPathOf(const storage::StorePath& directory, const BundledFile& file) {
+  return directory / file.name.substr(file.name.rfind('/') + 1);
+}
+
 }  // namespace
 
 absl::Status RefusedObjectError(absl::string_view message) {
@@ -49,6 +70,11 @@ std::optional<BundleName> ParseBundleName(absl::string_view object) {
   return BundleName{parts[1], *id, parts[3].substr(0, parts[3].find('-'))};
 }
 
+bool HasOtherOrigin(absl::string_view object, const RepositoryId& id) {
+  const auto name = ParseBundleName(object);
+  return name && name->id != id;
+}
+
 Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& cancel) {
   return [bucket, cancel](const Bundle& bundle, Sink sink) {
     absl::Status taken;
@@ -60,20 +86,8 @@ Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& can
 }
 
 Source FromDisk(storage::FileSystem* fs, const RepositoryId& id) {
-  return [fs, id](const Bundle& bundle, Sink sink) -> absl::Status {
-    for (const BundledFile& each : bundle.files) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto file,
-                               fs->OpenForRead(layout::RepositoryDirectory(id) / each.name));
-      REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file->Size());
-      if (size != each.content.size) return absl::DataLossError("has the wrong size");
-      std::string buffer(static_cast<size_t>(std::min<int64_t>(size, 256 << 10)), '\0');
-      for (int64_t offset = 0; offset < size; offset += std::ssize(buffer)) {
-        REPOTXN_ASSIGN_OR_RETURN(const size_t got, file->ReadAt(offset, absl::MakeSpan(buffer)));
-        REPOTXN_RETURN_IF_ERROR(sink(absl::string_view(buffer.data(), got)));
-      }
-    }
-    return absl::OkStatus();
-  };
+  return FromFiles(
+      fs, [id](const BundledFile& file) { return layout::RepositoryDirectory(id) / file.name; });
 }
 
 absl::Status ReadChecked(
@@ -151,10 +165,9 @@ absl::StatusOr<Bundle> DescribeFiles(storage::FileSystem& fs, const RepositoryId
   return bundle;
 }
 
-absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& attachment,
-                                    storage::Random& random, const RepositoryId& id, Bundle bundle,
-                                    const Source& source,
-                                    const storage::CancellationToken& cancel) {
+absl::StatusOr<Bundle> PutBundle(storage::Bucket& bucket, const Attachment& attachment,
+                                 storage::Random& random, const RepositoryId& id, Bundle bundle,
+                                 const Source& source, const storage::CancellationToken& cancel) {
   const std::string stem = bundle.stem();
   std::string object =
       absl::StrCat(attachment.prefix(), id.ToHex(), "/", attachment.sessions.back(), "-",
@@ -164,22 +177,41 @@ absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& a
       bundle, source, [&](size_t, absl::string_view bytes) { return upload->Append(bytes); }));
   REPOTXN_RETURN_IF_ERROR(upload->Finish());
   bundle.object = std::move(object);
+  return bundle;
+}
+
+absl::StatusOr<Bundle> ReadBack(storage::Bucket& bucket, Bundle* put,
+                                const storage::CancellationToken& cancel) {
+  Bundle bundle = *put;
   // The time comes first, so that it cannot be that of a change after the reading.
   const auto stored = storage::StatObject(bucket, bundle.object, cancel);
   absl::Status verified = stored.status();
   if (stored.ok() && !REPOTXN_PLANT("cache.unverified_upload"))
     verified = VerifyObject(bucket, bundle, cancel);
-  if (IsFaultOfObject(verified) || absl::IsNotFound(verified)) {
+  if (IsRefusedObject(verified))
+    return RefusedObjectError(absl::StrCat("the new object ", verified.message()));
+  if (absl::IsDataLoss(verified) || absl::IsNotFound(verified)) {
     // Nothing names the object, and a bucket that damages every upload would collect them.
     REPOTXN_RETURN_IF_ERROR(bucket.Delete(bundle.object, cancel));
-    if (IsRefusedObject(verified))
-      return RefusedObjectError(absl::StrCat("the new object ", verified.message()));
+    put->object.clear();
     return absl::UnavailableError(
         absl::StrCat(bucket.url(), " did not return ", bundle.object, " as it was uploaded"));
   }
   REPOTXN_RETURN_IF_ERROR(verified);
   bundle.stored_at = stored->modified;
   return bundle;
+}
+
+absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& attachment,
+                                    storage::Random& random, const RepositoryId& id, Bundle bundle,
+                                    const Source& source,
+                                    const storage::CancellationToken& cancel) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      Bundle put, PutBundle(bucket, attachment, random, id, std::move(bundle), source, cancel));
+  absl::StatusOr<Bundle> record = ReadBack(bucket, &put, cancel);
+  if (!record.ok() && !put.object.empty())
+    REPOTXN_RETURN_IF_ERROR(bucket.Delete(put.object, cancel));
+  return record;
 }
 
 absl::Status WriteBundle(storage::FileSystem& fs, const storage::StorePath& directory,
@@ -189,7 +221,7 @@ absl::Status WriteBundle(storage::FileSystem& fs, const storage::StorePath& dire
   std::vector<storage::StorePath> paths;
   std::vector<std::unique_ptr<storage::WritableFile>> files;
   for (const BundledFile& file : bundle.files) {
-    paths.push_back(directory / file.name.substr(file.name.rfind('/') + 1));
+    paths.push_back(StagedPathOf(directory, file));
     REPOTXN_ASSIGN_OR_RETURN(files.emplace_back(),
                              fs.OpenForWrite(paths.back(), storage::OpenMode::kCreateNew, 0444));
   }
@@ -203,6 +235,31 @@ absl::Status WriteBundle(storage::FileSystem& fs, const storage::StorePath& dire
   }
   // After a crash, a file that has its name is believed.
   return REPOTXN_PLANT("cache.unsynced_download") ? absl::OkStatus() : fs.SyncFiles(paths);
+}
+
+absl::StatusOr<std::vector<storage::StorePath>> LinkBundle(storage::FileSystem& fs,
+                                                           const storage::StorePath& directory,
+                                                           const Bundle& bundle,
+                                                           const RepositoryId& twin,
+                                                           absl::Time now) {
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, directory));
+  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(directory));
+  std::vector<storage::StorePath> paths;
+  for (const BundledFile& file : bundle.files) {
+    paths.push_back(StagedPathOf(directory, file));
+    REPOTXN_RETURN_IF_ERROR(fs.Link(layout::RepositoryDirectory(twin) / file.name, paths.back()));
+  }
+  // The links are read, because the twin is not held and its names may lead elsewhere by now.
+  REPOTXN_RETURN_IF_ERROR(ReadChecked(bundle,
+                                      FromFiles(&fs, std::bind_front(StagedPathOf, directory)),
+                                      [](size_t, absl::string_view) { return absl::OkStatus(); }));
+  for (const storage::StorePath& path : paths) {
+    // Links have one time, which must not make the pack look older to any of its repositories.
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(path));
+    if (info.modified < bundle.modified)
+      REPOTXN_RETURN_IF_ERROR(fs.SetModified(path, std::max(now, bundle.modified)));
+  }
+  return paths;
 }
 
 absl::Status ForEachInParallel(size_t count, size_t threads,

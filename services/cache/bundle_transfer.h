@@ -36,6 +36,8 @@ struct BundleName {
   std::string session;
 };
 std::optional<BundleName> ParseBundleName(absl::string_view object);
+// Whether the object was uploaded for another repository than `id`.
+bool HasOtherOrigin(absl::string_view object, const RepositoryId& id);
 
 // The arguments must outlive the result. A missing or short object is kDataLoss.
 Source FromBucket(storage::Bucket* bucket, const storage::CancellationToken& cancel);
@@ -61,14 +63,28 @@ absl::StatusOr<Attachment> NewAttachment(storage::Bucket& bucket, storage::Rando
 // Describes the files of `stem` as the disk has them. kDataLoss if one fails its own checksum.
 absl::StatusOr<Bundle> DescribeFiles(storage::FileSystem& fs, const RepositoryId& id,
                                      const std::string& stem);
-// Writes `bundle` under a new name of the current session, and reads it back. Returns its record.
-// kDataLoss means that the source is damaged.
+// Writes `bundle` under a new name of the current session. kDataLoss if the source is damaged.
+absl::StatusOr<Bundle> PutBundle(storage::Bucket& bucket, const Attachment& attachment,
+                                 storage::Random& random, const RepositoryId& id, Bundle bundle,
+                                 const Source& source, const storage::CancellationToken& cancel);
+// Checks a result of PutBundle(), and returns its record. If the bucket has damaged the object, it
+// is deleted and `put->object` is cleared. That is kUnavailable, since nothing is lost.
+absl::StatusOr<Bundle> ReadBack(storage::Bucket& bucket, Bundle* put,
+                                const storage::CancellationToken& cancel);
+// Does both, and deletes an object that cannot be read back.
 absl::StatusOr<Bundle> UploadBundle(storage::Bucket& bucket, const Attachment& attachment,
                                     storage::Random& random, const RepositoryId& id, Bundle bundle,
                                     const Source& source, const storage::CancellationToken& cancel);
 // Writes and syncs the files in `directory`, which it empties first. Adds their bytes to `*done`.
 absl::Status WriteBundle(storage::FileSystem& fs, const storage::StorePath& directory,
                          const Bundle& bundle, const Source& source, std::atomic<int64_t>* done);
+// Makes hard links to the files of the repository `twin` instead, and returns them unsynced.
+// kDataLoss if they differ.
+absl::StatusOr<std::vector<storage::StorePath>> LinkBundle(storage::FileSystem& fs,
+                                                           const storage::StorePath& directory,
+                                                           const Bundle& bundle,
+                                                           const RepositoryId& twin,
+                                                           absl::Time now);
 
 // Calls `work` with each number below `count`, on at most `threads` threads including this one.
 // Returns the first error, after which no further call begins.

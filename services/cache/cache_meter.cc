@@ -4,12 +4,18 @@
 
 #include "absl/status/statusor.h"
 #include "services/scan/scoped_snapshot.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::cache {
 namespace {
 
 constexpr int kMeasuredAtOnce = 512;
+
+// Equal stems in different partitions never get the same result.
+uint64_t HashOfPack(wal::PartitionId partition, const std::string& stem) {
+  return storage::Xxh3(stem) ^ partition;
+}
 
 }  // namespace
 
@@ -66,8 +72,38 @@ absl::Status CacheMeter::Measure(const RepositoryId& id) {
   if (will_change || !holdings.ok() ||
       (holdings->inventory && std::ranges::any_of(holdings->inventory->items(), is_owed)))
     table_->NoteChanged(id, wal::Lsn::Zero(), 0);
-  if (holdings.ok()) table_->SetUsage(id, UsageOf(*holdings, records_->options().settle_time));
-  return holdings.status();
+  REPOTXN_RETURN_IF_ERROR(holdings.status());
+  NotePacks(id, *holdings);
+  table_->SetUsage(id, UsageOf(*holdings, records_->options().settle_time));
+  return absl::OkStatus();
+}
+
+void CacheMeter::NotePacks(const RepositoryId& id, const Holdings& holdings) {
+  for (auto old = by_repository_.lower_bound({id, 0});
+       old != by_repository_.end() && old->first == id; old = by_repository_.erase(old))
+    by_pack_.erase({old->second, id});
+  for (const auto& [stem, local] : holdings.local) {
+    if (!IsPackStem(stem)) continue;
+    const uint64_t pack = HashOfPack(holdings.partition, stem);
+    by_pack_.emplace(pack, id);
+    by_repository_.emplace(id, pack);
+  }
+}
+
+absl::StatusOr<std::set<RepositoryId>> CacheMeter::TwinsOf(const RepositoryId& id,
+                                                           const Bundle& bundle) {
+  CommittedState& state = records_->state();
+  REPOTXN_ASSIGN_OR_RETURN(auto twins, records_->HoldersOf(bundle.object));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state.RowOf(id, ScopedSnapshot(state.registry()).lsn()));
+  if (row) {
+    const uint64_t pack = HashOfPack(row->partition, bundle.stem());
+    const storage::MutexLock lock(&mutex_);
+    for (auto each = by_pack_.lower_bound({pack, {}});
+         each != by_pack_.end() && each->first == pack; ++each)
+      twins.insert(each->second);
+  }
+  twins.erase(id);
+  return twins;
 }
 
 absl::Status CacheMeter::Advance() {

@@ -5,8 +5,11 @@
 
 #include <atomic>
 #include <cstdint>
+#include <set>
 #include <string>
+#include <utility>
 
+#include "absl/container/btree_set.h"
 #include "services/cache/bucket_records.h"
 #include "services/cache/cache_table.h"
 
@@ -30,7 +33,15 @@ class CacheMeter {
   absl::Status MeasureAll(const storage::CancellationToken& cancel);
   bool has_passed() const { return has_passed_.load(); }
 
+  // The other repositories of the partition that may have the pack of `bundle`: the holders of its
+  // object, and those that had a pack of that name when they were measured.
+  absl::StatusOr<std::set<RepositoryId>> TwinsOf(const RepositoryId& id, const Bundle& bundle)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+
  private:
+  void NotePacks(const RepositoryId& id, const Holdings& holdings)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   BucketRecords* const records_;
   CacheTable* const table_;
   // Held by Advance(), so that its caller can rely on the changes that another has taken.
@@ -39,6 +50,9 @@ class CacheMeter {
   std::atomic<bool> has_passed_{false};
   // Keeps an older measurement from overwriting a newer one.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  // The same pairs in both orders. To save memory, a pack is a hash of its partition and stem.
+  absl::btree_set<std::pair<uint64_t, RepositoryId>> by_pack_ ABSL_GUARDED_BY(mutex_);
+  absl::btree_set<std::pair<RepositoryId, uint64_t>> by_repository_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn::cache

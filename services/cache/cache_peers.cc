@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <optional>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "services/replica/level_agreement.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
@@ -80,6 +82,15 @@ absl::StatusOr<std::vector<Source>> CachePeers::Disks(const RepositoryId& id,
     });
   }
   return sources;
+}
+
+bool CachePeers::AllRead(wal::FormatLevel level) {
+  const auto nodes = Others();
+  return nodes.ok() && std::ranges::all_of(*nodes, [&](const wal::NodeName& node) {
+           const auto answer = link_->Call(node, kNewestLevelMethod, "", {}, {}, kCachePeerTimeout);
+           wal::FormatLevel newest = 0;
+           return answer.ok() && absl::SimpleAtoi(*answer, &newest) && newest >= level;
+         });
 }
 
 void CachePeers::Suspect(const RepositoryId& id) {

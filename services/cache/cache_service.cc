@@ -318,11 +318,12 @@ absl::StatusOr<PackHold> CacheService::BringBack(const RepositoryId& id,
 
 absl::Status CacheService::CheckAllWouldFit(const storage::CancellationToken& cancel) {
   int64_t needed = 0;
+  std::set<std::string> counted;  // Forks get links to one download of a shared object.
   const auto add = [&](const RepositoryId& id) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(LocalBundles local, records_.files().ListBundles(id));
     REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_.ReadUploaded(id));
     for (const auto& [stem, bundle] : uploaded)
-      needed += local[stem].is_evicted ? bundle.bytes() : 0;
+      needed += local[stem].is_evicted && counted.insert(bundle.object).second ? bundle.bytes() : 0;
     return storage::WaitLimit{.cancellation = cancel}.Check();
   };
   REPOTXN_RETURN_IF_ERROR(records_.VisitRepositories(add));

@@ -1,7 +1,7 @@
 // Deletes objects from the bucket. All take the same way: an entry retires them, so that no later
 // state names them; the grace period passes; every node confirms that nothing older can; and only
 // then they go. A retirement is never undone, so even a former owner's late request deletes nothing
-// needed.
+// needed. Each repository that shares an object takes this way, and the last one deletes it.
 //
 // Thread-compatible. The arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_COLLECTOR_H_
@@ -29,7 +29,7 @@ struct BucketSearch {
   std::map<std::string, bool> holds{};  // By object of the bucket.
   // The results of the last round.
   std::set<RepositoryId> repositories{};   // Whose evicted packs have the objects.
-  std::vector<std::string> left{};         // Retired objects that have them.
+  std::set<std::string> left{};            // Retired objects that have them.
   std::set<std::string> other_prefixes{};  // Those of other generations.
   std::string obstacle{};                  // Why nothing may be deleted now, for people.
 };
@@ -41,14 +41,18 @@ class Collector {
       : records_(records), bucket_(bucket), claim_(claim), uploader_(uploader), peers_(peers) {}
 
   // Begins a session, lists the bucket, and retires the objects without a record: those of failed
-  // uploads, and replaced derived files. Unfinished uploads count as inherited, and are removed if
-  // those may be, or for an `expunge`.
+  // uploads, and replaced derived files.
   absl::Status Sweep(const storage::CancellationToken& cancel, BucketSearch* expunge = nullptr);
+  // Removes unfinished uploads, which count as inherited, unless that has succeeded since the last
+  // sweep. It needs a permission of its own, whose lack must not hold up the rest.
+  absl::Status RemoveUnfinished(const storage::CancellationToken& cancel);
   // Deletes the objects whose grace period has passed, as far as this process may. Fails like
   // BucketClaim::CheckSoleUse(), even if there are none.
   absl::Status DeleteDue(const Attachment& attachment, const storage::CancellationToken& cancel);
-  // Reads the indexes of the packs that are not on this disk. If `deletes`, the retired ones that
-  // have the objects get no grace period.
+  // Fills `search->holds` from the indexes of the packs that are not on this disk. Thread-safe.
+  absl::Status ReadIndexes(BucketSearch* search, const storage::CancellationToken& cancel);
+  // Adds the results, and reads only the indexes that `search` lacks. If `deletes`, the retired
+  // packs that have the objects get no grace period.
   absl::Status Search(BucketSearch* search, bool deletes, const storage::CancellationToken& cancel);
 
   int64_t deleted_bytes() const { return deleted_bytes_.load(); }
@@ -58,20 +62,29 @@ class Collector {
 
  private:
   using Listed = std::vector<std::pair<RepositoryId, storage::BucketObject>>;
+  struct Found {
+    Row row;
+    RepositoryId id;
+    std::string object;
+    bool is_named = false;  // The repository still has the pack.
+  };
 
   absl::Status RetireUnrecorded(const Attachment& attachment, const Listed& listed);
+  // Removes those of the unused retirements whose objects have other holders. Returns the rest.
+  absl::StatusOr<std::vector<Row>> LeaveToOthers(const std::vector<Row>& unused);
   // Returns the rows whose objects some node may still need.
   absl::StatusOr<std::vector<Row>> Delete(const Attachment& attachment, std::vector<Row> rows,
                                           const storage::CancellationToken& cancel);
-  // Searches the first `bytes` of an object.
-  absl::StatusOr<bool> Holds(BucketSearch* search, const std::string& object, int64_t bytes,
-                             const storage::CancellationToken& cancel);
+  // Returns those of the uploaded or retired `rows` that only the bucket shows to have the objects.
+  absl::StatusOr<std::vector<Found>> FindIn(const std::vector<Row>& rows, BucketSearch* search,
+                                            const storage::CancellationToken& cancel);
 
   BucketRecords* const records_;
   StoreBucket* const bucket_;
   BucketClaim* const claim_;
   Uploader* const uploader_;
   CachePeers* const peers_;
+  bool may_have_unfinished_ = false;
   std::atomic<int64_t> deleted_bytes_{0}, unclaimed_bytes_{0};
 };
 

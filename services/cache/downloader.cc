@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -74,20 +75,56 @@ absl::Status Downloader::WriteAnyCopy(const RepositoryId& id, const std::vector<
   return loss;
 }
 
+bool Downloader::LinkAnyTwin(const RepositoryId& id, const Bundle& bundle,
+                             const storage::StorePath& directory) {
+  if (!IsPackStem(bundle.stem()) || has_failed_link_sync_) return false;
+  storage::FileSystem& disk = *records_->files().disk();
+  const std::string pack = objects::PackFileName(bundle.stem(), objects::PathKind::kPack);
+  // Each file is read once, and one that is under repair is not trusted under another name.
+  std::set<uint64_t> inodes;
+  const auto has_untried_file = [&](const RepositoryId& place) {
+    const auto info = disk.Stat(layout::RepositoryDirectory(place) / pack);
+    return info.ok() && inodes.insert(info->inode).second;
+  };
+  has_untried_file(id);
+  // After any error, a download will do.
+  for (const RepositoryId& twin : meter_->TwinsOf(id, bundle).value_or(std::set<RepositoryId>())) {
+    if (!has_untried_file(twin)) continue;
+    const auto links = LinkBundle(disk, directory, bundle, twin, records_->root().clock()->Now());
+    if (!links.ok()) continue;
+    // Until a checkpoint, the twin's files may be durable only in the log.
+    if (!disk.SyncFiles(*links).ok()) has_failed_link_sync_ = true;
+    return !has_failed_link_sync_;
+  }
+  return false;
+}
+
 absl::Status Downloader::Bring(RepositoryState* state, const std::vector<Bundle>& copies,
                                Purpose purpose, std::atomic<int64_t>* done,
                                const storage::CancellationToken& cancel) {
   EvictableFileSystem& files = records_->files();
   const Bundle& bundle = copies.front();
-  const std::string stem = bundle.stem();
   const storage::StorePath directory =
       layout::Staging() / absl::StrCat("download-", directories_++);
   const absl::Cleanup remove = [&] {
     RemoveTemporary(files, directory, records_->root().leftovers());
   };
-  REPOTXN_RETURN_IF_ERROR(WriteAnyCopy(state->id(), copies, directory, done, cancel));
-  downloaded_bytes_ += bundle.bytes();
+  return objects_.Run({bundle.object}, cancel, [&] {
+    if (LinkAnyTwin(state->id(), bundle, directory)) {
+      *done += bundle.bytes();
+    } else {
+      if (purpose == Purpose::kLink) return absl::NotFoundError("no fork has it on this disk");
+      REPOTXN_RETURN_IF_ERROR(WriteAnyCopy(state->id(), copies, directory, done, cancel));
+      downloaded_bytes_ += bundle.bytes();
+    }
+    return Install(state, bundle, purpose, directory);
+  });
+}
 
+absl::Status Downloader::Install(RepositoryState* state, const Bundle& bundle, Purpose purpose,
+                                 const storage::StorePath& directory) {
+  EvictableFileSystem& files = records_->files();
+  const std::string stem = bundle.stem();
   // Whoever unlinks a removed pack holds the latch, and takes the marker with it.
   const storage::MutexLock latch(state->latch());
   REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
@@ -105,7 +142,7 @@ absl::Status Downloader::Bring(RepositoryState* state, const std::vector<Bundle>
   }
   REPOTXN_RETURN_IF_ERROR(
       files.Install(state->id(), bundle, directory, /*replaces=*/purpose == Purpose::kRepair));
-  if (purpose == Purpose::kUse) return absl::OkStatus();
+  if (purpose != Purpose::kRepair) return absl::OkStatus();
   state->ClosePack(stem.substr(stem.rfind('/') + 1));
   return files.SyncDirectory(state->directory() / objects::kPackDirectory);
 }
@@ -131,15 +168,19 @@ absl::Status Downloader::Download(const RepositoryId& id, DownloadProgress* prog
   if (state == nullptr) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const LocalBundles local, records_->files().ListBundles(id));
   std::vector<std::vector<Bundle>> wanted;
+  std::atomic<int64_t> linked{0};
   for (const auto& [stem, each] : local) {
     if (!each.is_evicted) continue;
     auto copies = records_->CopiesOf(id, stem);
     if (absl::IsNotFound(copies.status())) continue;
     REPOTXN_RETURN_IF_ERROR(DoWithout(state.get(), stem, copies.status()));
     if (!copies.ok()) continue;
+    // This comes before room is made, which could evict the very twin.
+    if (Bring(state.get(), *copies, Purpose::kLink, &linked, cancel).ok()) continue;
     progress->total += copies->front().bytes();
     wanted.push_back(*std::move(copies));
   }
+  if (linked > 0) REPOTXN_RETURN_IF_ERROR(meter_->Measure(id));
   if (wanted.empty()) return absl::OkStatus();
   // The largest decides how long it takes.
   std::ranges::stable_sort(wanted, std::greater(),

@@ -1,6 +1,6 @@
-// Brings the evicted files of one repository back to this node: from the bucket, or from another
-// node if the bucket's copy is bad. Thread-safe; callers hold no mutex. The arguments must outlive
-// it.
+// Brings the evicted files of one repository back to this node: as links to a fork's, from the
+// bucket, or from another node if the bucket's copy is bad. Thread-safe; callers hold no mutex. The
+// arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_DOWNLOADER_H_
 #define REPOTXN_SERVICES_CACHE_DOWNLOADER_H_
 
@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "services/cache/cache_peers.h"
 #include "services/cache/evictor.h"
+#include "services/cache/turns.h"
 
 namespace repotxn::txn::cache {
 
@@ -43,11 +44,17 @@ class Downloader {
   int64_t downloaded_bytes() const { return downloaded_bytes_.load(); }
 
  private:
-  enum class Purpose : bool { kUse, kRepair };
+  // kLink is a use that takes no space, and fails unless a twin has the files on this disk.
+  enum class Purpose : uint8_t { kLink, kUse, kRepair };
 
   // `copies` have the same files.
   absl::Status Bring(RepositoryState* state, const std::vector<Bundle>& copies, Purpose purpose,
                      std::atomic<int64_t>* done, const storage::CancellationToken& cancel);
+  // Links the files of a twin into `directory`, if one has them intact on this disk.
+  bool LinkAnyTwin(const RepositoryId& id, const Bundle& bundle,
+                   const storage::StorePath& directory);
+  absl::Status Install(RepositoryState* state, const Bundle& bundle, Purpose purpose,
+                       const storage::StorePath& directory);
   absl::Status WriteAnyCopy(const RepositoryId& id, const std::vector<Bundle>& copies,
                             const storage::StorePath& directory, std::atomic<int64_t>* done,
                             const storage::CancellationToken& cancel);
@@ -60,6 +67,9 @@ class Downloader {
   CacheMeter* const meter_;
   Evictor* const evictor_;
   CachePeers* const peers_;
+  Turns objects_;  // Forks that want an object at the same time download it once.
+  // A later sync of the same files would prove nothing, so every fork then downloads its own.
+  std::atomic<bool> has_failed_link_sync_{false};
   std::atomic<int64_t> downloaded_bytes_{0};
   std::atomic<uint64_t> directories_{0};
 };

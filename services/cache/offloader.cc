@@ -8,6 +8,7 @@
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/state/evictable_file_system.h"
+#include "txn/state/stored_level.h"
 
 namespace repotxn::txn::cache {
 
@@ -26,6 +27,26 @@ absl::StatusOr<std::unique_ptr<Offloader>> Offloader::Open(
   return std::make_unique<Offloader>(std::move(bucket), std::move(attachment), cancel);
 }
 
+absl::StatusOr<wal::PartitionId> Offloader::PartitionOf(storage::FileSystem* store,
+                                                        const RepositoryId& id) {
+  if (partitions_.contains(id)) return partitions_[id];
+  // All rows are read at once, because opening the metadata store is slow.
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto metadata,
+      storage::MetadataStore::OpenWith(store, layout::Metadata(), {.is_synchronous = true}));
+  const auto add = [this](absl::string_view key, absl::string_view value) {
+    const auto each = RepositoryId::FromBytes(key.substr(2));
+    const auto stored = SplitVersion(value);
+    // The checks of the restore report a damaged row.
+    const auto row = DecodeRepositoryRow(stored.ok() ? stored->second : "");
+    if (each.ok() && row.ok()) partitions_[*each] = row->partition;
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(metadata->Scan("r/", storage::PrefixEnd("r/"), add));
+  REPOTXN_RETURN_IF_ERROR(metadata->Close());
+  return partitions_[id];
+}
+
 absl::Status Offloader::Offload(storage::FileSystem* store, const RepositoryId& id) {
   EvictableFileSystem files(store);
   REPOTXN_ASSIGN_OR_RETURN(const LocalBundles bundles, files.ListBundles(id));
@@ -34,12 +55,18 @@ absl::Status Offloader::Offload(storage::FileSystem* store, const RepositoryId& 
     absl::StatusOr<Bundle> bundle = DescribeFiles(files, id, stem);
     if (absl::IsDataLoss(bundle.status()) || absl::IsNotFound(bundle.status())) continue;
     REPOTXN_RETURN_IF_ERROR(bundle.status());
-    bundle->modified = local.info.modified;
-    REPOTXN_ASSIGN_OR_RETURN(const Bundle uploaded,
-                             UploadBundle(*bucket_, attachment_, *storage::SystemRandom(), id,
-                                          *bundle, FromDisk(store, id), cancel_));
-    REPOTXN_RETURN_IF_ERROR(WriteMarker(*store, layout::RepositoryDirectory(id), uploaded));
-    REPOTXN_RETURN_IF_ERROR(files.Evict(id, uploaded));
+    REPOTXN_ASSIGN_OR_RETURN(const wal::PartitionId partition, PartitionOf(store, id));
+    const RepositoryId twin = partition != 0 && IsPackStem(stem)
+                                  ? std::exchange(twins_[{partition, stem}], id)
+                                  : RepositoryId();
+    absl::StatusOr<Bundle> uploaded = files.ReadMarker(twin, stem);
+    if (!uploaded.ok() || uploaded->files != bundle->files)
+      uploaded = UploadBundle(*bucket_, attachment_, *storage::SystemRandom(), id, *bundle,
+                              FromDisk(store, id), cancel_);
+    REPOTXN_RETURN_IF_ERROR(uploaded.status());
+    uploaded->modified = local.info.modified;
+    REPOTXN_RETURN_IF_ERROR(WriteMarker(*store, layout::RepositoryDirectory(id), *uploaded));
+    REPOTXN_RETURN_IF_ERROR(files.Evict(id, *uploaded));
     offloaded_.insert(id);
   }
   return absl::OkStatus();
@@ -63,6 +90,9 @@ absl::Status Offloader::Finish(storage::FileSystem* store, wal::Lsn lsn) {
       REPOTXN_ASSIGN_OR_RETURN(const Bundle bundle, files.ReadMarker(id, stem));
       REPOTXN_DCHECK(absl::StartsWith(bundle.object, attachment_.prefix()));
       REPOTXN_RETURN_IF_ERROR(put(UploadedKey(id, stem), Encode(bundle)));
+      if (!HasOtherOrigin(bundle.object, id)) continue;
+      REPOTXN_RETURN_IF_ERROR(RaiseStoredLevel(*store, wal::kSharingFormatLevel));
+      REPOTXN_RETURN_IF_ERROR(put(SharerKey(id, bundle.object), ""));
     }
   }
   REPOTXN_RETURN_IF_ERROR(put(kAttachmentKey, Encode(attachment_)));

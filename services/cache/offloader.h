@@ -7,8 +7,10 @@
 #ifndef REPOTXN_SERVICES_CACHE_OFFLOADER_H_
 #define REPOTXN_SERVICES_CACHE_OFFLOADER_H_
 
+#include <map>
 #include <memory>
 #include <set>
+#include <string>
 #include <utility>
 
 #include "absl/status/statusor.h"
@@ -17,6 +19,7 @@
 #include "txn/bucket_options.h"
 #include "txn/format/bundle.h"
 #include "wal/lsn.h"
+#include "wal/operation.h"
 
 namespace repotxn::txn::cache {
 
@@ -39,10 +42,16 @@ class Offloader {
   absl::Status Abandon();
 
  private:
+  // Zero if the store has no such repository.
+  absl::StatusOr<wal::PartitionId> PartitionOf(storage::FileSystem* store, const RepositoryId& id);
+
   const std::shared_ptr<storage::Bucket> bucket_;
   const Attachment attachment_;
   const storage::CancellationToken cancel_;
   std::set<RepositoryId> offloaded_;
+  std::map<RepositoryId, wal::PartitionId> partitions_;
+  // By partition and stem, the last repository that got a marker for such a pack.
+  std::map<std::pair<wal::PartitionId, std::string>, RepositoryId> twins_;
 };
 
 }  // namespace repotxn::txn::cache

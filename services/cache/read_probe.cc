@@ -46,23 +46,23 @@ absl::Status ReadProbe::ReadNext(const storage::CancellationToken& cancel) {
   }
   absl::Status read = ProbeObject(*bucket_, *bundle, cancel);
   if (!IsFaultOfObject(read)) return read;
-  if (const auto name = ParseBundleName(bundle->object)) peers_->Suspect(name->id);
+  REPOTXN_ASSIGN_OR_RETURN(const auto users, records_->UsersOf(bundle->object));
+  for (const auto& [id, record] : users) peers_->Suspect(id);
   return absl::OkStatus();
 }
 
 absl::Status ReadProbe::RetryRefused(const storage::CancellationToken& cancel) {
-  for (const auto& [object, id] : bucket_->NextRefused(kRefusalsRetriedAtOnce)) {
-    REPOTXN_ASSIGN_OR_RETURN(const Bundles uploaded, records_->ReadUploaded(id));
-    const auto recorded =
-        std::ranges::find(uploaded, object, [](const auto& each) { return each.second.object; });
-    if (recorded != uploaded.end()) {
-      const absl::Status read = ProbeObject(*bucket_, recorded->second, cancel);
+  for (const std::string& object : bucket_->NextRefused(kRefusalsRetriedAtOnce)) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto users, records_->UsersOf(object));
+    if (!users.empty()) {
+      const absl::Status read = ProbeObject(*bucket_, users.begin()->second, cancel);
       if (IsRefusedObject(read)) continue;
       if (!IsFaultOfObject(read)) REPOTXN_RETURN_IF_ERROR(read);
     }
     bucket_->Forget(object);
     // The owner's check withdraws the finding.
-    peers_->Suspect(id);
+    REPOTXN_ASSIGN_OR_RETURN(const auto holders, records_->HoldersOf(object));
+    for (const RepositoryId& id : holders) peers_->Suspect(id);
   }
   return absl::OkStatus();
 }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/bucket/bucket_file.h"
 #include "storage/bucket/bucket_rules.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -54,10 +55,9 @@ absl::Status StoreBucket::NoteRead(absl::Status status, const std::string& objec
   if (!has_answered || is_refused) ++errors_;
   const storage::MutexLock lock(&mutex_);
   if (const auto known = refused_.find(object); known != refused_.end()) {
-    if (has_answered) known->second.reason = is_refused ? std::string(status.message()) : "";
+    if (has_answered) known->second = is_refused ? std::string(status.message()) : "";
   } else if (is_refused && refused_.size() < kRefusalsRememberedMax) {
-    if (const auto name = ParseBundleName(object))
-      refused_[object] = {name->id, std::string(status.message())};
+    refused_[object] = std::string(status.message());
   }
   if (!object.empty()) object_of_outage_ = has_answered ? "" : object;
   // A listing does not show that reads work again.
@@ -79,14 +79,14 @@ std::string StoreBucket::object_of_outage() const {
   return object_of_outage_;
 }
 
-std::map<std::string, RepositoryId> StoreBucket::NextRefused(size_t count) {
-  std::map<std::string, RepositoryId> objects;
+std::set<std::string> StoreBucket::NextRefused(size_t count) {
+  std::set<std::string> objects;
   const storage::MutexLock lock(&mutex_);
   while (objects.size() < std::min(count, refused_.size())) {
     auto next = refused_.upper_bound(last_retried_);
     if (next == refused_.end()) next = refused_.begin();
     last_retried_ = next->first;
-    objects.emplace(next->first, next->second.id);
+    objects.insert(next->first);
   }
   return objects;
 }
@@ -185,14 +185,17 @@ absl::StatusOr<StoreBucket::Listing> StoreBucket::ListOf(const Attachment& attac
 
 absl::Status StoreBucket::Prove(const RepositoryId& id, const Bundle& bundle, const Listing& listed,
                                 const Proof& proof, const storage::CancellationToken& cancel) {
-  const auto seen = listed.find(bundle.object);
-  const bool has_size = seen != listed.end() && seen->second.size == bundle.bytes();
-  const bool has_new_time = has_size && seen->second.modified != bundle.stored_at;
+  const absl::StatusOr<storage::BucketObject> seen =
+      listed.contains(bundle.object) ? listed.at(bundle.object)
+                                     : storage::StatObject(*this, bundle.object, cancel);
+  if (!absl::IsNotFound(seen.status())) REPOTXN_RETURN_IF_ERROR(seen.status());
+  const bool has_size = seen.ok() && seen->size == bundle.bytes();
+  const bool has_new_time = has_size && seen->modified != bundle.stored_at;
   if (has_size && !has_new_time && !proof.reads_all) return ProbeObject(*this, bundle, cancel);
   REPOTXN_RETURN_IF_ERROR(VerifyObject(*this, bundle, cancel, proof.pacer));
   // The listing came first, so its time cannot be that of a change after the check. The copy is
   // proven even if that time stays unrecorded, which only costs another check.
-  if (has_new_time && !records_->Redate(id, bundle, seen->second.modified).ok() &&
+  if (has_new_time && !records_->Redate(id, bundle, seen->modified).ok() &&
       !records_->refusal().ok())
     proof.tell_owner();
   return absl::OkStatus();
@@ -207,13 +210,16 @@ void StoreBucket::AddTo(CacheStatus* status) const {
   if (!failure.ok())
     status->problems.push_back(
         absl::StrCat("evicted repositories are unavailable: ", failure.message()));
-  std::map<RepositoryId, std::string> reasons;
+  std::map<std::string, std::string> refused;
   {
     const storage::MutexLock lock(&mutex_);
-    for (const auto& [object, refusal] : refused_) {
-      if (reasons.size() == kRefusalsListedMax) break;
-      if (!refusal.reason.empty()) reasons.emplace(refusal.id, refusal.reason);
-    }
+    refused = refused_;
+  }
+  std::map<RepositoryId, std::string> reasons;
+  for (const auto& [object, reason] : refused) {
+    if (reason.empty() || reasons.size() == kRefusalsListedMax) continue;
+    const auto users = records_->UsersOf(object);
+    if (users.ok() && !users->empty()) reasons.emplace(users->begin()->first, reason);
   }
   for (const auto& [id, reason] : reasons)
     status->problems.push_back(absl::StrCat("an object of ", records_->NameOf(id), " ", reason));

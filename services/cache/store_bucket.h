@@ -37,8 +37,8 @@ class StoreBucket final : public storage::Bucket {
   }
   // The object whose read has failed, if any. Only a read ends such an outage.
   std::string object_of_outage() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Up to `count` objects that were refused, with their repositories. Calls go round all of them.
-  std::map<std::string, RepositoryId> NextRefused(size_t count) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Up to `count` objects that were refused. Calls go round all of them.
+  std::set<std::string> NextRefused(size_t count) ABSL_LOCKS_EXCLUDED(mutex_);
   // The failed reads of this object no longer matter.
   void Forget(const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
   // The sessions that have claims.
@@ -47,7 +47,7 @@ class StoreBucket final : public storage::Bucket {
   // kFailedPrecondition if the store has no claim here. It always has one in its own bucket, so
   // missing objects then mean a wrong URL or endpoint, and no loss.
   absl::Status CheckIsOurs(const storage::CancellationToken& cancel);
-  // The objects of a repository, by name.
+  // The objects whose origin is a repository, by name.
   using Listing = std::map<std::string, storage::BucketObject>;
   absl::StatusOr<Listing> ListOf(const Attachment& attachment, const RepositoryId& id,
                                  const storage::CancellationToken& cancel);
@@ -57,8 +57,9 @@ class StoreBucket final : public storage::Bucket {
     // Called if the object has a new time, which this node cannot record.
     std::function<void()> tell_owner{};
   };
-  // Proves by a read that the bucket has `bundle`. One byte will do if `listed` agrees with the
-  // record. Otherwise all is checked, and a new time recorded. See IsFaultOfObject() for errors.
+  // Proves by a read that the bucket has `bundle`. One byte will do if its listing, which `listed`
+  // may have, agrees with the record. Otherwise all is checked, and a new time recorded. See
+  // IsFaultOfObject() for errors.
   absl::Status Prove(const RepositoryId& id, const Bundle& bundle, const Listing& listed,
                      const Proof& proof, const storage::CancellationToken& cancel);
   void AddTo(CacheStatus* status) const;
@@ -75,11 +76,6 @@ class StoreBucket final : public storage::Bucket {
                                       const storage::CancellationToken& cancel) override;
 
  private:
-  struct Refusal {
-    RepositoryId id;
-    std::string reason;  // Empty once the bucket has answered otherwise.
-  };
-
   absl::StatusOr<std::shared_ptr<storage::Bucket>> Open() const ABSL_LOCKS_EXCLUDED(mutex_);
   // `object` is empty for a listing.
   absl::Status NoteRead(absl::Status status, const std::string& object) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -92,7 +88,8 @@ class StoreBucket final : public storage::Bucket {
       ABSL_GUARDED_BY(mutex_);
   absl::Status outage_ ABSL_GUARDED_BY(mutex_);
   std::string object_of_outage_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, Refusal> refused_ ABSL_GUARDED_BY(mutex_);  // By object.
+  // The reasons by object. One is empty once the bucket has answered otherwise.
+  std::map<std::string, std::string> refused_ ABSL_GUARDED_BY(mutex_);
   std::string last_retried_ ABSL_GUARDED_BY(mutex_);
 };
 

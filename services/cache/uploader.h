@@ -7,6 +7,9 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -14,6 +17,7 @@
 #include "services/cache/cache_meter.h"
 #include "services/cache/cache_peers.h"
 #include "services/cache/store_bucket.h"
+#include "services/cache/turns.h"
 
 namespace repotxn::txn::cache {
 
@@ -22,34 +26,59 @@ class Uploader {
   Uploader(BucketRecords* records, StoreBucket* bucket, CacheMeter* meter, CachePeers* peers)
       : records_(records), bucket_(bucket), meter_(meter), peers_(peers) {}
 
-  // Uploads the files that are not younger than `settled`. What was uploaded before an error
-  // counts.
+  // Uploads the files that are not younger than `settled`, or shares the object of an equal pack in
+  // the same partition. What was uploaded before an error counts.
   absl::Status Sync(const Attachment& attachment, const RepositoryId& id, absl::Time settled,
                     const storage::CancellationToken& cancel);
-  // Replaces a bad object with a new one, from any disk. kDataLoss if none has its files.
+  // Replaces a bad object for all its users, from any disk. kDataLoss if none has its files.
   absl::Status Replace(const Attachment& attachment, const RepositoryId& id, const Bundle& bad,
                        const storage::CancellationToken& cancel);
+  // An object that Sync() could not read back is kept, and only read again by the next call. This
+  // deletes those that are not of `session`. No other call may run meanwhile.
+  absl::Status DiscardUnread(absl::string_view session, const storage::CancellationToken& cancel)
+      ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t uploaded_bytes() const { return uploaded_bytes_.load(); }
 
  private:
   struct Upload {
     Bundle bundle;
-    storage::FileInfo seen{};  // Of a derived file, before it was read.
-    std::string replaces{};    // The bad object.
+    storage::FileInfo seen{};            // Of a derived file, before it was read.
+    std::string replaces{};              // The bad object.
+    std::optional<RepositoryId> twin{};  // Whose object it shares. Unset if the object is new.
   };
 
-  absl::StatusOr<Bundle> UploadNew(const Attachment& attachment, const RepositoryId& id,
+  // Raises the format level if every node reads it. Until then each repository gets its own copy.
+  bool MayShare() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Gives `upload` an intact object of a twin, if there is one.
+  absl::Status FindShared(const RepositoryId& id, Upload* upload,
+                          const storage::CancellationToken& cancel);
+  absl::StatusOr<Bundle> Send(const Attachment& attachment, const RepositoryId& id,
+                              const Bundle& bundle, const Source& source,
+                              const storage::CancellationToken& cancel) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<Bundle> SendFromAnyDisk(const Attachment& attachment, const RepositoryId& id,
+                                         const Bundle& bundle,
+                                         const storage::CancellationToken& cancel);
+  absl::StatusOr<Upload> UploadNew(const Attachment& attachment, const RepositoryId& id,
                                    const Holdings& holdings, const std::string& stem,
                                    const storage::CancellationToken& cancel);
-  absl::Status Record(const Attachment& attachment, const RepositoryId& id,
-                      const std::vector<Upload>& uploads);
+  // These two return false if a twin has retired an object before it could be shared.
+  absl::StatusOr<bool> SyncStems(const Attachment& attachment, const RepositoryId& id,
+                                 const Holdings& holdings, const std::set<std::string>& stems,
+                                 const storage::CancellationToken& cancel);
+  absl::StatusOr<bool> Record(const Attachment& attachment, const RepositoryId& id,
+                              const std::vector<Upload>& uploads);
 
   BucketRecords* const records_;
   StoreBucket* const bucket_;
   CacheMeter* const meter_;
   CachePeers* const peers_;
   std::atomic<int64_t> uploaded_bytes_{0};
+  Turns packs_;  // By stem, so that a fork finds the record of one that began just before it.
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  // By the digest of the first file, so that forks do not each leave one. No record names them.
+  std::multimap<std::string, Bundle> unread_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration ask_level_at_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn::cache

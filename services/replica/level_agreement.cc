@@ -11,7 +11,6 @@ namespace repotxn::txn {
 namespace {
 
 // Levels travel as decimal text.
-constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
 constexpr absl::string_view kRaiseLevelMethod = "format.raise_level";
 constexpr absl::Duration kLevelQueryTimeout = absl::Seconds(2);
 constexpr absl::Duration kLevelRaiseTimeout = absl::Seconds(10);

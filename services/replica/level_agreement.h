@@ -23,6 +23,9 @@
 
 namespace repotxn::txn {
 
+// A node answers with the newest level that it reads, in decimal.
+inline constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
+
 class LevelAgreement {
  public:
   LevelAgreement(StoreRoot* root, const Replication& replication, wal::SequencedReplicator* log);

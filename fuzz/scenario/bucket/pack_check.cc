@@ -25,9 +25,12 @@ absl::StatusOr<StoredPacks> StoredPacksOf(const Disk& disk, const RepositoryId& 
 absl::Status FindGarbage(txn::Store& store, const Disk& disk) {
   BucketObjects left = AttachedObjects(store, disk);
   REPOTXN_ASSIGN_OR_RETURN(const auto all, ListNamedPacks(store, disk));
+  std::set<std::pair<uint64_t, std::string>> seen;
   for (const NamedPacks& named : all) {
     REPOTXN_ASSIGN_OR_RETURN(const StoredPacks packs, StoredPacksOf(disk, named.id));
     for (const auto& [name, pack] : packs) {
+      // A partition has one copy of each pack, however many of its repositories name it.
+      if (!seen.emplace(named.partition, name).second) continue;
       if (absl::c_none_of(pack.copies, [&](const auto& copy) { return left.erase(copy) > 0; }))
         return absl::UnknownError(absl::StrCat(name, " of ", named.path, " has no intact copy"));
     }
@@ -52,6 +55,7 @@ absl::StatusOr<std::vector<NamedPacks>> ListNamedPacks(txn::Store& store, const 
       // A paused commit has changed it, and is not visible yet.
       if (summary.lsn > at) continue;
       NamedPacks& named = all.emplace_back(NamedPacks{info.id, info.path, summary.packs});
+      named.partition = info.partition;
       REPOTXN_ASSIGN_OR_RETURN(const StoredPacks packs, StoredPacksOf(disk, info.id));
       for (const auto& [name, pack] : packs) {
         named.among.insert(name);

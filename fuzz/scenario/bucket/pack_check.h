@@ -22,6 +22,7 @@ struct NamedPacks {
   std::set<std::string> among = {};
   // A reader may be streaming these, so their copies must stay even after a download.
   std::set<std::string> evicted = {};
+  uint64_t partition = 0;
 };
 
 // Those of each live repository and each network's pool, at the newest state.

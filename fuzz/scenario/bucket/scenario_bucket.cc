@@ -1,6 +1,9 @@
 #include "fuzz/scenario/bucket/scenario_bucket.h"
 
+#include "absl/strings/match.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::scenario {
 
@@ -49,11 +52,24 @@ absl::Status ScenarioBucket::Damage(storage::FileSystem& fs, const storage::Stor
   const auto packs = ReadStoredPacks(fs, all, directory);
   if (absl::IsNotFound(packs.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(packs.status());
-  // A crash may undo a download, after which the damaged copy would be the only one.
-  absl::Status status = fs.SyncDirectory(directory / "pack");
+  // A fork that has evicted a pack may depend on the same object.
+  std::set<std::string> evicted;
+  absl::Status status;
+  storage::TreeWalk walk(fs, txn::layout::Repositories(), {});
+  while (walk.Next()) {
+    if (!absl::EndsWith(walk.path().text(), ".git/objects/pack")) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto others, ReadStoredPacks(fs, all, walk.path().Parent()));
+    for (const auto& [name, pack] : others) {
+      if (!packs->contains(name)) continue;
+      if (!pack.is_on_disk) evicted.insert(name);
+      // A crash may undo a download, after which the damaged copy would be the only one.
+      status.Update(fs.SyncDirectory(walk.path()));
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
   is_own_call_ = true;
   for (const auto& [name, pack] : *packs) {
-    if (!pack.is_on_disk) continue;
+    if (evicted.contains(name)) continue;
     for (const std::string& object : pack.copies) {
       facts_.was_damaged = true;
       all.at(object).back() ^= 1;

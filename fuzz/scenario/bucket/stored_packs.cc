@@ -41,7 +41,8 @@ StoredPack ReadStoredPack(storage::FileSystem& fs, const BucketObjects& bucket,
   PackContents files;
   for (const auto& [object, bytes] : bucket) {
     const std::vector<absl::string_view> parts = absl::StrSplit(object, '/');
-    if (!object.ends_with(name) || !absl::StrContains(directory.text(), parts.at(2))) continue;
+    // The object may have been uploaded for a fork.
+    if (!object.ends_with(name)) continue;
     const std::optional<PackContents> copy = SplitIfIntact(bytes);
     if (!copy) continue;
     pack.copies.push_back(object);

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -143,6 +144,23 @@ TEST_P(CachedGitTest, AnExpungeReachesTheBucketInSpiteOfTheGracePeriod) {
   bucket_->SetHook(nullptr);
   EXPECT_TRUE(Expunge("other").is_gone);
   EXPECT_FALSE(BucketHas(secret));
+}
+
+TEST_P(CachedGitTest, UploadsGoOnWhileAnExpungeReadsIndexes) {
+  const RepositoryId other = world_.Create("other");
+  Push(1, "refs/heads/main", -1, "other");
+  UploadAndEvict(store(), "other");
+  LeaveBehind();
+  int64_t uploaded = 0;
+  bucket_->SetHook([&](BucketCall call, absl::string_view name) {
+    if (call == BucketCall::kGet && absl::StrContains(name, other.ToHex()))
+      std::jthread([&] { uploaded += cache().Upload({}).value(); }).join();
+    return absl::OkStatus();
+  });
+  const ObjectId secret = git().Oid("git -C work rev-parse main:d4/f");
+  EXPECT_OK(store().expunger()->Expunge(Path("r"), {secret}, {.dry_run = true}));
+  bucket_->SetHook(nullptr);
+  EXPECT_GT(uploaded, 0);
 }
 
 TEST_P(CachedGitTest, AnExpungeAfterACrashSaysWhatItWaitsFor) {

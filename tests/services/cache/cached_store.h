@@ -61,6 +61,35 @@ inline absl::Status ReadTaggedBlob(txn::Store& store, const std::string& path,
   return ReadTaggedBlob(*txn, path, text);
 }
 
+inline RepositoryId IdAtPath(txn::Store& store, const std::string& path) {
+  return store.Begin({}).value()->OpenRepository(Path(path)).value();
+}
+
+// Forks of this repository get links to its packs.
+inline void CreateInNetwork(txn::Store& store, const std::string& path) {
+  const auto create = [&](txn::Transaction& txn) {
+    return txn.CreateRepository(Path(path), {}).status();
+  };
+  ASSERT_OK(store.Run({}, create).status);
+  const RepositoryId id = IdAtPath(store, path);
+  EXPECT_OK(
+      store.Run({}, [&](txn::Transaction& txn) { return txn.JoinNetwork(id).status(); }).status);
+}
+
+inline void ForkAtPath(txn::Store& store, const std::string& source, const std::string& path) {
+  const RepositoryId id = IdAtPath(store, source);
+  const auto fork = [&](txn::Transaction& txn) {
+    return txn.ForkRepository(id, Path(path), {}).status();
+  };
+  EXPECT_OK(store.Run({}, fork).status);
+}
+
+inline void PurgeAtPath(txn::Store& store, const std::string& path) {
+  const RepositoryId id = IdAtPath(store, path);
+  EXPECT_OK(store.Run({}, [&](txn::Transaction& txn) { return txn.DeleteRepository(id); }).status);
+  EXPECT_OK(store.PurgeRepository(id));
+}
+
 inline void MergeAllPacks(txn::Store& store, const RepositoryId& id) {
   EXPECT_OK(
       store

@@ -5,6 +5,7 @@
 #include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/txn/replicas.h"
+#include "txn/state/stored_level.h"
 
 REPOTXN_LABEL("*", kThreads);
 
@@ -81,6 +82,29 @@ TEST_F(ClusterCacheTest, NodesWithDifferentCachesAgreeAndDownloadNothing) {
   }
   EXPECT_FALSE(nodes_.replica(0).Compare(nodes_.names()).value().difference);
   EXPECT_EQ(cache(1).Status().cached_bytes, 0);
+}
+
+TEST_F(ClusterCacheTest, ForksShareAnObjectOnlyOnceEveryNodeReadsThat) {
+  CreateInNetwork(store(0), "up");
+  AddTaggedBlob(store(0), "up", "one");
+  for (const wal::FormatLevel level : {wal::kBucketFormatLevel, wal::kSharingFormatLevel}) {
+    nodes_.link(2)->Serve("format.newest_level", [level](const auto&...) {
+      return absl::StatusOr<std::string>(absl::StrCat(level));
+    });
+    const std::string fork = absl::StrCat("fork", level);
+    ForkAtPath(store(0), "up", fork);
+    nodes_.world(0).clock().Advance(absl::Minutes(1));
+    ASSERT_OK(cache(0).Upload({}));
+    ASSERT_OK(nodes_.FollowAll());
+    EXPECT_THAT(BundlesIn(*bucket_), SizeIs(4));
+    for (size_t node = 0; node < 3; ++node)
+      EXPECT_EQ(txn::ReadStoredLevel(nodes_.world(node).fs()).value(), level);
+    EXPECT_GT(cache(2).Evict(Path(fork)).value(), 0);
+  }
+  for (const char* path : {"up", "fork5"}) PurgeAtPath(store(0), path);
+  Collect(0, {0, 1, 2});
+  EXPECT_THAT(BundlesIn(*bucket_), SizeIs(3));
+  EXPECT_OK(ReadTaggedBlob(store(2), "fork6", "one"));
 }
 
 TEST_F(ClusterCacheTest, KeepsWhatALaggingNodeNames) {
