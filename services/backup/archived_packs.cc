@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "services/backup/directory_session.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::backup {
 namespace {

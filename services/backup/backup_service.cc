@@ -10,11 +10,11 @@
 #include "services/backup/backup_writer.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/history_tree.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
 namespace {

@@ -12,12 +12,12 @@
 #include "refs/ref_storage.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/layout.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn::backup {

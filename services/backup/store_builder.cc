@@ -15,7 +15,6 @@
 #include "services/backup/entry_stream.h"
 #include "services/backup/log_replay.h"
 #include "services/backup/restore_sources.h"
-#include "services/scan/scoped_snapshot.h"
 #include "services/scan/twin_packs.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
@@ -25,6 +24,7 @@
 #include "txn/format/inventory.h"
 #include "txn/format/layout.h"
 #include "txn/retention/consumer_table.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/inventory_table.h"
 #include "wal/log/payload_store.h"
 

@@ -5,9 +5,9 @@
 
 #include "locks/verdict.h"
 #include "services/cache/bundle_transfer.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::cache {
 namespace {

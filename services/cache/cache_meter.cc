@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "absl/status/statusor.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::cache {
 namespace {

@@ -8,12 +8,12 @@
 #include "absl/strings/strip.h"
 #include "services/replica/level_agreement.h"
 #include "services/scan/copy_stream.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/worker.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::txn::cache {

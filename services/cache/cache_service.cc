@@ -6,10 +6,10 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/marker_sync.h"
 
 namespace repotxn::txn::cache {

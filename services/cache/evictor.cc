@@ -7,9 +7,9 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "services/cache/bundle_transfer.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/marker_sync.h"
 #include "txn/state/usability.h"
 

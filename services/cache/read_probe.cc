@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::cache {
 namespace {

@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::cache {
 

@@ -1,4 +1,5 @@
 #include "services/engine/store_impl.h"
+#include "txn/state/file_hold.h"
 #include "txn/store.h"
 
 #include <atomic>
@@ -7,7 +8,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/repair/scrub_worker.h"
-#include "services/scan/scoped_snapshot.h"
 #include "services/verify/open_store_verifier.h"
 #include "storage/log.h"
 #include "storage/os/host_checks.h"

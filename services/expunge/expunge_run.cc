@@ -11,10 +11,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/expunge/fork_network.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::expunge {
 namespace {

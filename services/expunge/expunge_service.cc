@@ -10,8 +10,8 @@
 #include "services/backup/directory_session.h"
 #include "services/expunge/expunge_run.h"
 #include "services/expunge/messages.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
 namespace {

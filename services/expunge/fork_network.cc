@@ -12,9 +12,9 @@
 #include "absl/strings/str_cat.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::expunge {
 namespace {

@@ -11,13 +11,13 @@
 #include "objects/format/git_path.h"
 #include "services/backup/directory_session.h"
 #include "services/expunge/fork_network.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/guarded_call.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/retention/log_holds.h"
 #include "txn/retention/unlink_condemned.h"
+#include "txn/state/file_hold.h"
 #include "wal/format/segment.h"
 
 namespace repotxn::txn::expunge {

@@ -11,7 +11,6 @@
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
@@ -21,6 +20,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
 namespace {

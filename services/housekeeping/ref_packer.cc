@@ -6,9 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "refs/ref_operations.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::txn {

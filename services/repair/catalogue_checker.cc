@@ -6,11 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/repair/reconcile_scan.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "txn/state/file_hold.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {

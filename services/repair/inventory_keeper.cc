@@ -9,7 +9,6 @@
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "refs/ref_backend.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/file_digest.h"
 #include "storage/fs/tree_walk.h"
@@ -17,6 +16,7 @@
 #include "txn/format/damage.h"
 #include "txn/format/not_found.h"
 #include "txn/staging/live_objects.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {

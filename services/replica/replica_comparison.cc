@@ -6,9 +6,9 @@
 
 #include "services/replica.h"
 #include "services/scan/copy_stream.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
 #include "txn/state/committed_state.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/store_root.h"
 #include "wal/format/byte_order.h"
 

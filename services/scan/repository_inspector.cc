@@ -9,7 +9,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/closure_check.h"
-#include "services/scan/scoped_snapshot.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
@@ -17,6 +16,7 @@
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {

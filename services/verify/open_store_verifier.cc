@@ -6,13 +6,13 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
-#include "services/scan/scoped_snapshot.h"
 #include "services/verify/catalogue_check.h"
 #include "services/verify/layout_check.h"
 #include "services/verify/repository_check.h"
 #include "services/verify/repository_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::verify {
 namespace {
