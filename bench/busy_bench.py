@@ -28,6 +28,7 @@ SMALL_CLIENTS = 32
 BRANCHES = 5000
 SMALL_PUSHES = "small pushes, one repository, 32 clients"
 SMALL_PUSH_CPU = "server CPU for one small push"
+RESPONSE_SIZE = ": response size"
 
 
 def small_steps(seed: int, count: int) -> list[Step]:
@@ -66,6 +67,8 @@ class Workload:
         self._early += [Step(old, new, history.pack(new, f"^{old}")) for old, new in zip(self._line, self._line[1:21])]
         # The number of objects in each clone, on which the sites must agree.
         self._counts: dict[str, bytes] = {}
+        # The mean size of a response in KiB, for each call of clones() and fetches().
+        self.sizes: list[float] = []
 
     def small_pushes(self, site: Site, branches: int = 0) -> float:
         name = f"hot{branches}"
@@ -96,11 +99,13 @@ class Workload:
 
     def clones(self, site: Site, begin: int, end: int, *arguments: str) -> float:
         os.sync()
-        begun = time.perf_counter()
+        begun, size = time.perf_counter(), 0
         for step in self._late[begin:end]:
             push_steps(site, "big", MAIN, [step])
             response = site.fetch("big", step.new, *arguments)
+            size += len(response)
         rate = (end - begin) / (time.perf_counter() - begun)
+        self.sizes.append(size / (end - begin) / 1024)
         count = pack_of(bytes(response))[8:12]
         if self._counts.setdefault(step.new, count) != count:
             raise BenchmarkError(f"the clones of {step.new} differ in their number of objects")
@@ -108,12 +113,15 @@ class Workload:
 
     def fetches(self, site: Site) -> float:
         haves = random.Random(1).choices(self._line[-301:-1], k=5 * CLIENTS)
-        return rate_of(5, CLIENTS,
-                       lambda n: [site.fetch("big", self._line[-1], f"have {have}") for have in haves[n::CLIENTS]])
+        sizes: list[int] = []
+        rate = rate_of(5, CLIENTS, lambda n: sizes.extend(
+            [len(site.fetch("big", self._line[-1], f"have {have}")) for have in haves[n::CLIENTS]]))
+        self.sizes.append(statistics.mean(sizes) / 1024)
+        return rate
 
 
 def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
-    """Returns our rate and Git's for each row, but only our value for SMALL_PUSH_CPU."""
+    """Returns our rate or size and Git's for each row, but only our value for SMALL_PUSH_CPU."""
     loads: dict[str, Callable[[Site], float]] = {} if is_history_only else {
         SMALL_PUSHES: work.small_pushes,
         "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES)}
@@ -132,6 +140,8 @@ def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: 
             for row, load in loads.items():
                 before = server.cpu_seconds()
                 rates[row] = [load(ours), load(peer)]
+                if work.sizes:
+                    rates[row + RESPONSE_SIZE], work.sizes = work.sizes, []
                 if row == SMALL_PUSHES:
                     # The background work that the pushes have caused is done during Git's turn.
                     rates[SMALL_PUSH_CPU] = [1000 * (server.cpu_seconds() - before) / work.small_count]
@@ -161,7 +171,8 @@ def table_of(options: argparse.Namespace) -> list[dict[str, object]]:
         table.append({"benchmark": f"Busy/{history.label}", "question": row, "value": value, "unit": "ms",
                       "peer": None, "peer_value": None, "ratio": None, "runs": len(pairs)})
         if peer:
-            table[-1] |= {"unit": "/s", "peer": "git http-backend", "peer_value": peer[0], "ratio": value / peer[0]}
+            unit = "KiB" if row.endswith(RESPONSE_SIZE) else "/s"
+            table[-1] |= {"unit": unit, "peer": "git http-backend", "peer_value": peer[0], "ratio": value / peer[0]}
     return table
 
 
