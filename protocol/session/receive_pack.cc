@@ -38,7 +38,7 @@ struct Advertised {
 };
 
 absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& request,
-                                          const ReceivePackOptions& options) {
+                                          const ReceivePackOptions& options, SharingMembers& sharing) {
   Advertised shown;
   shown.format = options.create_format;
   txn::BeginOptions begin;
@@ -71,7 +71,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
     if (oid.ok() && !shown.policy.IsHidden(ref.name)) known.insert(*oid);
     return true;
   });
-  REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, std::move(known), request.settings.hidden_refs));
+  REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, sharing, std::move(known), request.settings.hidden_refs));
   return shown;
 }
 
@@ -144,7 +144,7 @@ absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch&
 }  // namespace
 
 Result ReceivePack::Advertise(const Request& request, Stream& stream) {
-  auto shown = ReadAdvertised(store_, request, options_);
+  auto shown = ReadAdvertised(store_, request, options_, sharing_members_);
   if (!shown.ok()) return {shown.status()};
   if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
   stream.BeginResponse();
@@ -181,7 +181,7 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
 }
 
 Result ReceivePack::Serve(const Request& request, Stream& stream) {
-  auto shown = ReadAdvertised(store_, request, options_);
+  auto shown = ReadAdvertised(store_, request, options_, sharing_members_);
   if (!shown.ok()) return {SendError(shown.status(), stream)};
   PktBatch lines(stream);
   Result result{WriteAdvertised(*shown, request.version, lines)};

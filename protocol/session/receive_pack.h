@@ -33,6 +33,7 @@
 #include "protocol/hooks/hook_jobs.h"
 #include "protocol/hooks/hook_turns.h"
 #include "protocol/options.h"
+#include "protocol/push/borrowed_tips.h"
 #include "protocol/push/recent_changes.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
@@ -60,6 +61,7 @@ class ReceivePack {
   txn::Store* const store_;
   const ReceivePackOptions options_;
   RecentChanges recent_changes_;
+  SharingMembers sharing_members_;
   HookTurns hook_turns_;
   HookJobs hook_jobs_{&options_};
 };
