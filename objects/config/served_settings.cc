@@ -65,6 +65,7 @@ constexpr ServedSetting kServedSettings[] = {
     {"uploadpack.allowRefInWant"},
     {"uploadpack.allowSidebandAll"},
     {"uploadpack.allowTipSHA1InWant"},
+    {"uploadpack.blobPackfileUri"},
     {"uploadpack.hideRefs"},
     {"uploadpack.keepAlive"},
     {"uploadpackfilter.allow"},
@@ -94,7 +95,6 @@ constexpr ServedSetting kServedSettings[] = {
     Unsupported("receive.unpackLimit", kAlwaysPacked, "0 1"),
     Unsupported("transfer.unpackLimit", kAlwaysPacked, "0 1"),
     Unsupported("uploadarchive.allowUnreachable", kNoRemoteArchives, "false"),
-    Unsupported("uploadpack.blobPackfileUri", "Git applies it only to loose objects"),
     Unsupported("uploadpack.packObjectsHook", "Git too ignores it in a repository's config"),
     Unsupported("hooks/pre-auto-gc", kOwnHousekeeping),
 

@@ -28,6 +28,12 @@ class ReferenceCursor {
     return true;
   }
 
+  // After Consume() has returned false, the id of the entry with that name and type; or empty.
+  absl::string_view OtherVersionOf(const RawTreeEntry& entry) const {
+    const bool exists = !rest_.empty() && next_.name == entry.name && !next_.is_gitlink();
+    return exists && next_.is_tree() == entry.is_tree() ? next_.id : absl::string_view();
+  }
+
   // Reads to the end, and returns whether the whole tree is well-formed.
   bool Finish() {
     while (ParseNext()) Skip(next_.bytes.size());

@@ -113,6 +113,10 @@ absl::StatusOr<std::shared_ptr<const BitmappedPacks>> BitmappedPacks::Load(
   return packs;
 }
 
+storage::StorePath BitmappedPacks::FirstPack() const {
+  return directory_ / PackFileName(packs_.front(), PathKind::kPack);
+}
+
 bool BitmappedPacks::AddReachable(uint32_t commit, ObjectBits* bits) const {
   const auto set = sets_.find(commit);
   if (set != sets_.end()) bitmap_.AddTo(set->second, bits);

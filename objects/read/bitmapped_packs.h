@@ -32,6 +32,8 @@ class BitmappedPacks {
 
   const PackTable& table() const { return *table_; }
   int64_t memory_bytes() const { return memory_bytes_; }
+  // The file of the pack with the most objects, with which the table begins.
+  storage::StorePath FirstPack() const;
   // Adds all that a commit of the table reaches. False if that commit has no bitmap.
   bool AddReachable(uint32_t commit, ObjectBits* bits) const;
   // The reader must not outlive this object. kNotFound if a pack has been removed.

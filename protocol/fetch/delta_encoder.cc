@@ -91,4 +91,15 @@ std::string EncodeDelta(absl::string_view base, absl::string_view target) {
   return delta;
 }
 
+ContentSketch SketchOf(absl::string_view content) {
+  ContentSketch sketch = {};
+  for (size_t at = 0; at + kDeltaBlockBytes <= content.size(); ++at) {
+    // The top four bits choose the place, which keeps the largest hash that it sees.
+    const size_t hash = HashDeltaBlock(content.data() + at, 36);
+    uint32_t& place = sketch[hash >> 32];
+    place = std::max(place, static_cast<uint32_t>(hash));
+  }
+  return sketch;
+}
+
 }  // namespace repotxn::protocol

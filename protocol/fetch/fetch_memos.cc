@@ -2,10 +2,6 @@
 
 #include <utility>
 
-#include "objects/format/object_hash.h"
-#include "objects/format/whole_zlib.h"
-#include "storage/status_macros.h"
-
 namespace repotxn::protocol {
 namespace {
 
@@ -13,9 +9,9 @@ namespace {
 constexpr size_t kMemoizedCommitsMax = 56'000;
 constexpr size_t kMemoizedParentsMax = 16;
 
-constexpr size_t kWholeObjectGenerationBytes = 32 << 20;
+constexpr size_t kMemoEntryGenerationBytes = 32 << 20;
 // Approximates the bookkeeping of a remembered object.
-constexpr size_t kWholeObjectOverheadBytes = 192;
+constexpr size_t kMemoEntryOverheadBytes = 288;
 constexpr int64_t kBitmapMemoBytesMax = 192 << 20;
 constexpr size_t kBitmapMemoSlotsMax = 512;
 
@@ -35,43 +31,34 @@ void CommitMemo::Add(const ObjectId& oid, const Entry& entry) {
   entries_.emplace(oid, entry);
 }
 
-void WholeObjectMemo::Keep(const ObjectId& oid, const Pointer& object) {
-  const size_t bytes = object->compressed.size() + kWholeObjectOverheadBytes;
-  if (recent_bytes_ + bytes > kWholeObjectGenerationBytes) {
+void EntryMemo::Keep(const Key& key, const Pointer& object) {
+  const size_t bytes = object->compressed.size() + kMemoEntryOverheadBytes;
+  if (recent_bytes_ + bytes > kMemoEntryGenerationBytes) {
     older_ = std::exchange(recent_, {});
     recent_bytes_ = 0;
   }
-  if (recent_.emplace(oid, object).second) recent_bytes_ += bytes;
+  if (recent_.emplace(key, object).second) recent_bytes_ += bytes;
 }
 
-WholeObjectMemo::Pointer WholeObjectMemo::Find(const ObjectId& oid) {
+EntryMemo::Pointer EntryMemo::Find(const Key& key) {
   const storage::MutexLock lock(&mutex_);
-  if (const auto it = recent_.find(oid); it != recent_.end()) return it->second;
-  const auto it = older_.find(oid);
+  if (const auto it = recent_.find(key); it != recent_.end()) return it->second;
+  const auto it = older_.find(key);
   if (it == older_.end()) return nullptr;
   Pointer object = it->second;
-  Keep(oid, object);
+  Keep(key, object);
   return object;
 }
 
-absl::StatusOr<WholeObjectMemo::Pointer> WholeObjectMemo::Get(
-    const ObjectId& oid, absl::FunctionRef<absl::StatusOr<objects::ObjectContent>()> read) {
-  if (Pointer known = Find(oid)) return known;
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent stored, read());
-  // All repositories share the memo, so the damage of one must not get in.
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId found,
-                           objects::HashObject(oid.format(), stored.type, stored.content));
-  if (found != oid) return absl::DataLossError("an object does not match its id");
-  auto object = std::make_shared<Object>(Object{stored.type, stored.content.size(), {}});
-  if (!objects::AppendDeflated(stored.content, &object->compressed, objects::Effort::kUsual))
-    return absl::ResourceExhaustedError("out of memory for a pack");
-  object->compressed.shrink_to_fit();
+EntryMemo::Pointer EntryMemo::Add(const Key& key, Object object) {
+  object.compressed.shrink_to_fit();
+  Pointer kept = std::make_shared<Object>(std::move(object));
   const storage::MutexLock lock(&mutex_);
-  Keep(oid, object);
-  return object;
+  Keep(key, kept);
+  return kept;
 }
 
-void WholeObjectMemo::Clear() {
+void EntryMemo::Clear() {
   const storage::MutexLock lock(&mutex_);
   recent_.clear();
   older_.clear();

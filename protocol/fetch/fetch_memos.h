@@ -7,13 +7,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
-#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "objects/read/bitmapped_packs.h"
+#include "protocol/fetch/delta_encoder.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::protocol {
@@ -37,32 +38,33 @@ class CommitMemo {
   absl::flat_hash_map<ObjectId, Entry> entries_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Objects that are stored as deltas and had to be sent whole. The next shallow clone needs nearly
-// the same ones. An entry does not mean that a given repository has the object.
-class WholeObjectMemo {
+// The pack entries that had to be computed, and the sketches that led to them. The next fetch needs
+// nearly the same ones. An entry does not mean that a given repository has the object.
+class EntryMemo {
  public:
   struct Object {
     objects::ObjectType type = objects::ObjectType::kBlob;
     size_t size = 0;
-    std::string compressed;
+    std::string compressed = {};  // Empty for a sketch, and for a delta that is not worth sending.
+    ContentSketch sketch = {};
   };
+  // An object and its base. The base is empty for the whole object, and is the object itself for
+  // its sketch.
+  using Key = std::pair<ObjectId, ObjectId>;
   using Pointer = std::shared_ptr<const Object>;
 
   // Null if it is not remembered.
-  Pointer Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Calls `read` unless it is. kDataLoss if the content does not have that id.
-  absl::StatusOr<Pointer> Get(const ObjectId& oid,
-                              absl::FunctionRef<absl::StatusOr<objects::ObjectContent>()> read)
-      ABSL_LOCKS_EXCLUDED(mutex_);
+  Pointer Find(const Key& key) ABSL_LOCKS_EXCLUDED(mutex_);
+  Pointer Add(const Key& key, Object object) ABSL_LOCKS_EXCLUDED(mutex_);
   void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  void Keep(const ObjectId& oid, const Pointer& object) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Keep(const Key& key, const Pointer& object) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // When `recent_` is full it replaces `older_`, from which each use brings an object back.
-  absl::flat_hash_map<ObjectId, Pointer> recent_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_map<ObjectId, Pointer> older_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<Key, Pointer> recent_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<Key, Pointer> older_ ABSL_GUARDED_BY(mutex_);
   size_t recent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

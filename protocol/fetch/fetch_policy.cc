@@ -1,10 +1,64 @@
 #include "protocol/fetch/fetch_policy.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
+namespace {
+
+// The settings of upload-pack and pack-objects that change the answer to a plain request, with
+// their defaults. The others tune speed, or apply only to requests that Git answers anyway.
+constexpr std::pair<absl::string_view, absl::string_view> kPackShapingSettings[] = {
+    {"attr.tree", ""},
+    {"core.bigfilethreshold", "512m"},
+    {"core.compression", "-1"},
+    {"core.multipackindex", "true"},
+    {"feature.experimental", "false"},
+    {"feature.manyfiles", "false"},
+    {"pack.allowpackreuse", "true"},
+    {"pack.compression", "-1"},
+    {"pack.depth", "50"},
+    {"pack.usebitmapboundarytraversal", "false"},
+    {"pack.usebitmaps", "true"},
+    {"pack.usepathwalk", "false"},
+    {"pack.usesparse", "true"},
+    {"pack.window", "10"},
+    {"pack.windowmemory", "0"},
+    {"uploadpack.blobpackfileuri", ""},
+};
+
+// pack-objects applies uploadpack.blobPackfileUri only to loose blobs, and a store packs them all.
+// This does its part: it prints the pack and URI of each such blob that the client needs, and
+// excludes the blob. With a bitmap, Git might take an excluded blob for a base that the client has.
+constexpr absl::string_view kPackfileUriScript = R"sh(
+case "$*" in *--shallow* | *--filter=*) exec "$@" ;; *--uri-protocol=*) ;; *) exec "$@" ;; esac
+revisions=$(cat) && uris=$(git config --get-all uploadpack.blobPackfileUri) || exit
+needed=$(echo "$revisions" | sed '/^--not$/,$s/^/^/; /--not/d' |
+  git --no-replace-objects rev-list --objects --no-object-names --stdin |
+  grep -Fx "$(printf '%s\n' "$uris" | sed 's/ .*//')")
+exec 3>&1
+{
+  printf '%s\n' "$uris" | while read -r blob pack uri; do
+    case "$* " in *" --uri-protocol=${uri%%:*} "*) ;; *) continue ;; esac
+    case "$needed" in *"$blob"*) ;; *) continue ;; esac
+    [ "$(git --no-replace-objects cat-file -t "$blob")" = blob ] || continue
+    printf '%s %s\n' "$pack" "$uri" >&3
+    echo "^$blob"
+  done
+  echo "$revisions"
+} | "$@" --no-use-bitmap-index)sh";
+
+bool ShapesPacks(const objects::ParsedConfig::Setting& setting) {
+  return std::ranges::any_of(kPackShapingSettings, [&](const auto& row) {
+    return setting.key == row.first && setting.value.value_or("true") != row.second;
+  });
+}
+
+}  // namespace
 
 absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& config,
                                                const RequestSettings& request) {
@@ -20,6 +74,8 @@ absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& conf
   }
   for (const objects::ParsedConfig::Setting& setting : config.settings())
     policy.restricts_filters_ |= absl::StartsWith(setting.key, "uploadpackfilter.");
+  policy.needs_git_ = std::ranges::any_of(config.settings(), ShapesPacks);
+  policy.has_packfile_uris_ = config.Has("uploadpack.blobpackfileuri");
   policy.has_filter_setting_ = config.Has("uploadpack.allowfilter");
   policy.has_want_setting_ = config.Has("uploadpack.allowtipsha1inwant") ||
                              config.Has("uploadpack.allowreachablesha1inwant") ||
@@ -48,6 +104,17 @@ std::vector<std::string> FetchPolicy::DefaultsFor(FetchStep step) const {
     settings.emplace_back("uploadpack.allowReachableSHA1InWant=true");
   }
   return settings;
+}
+
+std::string FetchPolicy::PackObjectsHook(bool searches_deltas) const {
+  if (!searches_deltas && !has_packfile_uris_) return "";
+  // Only the first option makes Git compare the objects of one pack. With a bitmap, it would still
+  // copy a whole pack and ignore the client's versions.
+  const absl::string_view options =
+      searches_deltas ? R"(set -- "$@" --no-reuse-delta --no-use-bitmap-index; )" : "";
+  // The shell gets this text, followed by the command line of pack-objects.
+  return absl::StrCat("uploadpack.packObjectsHook=run() { ", options,
+                      has_packfile_uris_ ? kPackfileUriScript : R"(exec "$@")", "; }; run");
 }
 
 }  // namespace repotxn::protocol

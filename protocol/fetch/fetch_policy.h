@@ -38,8 +38,14 @@ class FetchPolicy {
   // False if Git may refuse some filter.
   bool allows_all_filters() const { return allows_filter_ && !restricts_filters_; }
 
+  // Whether a setting that only Git implements shapes the packs.
+  bool needs_git() const { return needs_git_; }
+
   // Settings for the child's command line. None overrides a setting of the repository.
   std::vector<std::string> DefaultsFor(FetchStep step) const;
+  // The setting that changes how the child runs pack-objects, or empty if nothing has to change.
+  // `searches_deltas` makes it disregard the stored deltas.
+  std::string PackObjectsHook(bool searches_deltas) const;
   // The request's settings for the child's command line. A response may be reused only for a
   // request that has the same.
   const std::vector<std::string>& overrides() const { return overrides_; }
@@ -48,6 +54,8 @@ class FetchPolicy {
   bool http_upload_pack_ = true;
   int64_t request_bytes_max_ = std::numeric_limits<int64_t>::max();
   bool allows_filter_ = true;
+  bool has_packfile_uris_ = false;
+  bool needs_git_ = false;
   bool restricts_filters_ = false;
   bool has_filter_setting_ = false;
   bool has_want_setting_ = false;  // one of uploadpack.allow*SHA1InWant

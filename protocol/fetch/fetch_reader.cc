@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "objects/format/object_hash.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/whole_zlib.h"
 #include "storage/status_macros.h"
@@ -12,6 +13,14 @@ namespace {
 
 constexpr int64_t kFetchObjectBytesMax = 4 << 20;
 constexpr int kFetchCommitsWalkedMax = 16384;
+constexpr size_t kVerifiedBytesMax = 8 << 20;
+
+absl::Status CompressEntry(absl::string_view bytes, EntryMemo::Object* entry) {
+  entry->size = bytes.size();
+  if (objects::AppendDeflated(bytes, &entry->compressed, objects::Effort::kUsual))
+    return absl::OkStatus();
+  return absl::ResourceExhaustedError("out of memory for a pack");
+}
 
 }  // namespace
 
@@ -32,7 +41,7 @@ absl::Status FetchObjectReader::Charge(int64_t bytes) {
 
 absl::StatusOr<objects::ObjectContent> FetchObjectReader::ReadUncharged(const ObjectId& oid) {
   if (table_ == nullptr) return lookup_->ReadAtMost(oid, kFetchObjectBytesMax);
-  if (const WholeObjectMemo::Pointer whole = whole_->Find(oid)) {
+  if (const EntryMemo::Pointer whole = entries_->Find({oid, {}})) {
     size_t used = 0;
     if (auto content = objects::InflateWhole(whole->compressed, whole->size, &used))
       return objects::ObjectContent{whole->type, *std::move(content)};
@@ -66,8 +75,48 @@ absl::StatusOr<CommitMemo::Entry> FetchObjectReader::ReadCommit(const ObjectId& 
   return entry;
 }
 
-absl::StatusOr<WholeObjectMemo::Pointer> FetchObjectReader::ReadCompressed(const ObjectId& oid) {
-  return whole_->Get(oid, [&] { return Read(oid); });
+absl::StatusOr<FetchObjectReader::Content> FetchObjectReader::ReadVerified(const ObjectId& oid) {
+  if (const auto it = verified_.find(oid); it != verified_.end()) return it->second;
+  REPOTXN_ASSIGN_OR_RETURN(objects::ObjectContent object, Read(oid));
+  // All repositories share the memo, so the damage of one must not get in.
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId found,
+                           objects::HashObject(oid.format(), object.type, object.content));
+  if (found != oid) return absl::DataLossError("an object does not match its id");
+  if (verified_bytes_ > kVerifiedBytesMax) {
+    verified_.clear();
+    verified_bytes_ = 0;
+  }
+  verified_bytes_ += object.content.size();
+  return verified_[oid] = std::make_shared<objects::ObjectContent>(std::move(object));
+}
+
+absl::StatusOr<EntryMemo::Pointer> FetchObjectReader::ReadCompressed(const ObjectId& oid) {
+  if (EntryMemo::Pointer known = entries_->Find({oid, {}})) return known;
+  REPOTXN_ASSIGN_OR_RETURN(const Content object, ReadVerified(oid));
+  EntryMemo::Object entry = {object->type};
+  REPOTXN_RETURN_IF_ERROR(CompressEntry(object->content, &entry));
+  return entries_->Add({oid, {}}, std::move(entry));
+}
+
+absl::StatusOr<EntryMemo::Pointer> FetchObjectReader::ReadDelta(const ObjectId& oid,
+                                                                const ObjectId& base) {
+  EntryMemo::Pointer known = entries_->Find({oid, base});
+  if (known == nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const Content from, ReadVerified(base));
+    REPOTXN_ASSIGN_OR_RETURN(const Content to, ReadVerified(oid));
+    const std::string delta = EncodeDelta(from->content, to->content);
+    EntryMemo::Object entry = {to->type};
+    if (from->type == to->type && delta.size() + base.bytes().size() <= to->content.size() * 2 / 3)
+      REPOTXN_RETURN_IF_ERROR(CompressEntry(delta, &entry));
+    known = entries_->Add({oid, base}, std::move(entry));
+  }
+  return known->compressed.empty() ? nullptr : known;
+}
+
+absl::StatusOr<ContentSketch> FetchObjectReader::ReadSketch(const ObjectId& oid) {
+  if (const EntryMemo::Pointer known = entries_->Find({oid, oid})) return known->sketch;
+  REPOTXN_ASSIGN_OR_RETURN(const Content object, ReadVerified(oid));
+  return entries_->Add({oid, oid}, {.sketch = SketchOf(object->content)})->sketch;
 }
 
 }  // namespace repotxn::protocol

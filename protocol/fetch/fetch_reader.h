@@ -24,9 +24,9 @@ absl::Status FetchIsLarge();
 class FetchObjectReader {
  public:
   // The arguments must outlive the reader.
-  FetchObjectReader(objects::ObjectLookup* lookup, CommitMemo* commits, WholeObjectMemo* whole,
+  FetchObjectReader(objects::ObjectLookup* lookup, CommitMemo* commits, EntryMemo* entries,
                     const FetchBudget& budget)
-      : lookup_(lookup), commits_(commits), whole_(whole), budget_(budget) {}
+      : lookup_(lookup), commits_(commits), entries_(entries), budget_(budget) {}
 
   // Reads the objects of `packs` through their table, which remembers the bases of deltas.
   absl::Status Prefer(const objects::BitmappedPacks* packs);
@@ -34,7 +34,10 @@ class FetchObjectReader {
   absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid);
   // kUnimplemented for an object of another type.
   absl::StatusOr<CommitMemo::Entry> ReadCommit(const ObjectId& oid);
-  absl::StatusOr<WholeObjectMemo::Pointer> ReadCompressed(const ObjectId& oid);
+  absl::StatusOr<EntryMemo::Pointer> ReadCompressed(const ObjectId& oid);
+  // Null if the delta would not be much smaller than the object.
+  absl::StatusOr<EntryMemo::Pointer> ReadDelta(const ObjectId& oid, const ObjectId& base);
+  absl::StatusOr<ContentSketch> ReadSketch(const ObjectId& oid);
   // Accounts for `bytes` of inflated data.
   absl::Status Charge(int64_t bytes);
 
@@ -42,14 +45,21 @@ class FetchObjectReader {
   const FetchBudget& budget() const { return budget_; }
 
  private:
+  using Content = std::shared_ptr<const objects::ObjectContent>;
+
+  // For what goes into the memo. kDataLoss if the content does not have that id.
+  absl::StatusOr<Content> ReadVerified(const ObjectId& oid);
   absl::StatusOr<objects::ObjectContent> ReadUncharged(const ObjectId& oid);
 
   objects::ObjectLookup* const lookup_;
   CommitMemo* const commits_;
-  WholeObjectMemo* const whole_;
+  EntryMemo* const entries_;
   const FetchBudget budget_;
   const objects::PackTable* table_ = nullptr;
   std::unique_ptr<objects::PackTable::Reader> table_reader_;
+  // The target of one delta is often the base of a later one.
+  absl::flat_hash_map<ObjectId, Content> verified_;
+  size_t verified_bytes_ = 0;
   int64_t bytes_ = 0;
   int commits_read_ = 0;
 };

@@ -76,20 +76,27 @@ FetchShortcuts::FetchShortcuts(txn::Store* store, storage::Clock* clock,
       has_cache_(options.cache_bytes_max > 0),
       cache_(clock, PackCacheLimits(options)) {}
 
-absl::StatusOr<FetchShortcuts::View> FetchShortcuts::OpenView(const Request& request) {
+absl::StatusOr<FetchShortcuts::View> FetchShortcuts::OpenView(const txn::RepositoryPath& path) {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   View view;
   REPOTXN_ASSIGN_OR_RETURN(view.transaction, store_->Begin(begin));
-  REPOTXN_ASSIGN_OR_RETURN(view.id, view.transaction->OpenRepository(request.path));
+  REPOTXN_ASSIGN_OR_RETURN(view.id, view.transaction->OpenRepository(path));
   REPOTXN_ASSIGN_OR_RETURN(view.objects, txn::StoredObjects::Of(*view.transaction, view.id));
   view.version = view.objects->Version().value_or("");
   return view;
 }
 
 std::string FetchShortcuts::CurrentVersion(const Request& request) {
-  const absl::StatusOr<View> view = OpenView(request);
+  const absl::StatusOr<View> view = OpenView(request.path);
   return view.ok() ? view->version : "";
+}
+
+absl::StatusOr<bool> FetchShortcuts::NeedsDeltaSearch(const txn::RepositoryPath& path,
+                                                      bool is_incremental) {
+  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());
+  return own_.missed_deltas().AreManyIn(*lookup, is_incremental);
 }
 
 std::string FetchShortcuts::DamageVersion() {
@@ -101,7 +108,7 @@ std::string FetchShortcuts::DamageVersion() {
 absl::Status FetchShortcuts::Search(const Request& request, absl::string_view input,
                                     const std::string* session_version, FetchShortcut* shortcut) {
   REPOTXN_ASSIGN_OR_RETURN(shortcut->files, store_->KeepFilesOf(request.path));
-  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
+  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request.path));
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(*view.transaction, view.id));
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
@@ -117,7 +124,8 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
   if (!fetch) return absl::OkStatus();
   shortcut->lsn = view.transaction->snapshot_lsn();
 
-  if (fetch->omits_blobs && !policy.allows_all_filters()) fetch->is_plain = false;
+  if (policy.needs_git() || (fetch->omits_blobs && !policy.allows_all_filters()))
+    fetch->is_plain = false;
   if (auto resolved = ResolvedFetch::Of(*view.transaction, view.id, *fetch); resolved.ok()) {
     if (auto response = own_.Answer(*resolved); response.ok()) {
       shortcut->response = *std::move(response);
@@ -158,7 +166,7 @@ FetchShortcut FetchShortcuts::Find(const Request& request, absl::string_view inp
 absl::StatusOr<bool> FetchShortcuts::MayCache(const Request& request,
                                               const FetchShortcut& shortcut) {
   // An unchanged version proves that the snapshot shows it.
-  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
+  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request.path));
   if (view.version.empty() || view.version + DamageVersion() != shortcut.version) return false;
   // Git also finds pruned objects for as long as older readers keep their packs on disk.
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());

@@ -74,10 +74,12 @@ class FetchShortcuts {
   }
   void Close() { cache_.Close(); }
   FetchMetrics Metrics() const;
+  // Whether Git would send much too much if it relied on the stored deltas.
+  absl::StatusOr<bool> NeedsDeltaSearch(const txn::RepositoryPath& path, bool is_incremental);
 
  private:
   struct View;
-  absl::StatusOr<View> OpenView(const Request& request);
+  absl::StatusOr<View> OpenView(const txn::RepositoryPath& path);
   absl::Status Search(const Request& request, absl::string_view input,
                       const std::string* session_version, FetchShortcut* shortcut);
   absl::StatusOr<bool> MayCache(const Request& request, const FetchShortcut& shortcut);

@@ -221,6 +221,16 @@ absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
   return absl::OkStatus();
 }
 
+std::vector<ObjectId> FetchWalk::Boundary() const {
+  std::vector<ObjectId> ids;
+  ids.reserve(wants_.size() + new_commits_.size());
+  for (const Commit* want : wants_) ids.push_back(want->oid);
+  for (const Commit* commit : new_commits_)
+    ids.insert(ids.end(), commit->parents.begin(), commit->parents.end());
+  std::erase_if(ids, [this](const ObjectId& oid) { return !commits_.at(oid).is_common; });
+  return ids;
+}
+
 absl::StatusOr<PackPlan> FetchWalk::Plan() {
   for (const Commit* commit : new_commits_) plan_.Add({commit->oid});
   std::vector<PathVersions> level(1);

@@ -12,7 +12,6 @@
 #define REPOTXN_PROTOCOL_FETCH_WALK_H_
 
 #include <cstdint>
-#include <functional>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
@@ -42,8 +41,15 @@ struct PackPlan {
   absl::flat_hash_set<ObjectId> planned;
   // Some of the trees and blobs that the client has.
   absl::flat_hash_set<ObjectId> known_to_client;
-  // If set, tells further bases that the client has, or gets from another part of the pack.
-  std::function<bool(const ObjectId&)> is_other_base;
+
+  // With a bitmap, the fields above have only the objects that its table lacks.
+  const objects::PackTable* table = nullptr;
+  objects::ObjectBits stored{0};
+  objects::ObjectBits stored_known_to_client{0};
+  // Those of `stored` whose earlier versions have been found.
+  std::vector<Object> stored_versions;
+  // Whether the whole objects of the table's first pack need no search for deltas.
+  bool trusts_first_pack = false;
 };
 
 class FetchWalk {
@@ -60,6 +66,8 @@ class FetchWalk {
   // Call these two once, last and in this order. The first returns the number of commits.
   absl::StatusOr<size_t> FindNewCommits();
   absl::StatusOr<PackPlan> Plan();
+  // After those, the commits of the client that are wanted or are parents of new ones.
+  std::vector<ObjectId> Boundary() const;
 
  private:
   struct Commit : CommitMemo::Entry {

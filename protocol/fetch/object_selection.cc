@@ -43,18 +43,25 @@ bool ObjectSelection::Reach(const PackPlan::Object& object) {
   if (IsReached(object.oid)) return false;
   const std::optional<uint32_t> number = NumberOf(object.oid);
   number ? reached_.Add(*number) : rest_.Add(object);
+  if (number && !object.previous.empty()) rest_.stored_versions.push_back(object);
   return true;
 }
 
 void ObjectSelection::Add(const ObjectId& oid) { Reach({oid}); }
 
-absl::Status ObjectSelection::ReachContents(const ObjectId& oid, bool is_tree, int depth) {
+absl::Status ObjectSelection::ReachContents(const ObjectId& oid, const ObjectId& before,
+                                            bool is_tree, int depth) {
   if (IsReached(oid)) return absl::OkStatus();
   if (depth > kSelectionTreeDepthMax || rest_.objects.size() > kUnbitmappedObjectsMax)
     return FetchIsLarge();
   REPOTXN_RETURN_IF_ERROR(reader_.Charge(std::ssize(path_) + kPathOverheadBytes));
-  const LastAtPath last = std::exchange(last_[path_], {oid, {}});
-  Reach({.oid = oid, .previous = last.oid});
+  LastAtPath last = std::exchange(last_[path_], {oid, {}});
+  // The last tree at this path may be of another branch, but comparing with it saves a read.
+  if (is_tree && (finds_versions_ || last.oid.empty()) && before != last.oid && IsReached(before)) {
+    REPOTXN_ASSIGN_OR_RETURN(objects::ObjectContent old, reader_.Read(before));
+    if (old.type == objects::ObjectType::kTree) last.tree = std::move(old.content);
+  }
+  Reach({.oid = oid, .previous = last.oid.empty() ? before : last.oid, .in_parent = before});
   if (!is_tree) return absl::OkStatus();
 
   REPOTXN_ASSIGN_OR_RETURN(objects::ObjectContent tree, reader_.Read(oid));
@@ -70,7 +77,9 @@ absl::Status ObjectSelection::ReachContents(const ObjectId& oid, bool is_tree, i
       continue;
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId child, ObjectId::FromBytes(entry.id));
     absl::StrAppend(&path_, "/", entry.name);
-    REPOTXN_RETURN_IF_ERROR(ReachContents(child, entry.is_tree(), depth + 1));
+    const absl::string_view id = unchanged.OtherVersionOf(entry);
+    const ObjectId old = id.empty() ? ObjectId() : ObjectId::FromBytes(id).value_or(ObjectId());
+    REPOTXN_RETURN_IF_ERROR(ReachContents(child, old, entry.is_tree(), depth + 1));
     path_.resize(path_bytes);
   }
   last_[path_].tree = std::move(tree.content);
@@ -84,25 +93,34 @@ absl::Status ObjectSelection::ReachHistory(const std::vector<ObjectId>& tips) {
   const auto enqueue = [&](const ObjectId& oid) -> absl::Status {
     if (commits.contains(oid) || IsReached(oid)) return absl::OkStatus();
     const std::optional<uint32_t> number = NumberOf(oid);
-    if (number && cut_.empty() && packs_->AddReachable(*number, &reached_)) return absl::OkStatus();
+    if (number && cut_.empty() && !finds_versions_ && packs_->AddReachable(*number, &reached_))
+      return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(commits[oid], reader_.ReadCommit(oid));
     queue.emplace(commits[oid].time, oid);
     return absl::OkStatus();
   };
   for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(enqueue(tip));
-  std::vector<ObjectId> trees;
+  std::vector<std::pair<ObjectId, ObjectId>> trees;  // Each with the first parent of its commit.
   while (!queue.empty()) {
     const ObjectId oid = queue.top().second;
     queue.pop();
     if (!Reach({oid})) continue;
     const CommitMemo::Entry commit = commits.at(oid);
-    trees.push_back(commit.tree);
-    if (cut_.contains(oid)) continue;
+    const bool is_root = commit.parents.empty() || cut_.contains(oid);
+    trees.emplace_back(commit.tree, is_root ? ObjectId() : commit.parents.front());
+    if (is_root) continue;
     for (const ObjectId& parent : commit.parents) REPOTXN_RETURN_IF_ERROR(enqueue(parent));
   }
   // The oldest tree goes first, because a pushed object is a delta against an older one.
-  for (; !trees.empty(); trees.pop_back())
-    REPOTXN_RETURN_IF_ERROR(ReachContents(trees.back(), /*is_tree=*/true, 0));
+  for (; !trees.empty(); trees.pop_back()) {
+    const auto& [tree, parent] = trees.back();
+    if (IsReached(tree)) continue;
+    if (!parent.empty() && !commits.contains(parent)) {
+      REPOTXN_ASSIGN_OR_RETURN(commits[parent], reader_.ReadCommit(parent));
+    }
+    const ObjectId before = parent.empty() ? ObjectId() : commits.at(parent).tree;
+    REPOTXN_RETURN_IF_ERROR(ReachContents(tree, before, /*is_tree=*/true, 0));
+  }
   return absl::OkStatus();
 }
 
@@ -127,7 +145,7 @@ absl::Status ObjectSelection::Deepen(const FetchRequest& request, std::vector<Ob
   return absl::OkStatus();
 }
 
-absl::Status ObjectSelection::Select(const FetchRequest& request) {
+absl::Status ObjectSelection::Select(const FetchRequest& request, bool finds_versions) {
   using objects::ObjectType;
   omits_blobs_ = request.omits_blobs;
   PackPlan tags;
@@ -148,11 +166,13 @@ absl::Status ObjectSelection::Select(const FetchRequest& request) {
   known_ = reached_;
   rest_.known_to_client = std::exchange(rest_.planned, {});
   rest_.objects.clear();
+  rest_.stored_versions.clear();
 
+  finds_versions_ = finds_versions;
   cut_.insert(shallow_.begin(), shallow_.end());
   REPOTXN_RETURN_IF_ERROR(ReachHistory(commits));
   for (const ObjectId& tree : trees)
-    REPOTXN_RETURN_IF_ERROR(ReachContents(tree, /*is_tree=*/true, 0));
+    REPOTXN_RETURN_IF_ERROR(ReachContents(tree, {}, /*is_tree=*/true, 0));
   for (size_t i = 0; i < known_.words.size(); ++i) reached_.words[i] &= ~known_.words[i];
   if (omits_blobs_) {
     // The bitmaps have brought blobs along, which such a client neither wants nor has.
@@ -165,11 +185,14 @@ absl::Status ObjectSelection::Select(const FetchRequest& request) {
   // A filter does not apply to what is wanted by name.
   for (const ObjectId& blob : blobs) Add(blob);
   for (const PackPlan::Object& tag : tags.objects) Add(tag.oid);
-  rest_.is_other_base = [this, is_thin = request.accepts_thin_pack](const ObjectId& oid) {
-    const std::optional<uint32_t> number = NumberOf(oid);
-    return number && (reached_.Has(*number) || (is_thin && known_.Has(*number)));
-  };
   return absl::OkStatus();
+}
+
+PackPlan ObjectSelection::TakePlan() {
+  if (packs_ != nullptr) rest_.table = &packs_->table();
+  rest_.stored = std::move(reached_);
+  rest_.stored_known_to_client = std::move(known_);
+  return std::move(rest_);
 }
 
 }  // namespace repotxn::protocol

@@ -29,21 +29,17 @@ class ObjectSelection {
   ObjectSelection& operator=(const ObjectSelection&) = delete;
 
   // Call it once. The repository must have the request's haves and shallow commits.
-  absl::Status Select(const FetchRequest& request);
+  // `finds_versions` walks all new commits, to tell the earlier version of each object.
+  absl::Status Select(const FetchRequest& request, bool finds_versions);
   // Adds one object without what it refers to, unless it is selected or the client has it.
   void Add(const ObjectId& oid);
   bool IsSelected(const ObjectId& oid) const;
 
-  // The selected objects that the bitmapped packs have, and the others.
-  const objects::ObjectBits& stored() const { return reached_; }
-  const PackPlan& rest() const { return rest_; }
-  // The objects of the bitmapped packs that the client has.
-  const objects::ObjectBits& known() const { return known_; }
+  // Call it last.
+  PackPlan TakePlan();
   // The commits at which the client's history ends from now on, and no longer ends.
   const std::vector<ObjectId>& shallow() const { return shallow_; }
   const std::vector<ObjectId>& unshallow() const { return unshallow_; }
-  // The number of different paths that were walked.
-  size_t paths() const { return last_.size(); }
 
  private:
   struct LastAtPath {
@@ -58,12 +54,14 @@ class ObjectSelection {
   // Cuts the history at the requested depth, and appends the parents that the client gains.
   absl::Status Deepen(const FetchRequest& request, std::vector<ObjectId>* wants);
   absl::Status ReachHistory(const std::vector<ObjectId>& tips);
-  // Reaches the tree or blob at `path_` and all that it contains.
-  absl::Status ReachContents(const ObjectId& oid, bool is_tree, int depth);
+  // Reaches the tree or blob at `path_` and all that it contains. `before` is the object that the
+  // parent commit has there, or is empty.
+  absl::Status ReachContents(const ObjectId& oid, const ObjectId& before, bool is_tree, int depth);
 
   FetchObjectReader& reader_;
   const objects::BitmappedPacks* const packs_;
   bool omits_blobs_ = false;
+  bool finds_versions_ = false;
   absl::flat_hash_set<ObjectId> cut_;  // Commits whose parents are not followed.
   // While the wants are walked, `reached_` includes `known_`.
   objects::ObjectBits reached_, known_;

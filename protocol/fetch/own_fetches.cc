@@ -1,13 +1,12 @@
 #include "protocol/fetch/own_fetches.h"
 
+#include <array>
 #include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "objects/format/indexed_pack.h"
 #include "protocol/fetch/object_selection.h"
 #include "protocol/fetch/pack_writer.h"
-#include "protocol/fetch/stored_pack_output.h"
 #include "protocol/wire/pkt_line.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
@@ -22,15 +21,20 @@ constexpr size_t kPeeledTagsKeptMax = 100'000;
 constexpr int kTagsPeeledAtOnceMax = 4096;
 // For more commits than this, subtracting bitmaps is faster than comparing trees.
 constexpr size_t kComparedCommitsMax = 48;
+// Whole files may only have been moved, copied or restored. So many bytes of them are worth a look
+// at all that the client has, and so many are worth loading a bitmap for that.
+constexpr size_t kUncheckedWholeBytes = 4 << 10;
+constexpr size_t kWholeBytesWorthBitmap = 16 << 10;
 
 // Beyond these, Git's delta search is worth the cost of starting it.
 constexpr FetchBudget kSmallFetchBudget = {.read_bytes = 16 << 20, .pack_bytes = 4 << 20};
-constexpr FetchBudget kStreamedFetchBudget = {.read_bytes = 128 << 20, .pack_bytes = 16 << 20};
+constexpr FetchBudget kStreamedFetchBudget = {.read_bytes = 128 << 20, .pack_bytes = 48 << 20};
 
 absl::Status FetchNeedsGit() { return absl::UnimplementedError("the fetch needs Git"); }
 
-absl::Status CheckHistoryIsUnaltered(txn::Transaction& transaction, const RepositoryId& id) {
-  for (const absl::string_view path : {"shallow", "info/grafts"}) {
+// These files alter the history, or forbid deltas for some paths.
+absl::Status CheckNoFileNeedsGit(txn::Transaction& transaction, const RepositoryId& id) {
+  for (const absl::string_view path : {"shallow", "info/grafts", "info/attributes"}) {
     if (!absl::IsNotFound(transaction.ReadFile(id, path).status())) return FetchNeedsGit();
   }
   return absl::OkStatus();
@@ -79,13 +83,34 @@ void AppendShallowSection(const ObjectSelection& selection, std::string* respons
   AppendDelimiter(response);
 }
 
+absl::StatusOr<std::string> WholeResponse(absl::StatusOr<std::unique_ptr<FetchOutput>> output) {
+  REPOTXN_RETURN_IF_ERROR(output.status());
+  std::string response;
+  std::array<char, 16 << 10> buffer;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size,
+                             (*output)->Read(absl::MakeSpan(buffer), absl::InfiniteFuture()));
+    if (size == 0) return response;
+    response.append(buffer.data(), size);
+  }
+}
+
+size_t WholeFileBytes(const PackEntries& entries) {
+  size_t bytes = 0;
+  for (const auto& [slot, built] : entries.built) {
+    if (built.base.empty() && built.data->type != objects::ObjectType::kCommit)
+      bytes += built.data->compressed.size();
+  }
+  return bytes;
+}
+
 }  // namespace
 
 absl::StatusOr<ResolvedFetch> ResolvedFetch::Of(txn::Transaction& transaction,
                                                 const RepositoryId& id,
                                                 const FetchRequest& request) {
   if (!request.is_plain || request.wants.empty()) return FetchNeedsGit();
-  REPOTXN_RETURN_IF_ERROR(CheckHistoryIsUnaltered(transaction, id));
+  REPOTXN_RETURN_IF_ERROR(CheckNoFileNeedsGit(transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored, txn::StoredObjects::Of(transaction, id));
   ResolvedFetch fetch = {request, !request.is_done && !request.haves.empty(), {}, nullptr};
   REPOTXN_ASSIGN_OR_RETURN(fetch.lookup, stored->Lookup());
@@ -143,7 +168,7 @@ absl::Status OwnFetches::IncludeTags(const ResolvedFetch& fetch, FetchObjectRead
 
 absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   const FetchRequest& request = fetch.request;
-  FetchObjectReader reader(fetch.lookup.get(), &commits_, &whole_objects_, kSmallFetchBudget);
+  FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_, kSmallFetchBudget);
   FetchWalk walk(&reader);
   std::string response;
   REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &response));
@@ -158,14 +183,53 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   REPOTXN_ASSIGN_OR_RETURN(PackPlan plan, walk.Plan());
   const auto is_sent = [&plan](const ObjectId& oid) { return plan.planned.contains(oid); };
   REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &plan));
-  REPOTXN_ASSIGN_OR_RETURN(std::string pack, WriteFetchEntries(reader, plan, request));
-  pack.insert(0, objects::StartPack());
-  if (!objects::FinishPack(plan.objects.size(), fetch.lookup->format(), &pack))
-    return absl::ResourceExhaustedError("out of memory for a pack");
-  BeginPackSection(plan.objects.size(), request, &response);
-  AppendBand(Band::kData, pack, &response);
-  AppendFlush(&response);
-  return response;
+  REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
+  const size_t whole = WholeFileBytes(entries);
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::string quick,
+      WholeResponse(StreamPack(response, std::move(entries), nullptr, request, *fetch.lookup)));
+  if (whole <= kUncheckedWholeBytes || whole <= quick.size() / 4) return quick;
+  const auto demand =
+      whole > kWholeBytesWorthBitmap ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch;
+  REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, demand, response));
+  return std::move(exact.size() < quick.size() ? exact : quick);
+}
+
+absl::StatusOr<std::string> OwnFetches::AnswerExactly(const ResolvedFetch& fetch,
+                                                      const FetchWalk& walk,
+                                                      BitmapMemo::Demand demand, std::string head) {
+  const auto packs = bitmaps_.Get(*fetch.lookup, demand);
+  FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_, kSmallFetchBudget);
+  FetchRequest request = fetch.request;
+  if (packs != nullptr) {
+    REPOTXN_RETURN_IF_ERROR(reader.Prefer(packs.get()));
+  } else {
+    // Like Git without a bitmap, this looks no further back than the boundary.
+    request.haves = request.shallows = walk.Boundary();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const PackPlan plan, Select(fetch, request, reader, packs.get(),
+                                                       /*finds_versions=*/true, &head));
+  REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
+  return WholeResponse(
+      StreamPack(std::move(head), std::move(entries), packs, request, *fetch.lookup));
+}
+
+absl::StatusOr<PackPlan> OwnFetches::Select(const ResolvedFetch& fetch, const FetchRequest& request,
+                                            FetchObjectReader& reader,
+                                            const objects::BitmappedPacks* packs,
+                                            bool finds_versions, std::string* head) {
+  ObjectSelection selection(&reader, packs);
+  REPOTXN_RETURN_IF_ERROR(selection.Select(request, finds_versions));
+  PackPlan tags;
+  const auto is_sent = [&selection](const ObjectId& oid) { return selection.IsSelected(oid); };
+  REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &tags));
+  for (const PackPlan::Object& tag : tags.objects) selection.Add(tag.oid);
+  if (fetch.request.is_shallow()) AppendShallowSection(selection, head);
+  PackPlan plan = selection.TakePlan();
+  // Even in a searched pack, the newest versions are whole although the client has earlier ones.
+  plan.trusts_first_pack =
+      !finds_versions && packs != nullptr && !missed_deltas_.AreManyIn(*packs, *fetch.lookup);
+  return plan;
 }
 
 absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFetch& fetch) {
@@ -178,7 +242,7 @@ absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFe
   // Only the history of a shallow client is short enough to be walked whole.
   if (packs == nullptr && (request.haves.empty() || request.shallows.empty()))
     return FetchNeedsGit();
-  FetchObjectReader reader(fetch.lookup.get(), &commits_, &whole_objects_,
+  FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_,
                            packs == nullptr ? kSmallFetchBudget : kStreamedFetchBudget);
   if (packs != nullptr) REPOTXN_RETURN_IF_ERROR(reader.Prefer(packs.get()));
   FetchWalk walk(&reader);
@@ -186,14 +250,16 @@ absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFe
   REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &head));
   if (!has_pack) return FetchNeedsGit();
 
-  ObjectSelection selection(&reader, packs.get());
-  REPOTXN_RETURN_IF_ERROR(selection.Select(request));
-  PackPlan tags;
-  const auto is_sent = [&selection](const ObjectId& oid) { return selection.IsSelected(oid); };
-  REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &tags));
-  for (const PackPlan::Object& tag : tags.objects) selection.Add(tag.oid);
-  if (request.is_shallow()) AppendShallowSection(selection, &head);
-  return StreamSelection(std::move(head), selection, packs, request, reader);
+  const bool has_bases = !request.haves.empty();
+  REPOTXN_ASSIGN_OR_RETURN(PackPlan plan, Select(fetch, request, reader, packs.get(),
+                                                 has_bases && request.is_shallow(), &head));
+  // A bitmap does not tell which of the client's objects are earlier versions of the new ones.
+  if (has_bases && !request.is_shallow() && HasMuchToSearch(plan)) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        plan, Select(fetch, request, reader, packs.get(), /*finds_versions=*/true, &head));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
+  return StreamPack(std::move(head), std::move(entries), packs, request, *fetch.lookup);
 }
 
 }  // namespace repotxn::protocol

@@ -17,6 +17,7 @@
 #include "protocol/fetch/fetch_output.h"
 #include "protocol/fetch/fetch_request.h"
 #include "protocol/fetch/fetch_walk.h"
+#include "protocol/fetch/missed_deltas.h"
 #include "storage/base/sync.h"
 #include "storage/object_id.h"
 #include "txn/transaction.h"
@@ -26,7 +27,8 @@ namespace repotxn::protocol {
 // A plain request with all that its answer depends on, apart from the configuration. It needs no
 // transaction, but its user must keep the repository's files.
 struct ResolvedFetch {
-  // Fails if the request is not plain, a want is missing, or the history is shallow or has grafts.
+  // Fails if the request is not plain, a want is missing, or the repository is shallow or has
+  // grafts or attributes.
   static absl::StatusOr<ResolvedFetch> Of(txn::Transaction& transaction, const RepositoryId& id,
                                           const FetchRequest& request);
   // Equal requests with equal digests have the same answer, because an id names a whole history.
@@ -47,17 +49,28 @@ class OwnFetches {
   // For the others. The output holds its packs open, and depends on nothing else.
   absl::StatusOr<std::unique_ptr<FetchOutput>> Stream(const ResolvedFetch& fetch);
   // Forgets the content of all objects.
-  void Clear() { whole_objects_.Clear(); }
+  void Clear() { entries_.Clear(); }
+  MissedDeltas& missed_deltas() { return missed_deltas_; }
 
  private:
+  // Plans `request` with an ObjectSelection. Appends the section "shallow-info" to `head` if the
+  // client's own request calls for it.
+  absl::StatusOr<PackPlan> Select(const ResolvedFetch& fetch, const FetchRequest& request,
+                                  FetchObjectReader& reader, const objects::BitmappedPacks* packs,
+                                  bool finds_versions, std::string* head);
+  // Answers a small fetch without the objects that the client has at other paths or, given a
+  // bitmap, in older commits.
+  absl::StatusOr<std::string> AnswerExactly(const ResolvedFetch& fetch, const FetchWalk& walk,
+                                            BitmapMemo::Demand demand, std::string head);
   // Adds the annotated tags that point to objects that are sent.
   absl::Status IncludeTags(const ResolvedFetch& fetch, FetchObjectReader& reader,
                            absl::FunctionRef<bool(const ObjectId&)> is_sent, PackPlan* plan)
       ABSL_LOCKS_EXCLUDED(mutex_);
 
   CommitMemo commits_;
-  WholeObjectMemo whole_objects_;
+  EntryMemo entries_;
   BitmapMemo bitmaps_;
+  MissedDeltas missed_deltas_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // What the values of tag refs peel to. That depends only on their ids, so it is never stale.
   absl::flat_hash_map<ObjectId, ObjectId> peeled_ ABSL_GUARDED_BY(mutex_);

@@ -1,209 +1,217 @@
 #include "protocol/fetch/pack_writer.h"
 
-#include <cstdint>
-#include <memory>
-#include <optional>
+#include <algorithm>
 #include <utility>
+#include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "objects/format/checksum.h"
 #include "objects/format/indexed_pack.h"
-#include "objects/format/whole_zlib.h"
-#include "objects/format/zlib_stream.h"
-#include "protocol/fetch/delta_encoder.h"
+#include "protocol/fetch/fetch_relay.h"
 #include "protocol/wire/pkt_line.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
 namespace {
 
-using objects::PackEntryKind;
+// Less than kBulkPieceBytes, so that a piece with its framing usually fits one Read().
+constexpr size_t kStoredPieceBytes = 192 << 10;
+constexpr int64_t kStoredWindowBytes = 64 << 10;
+// Reading over a gap of this size is cheaper than another system call.
+constexpr int64_t kStoredGapBytesMax = 4096;
 
-// Git's default for pack.depth.
-constexpr int kFetchDeltaDepthMax = 50;
-// A delta cannot make an entry of this size much smaller.
-constexpr size_t kUndeltifiedEntryBytes = 64;
-constexpr int64_t kListedRowsPerObject = 16;
-
-class FetchPackWriter {
+class PackOutput final : public FetchOutput {
  public:
-  FetchPackWriter(FetchObjectReader* reader, const PackPlan* plan, const FetchRequest* request)
-      : reader_(*reader), plan_(*plan), request_(*request) {
-    for (const PackPlan::Object& object : plan_.objects) {
-      progress_[object.oid].object = &object;
+  PackOutput(std::string head, PackEntries entries,
+             std::shared_ptr<const objects::BitmappedPacks> packs, ObjectFormat format)
+      : packs_(std::move(packs)),
+        entries_(std::move(entries)),
+        checksum_(format),
+        framed_(std::move(head)) {}
+
+  absl::Status Prepare(const FetchRequest& request, storage::FileSystem& fs) {
+    const size_t count = entries_.slots.size();
+    if (entries_.built.size() < count) {
+      REPOTXN_ASSIGN_OR_RETURN(auto files, packs_->OpenReader(fs));
+      files_ = std::make_unique<objects::PackTable::Reader>(std::move(files));
+      window_.resize(kStoredWindowBytes);
     }
+    if (count > 0) offsets_.resize(entries_.slots.back() + size_t{1});
+    uses_offsets_ = request.accepts_offset_deltas;
+    AppendPkt("packfile\n", &framed_);
+    if (request.shows_progress) {
+      AppendBand(Band::kProgress, absl::StrCat("Enumerating objects: ", count, ", done.\n"),
+                 &framed_);
+    }
+    piece_ = objects::StartPackOf(count);
+    return absl::OkStatus();
   }
 
-  absl::StatusOr<std::string> Run() && {
-    for (const PackPlan::Object& object : plan_.objects) {
-      REPOTXN_RETURN_IF_ERROR(Write(object.oid, 0));
+  absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override {
+    if (absl::Now() >= deadline) return FetchTookTooLong();
+    // The head waits for the first piece, so that Git can take over if that is damaged.
+    if (!is_finished_ && (position_ == 0 || framed_read_ == framed_.size())) {
+      framed_.erase(0, std::exchange(framed_read_, 0));
+      if (const absl::Status status = FrameNextPiece(); !status.ok()) {
+        failure_ = absl::UnknownError(absl::StrCat("cannot read a pack: ", status.message()));
+        if (position_ == 0) return failure_;
+        AppendBand(Band::kFatal, "aborting: a pack on the server is damaged or unreadable",
+                   &framed_);
+        is_finished_ = true;
+      }
     }
-    return std::move(pack_);
+    if (framed_read_ == framed_.size()) REPOTXN_RETURN_IF_ERROR(failure_);
+    const size_t size = framed_.copy(buffer.data(), buffer.size(), framed_read_);
+    framed_read_ += size;
+    return size;
   }
 
  private:
-  using PackPointer = std::shared_ptr<const objects::Pack>;
-  struct Progress {
-    const PackPlan::Object* object = nullptr;
-    bool is_begun = false;
-    bool is_written = false;
-    size_t offset = 0;
-    int depth = 0;
-  };
-  struct Entry {
-    PackEntryKind kind = PackEntryKind::kIdDelta;
-    size_t size = 0;
-    std::string compressed;
-    ObjectId base = {};  // of a delta
-  };
+  using Entry = objects::PackTable::Entry;
 
-  // An object of the plan is a base only once it is written, which rules out cycles.
-  bool IsUsableBase(const ObjectId& oid) const {
-    const auto it = progress_.find(oid);
-    if (it != progress_.end()) {
-      return it->second.is_written && it->second.depth < kFetchDeltaDepthMax;
+  const objects::PackTable& table() const { return packs_->table(); }
+
+  absl::Status FrameNextPiece() {
+    while (next_ < entries_.slots.size() && piece_.size() < kStoredPieceBytes)
+      REPOTXN_RETURN_IF_ERROR(AppendNext());
+    is_finished_ = next_ == entries_.slots.size();
+    checksum_.Add(piece_);
+    if (is_finished_) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum_.Digest());
+      piece_ += digest;
     }
-    if (plan_.is_other_base && plan_.is_other_base(oid)) return true;
-    return request_.accepts_thin_pack && plan_.known_to_client.contains(oid);
+    AppendBand(Band::kData, piece_, &framed_);
+    if (is_finished_) AppendFlush(&framed_);
+    position_ += piece_.size();
+    piece_.clear();
+    return absl::OkStatus();
   }
 
-  // In a pack much larger than the plan, looks for the base only among the planned objects and
-  // their previous versions, which avoids reading a reverse index. Empty if it is another object.
-  absl::StatusOr<ObjectId> CandidateAt(const PackPointer& pack, int64_t offset) {
-    const auto [it, is_new] = candidates_.try_emplace(pack);
-    const objects::PackIndex& index = pack->index();
-    const bool is_small = index.count() <= kListedRowsPerObject * std::ssize(plan_.objects);
-    for (int64_t row = 0; is_new && is_small && row < index.count(); ++row) {
-      REPOTXN_ASSIGN_OR_RETURN(const int64_t at, index.OffsetAt(row));
-      REPOTXN_ASSIGN_OR_RETURN(it->second[at], index.IdAt(row));
-    }
-    for (size_t i = 0; is_new && !is_small && i < plan_.objects.size(); ++i) {
-      const PackPlan::Object& object = plan_.objects[i];
-      for (const ObjectId& oid : {object.oid, object.previous, object.in_parent}) {
-        REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> found, index.Find(oid));
-        if (found) it->second[*found] = oid;
+  // Appends the next object or a base that it waits for, or the next part of a large one.
+  absl::Status AppendNext() {
+    if (chain_.empty()) {
+      for (uint32_t slot = entries_.slots[next_];
+           slot != PackEntries::kNoSlot && offsets_[slot] == 0; slot = entries_.BaseOf(slot)) {
+        chain_.push_back(slot);
+        REPOTXN_DCHECK(chain_.size() <= entries_.slots.size());
       }
     }
-    const auto found = it->second.find(offset);
-    return found == it->second.end() ? ObjectId() : found->second;
-  }
-
-  // Inflates the entry to find its end, which also verifies its checksum. No value if the stream is
-  // damaged, or longer than a sensible compressor makes it.
-  absl::StatusOr<std::optional<std::string>> ReadCompressed(
-      const objects::PackFile& file, int64_t offset, const objects::PackEntryHeader& header) {
-    REPOTXN_RETURN_IF_ERROR(reader_.Charge(header.size));
-    const auto size = static_cast<size_t>(header.size);
-    std::string bytes(size + size / 8 + 64, '\0');
-    REPOTXN_ASSIGN_OR_RETURN(const size_t read,
-                             file.ReadStored(offset + header.header_bytes, absl::MakeSpan(bytes)));
-    size_t used = 0;
-    if (!objects::InflateWhole({bytes.data(), read}, size, &used)) return std::nullopt;
-    bytes.resize(used);
-    return bytes;
-  }
-
-  // The stored entry, if the client can use it. May write its base first.
-  absl::StatusOr<std::optional<Entry>> ReuseEntry(const ObjectId& oid, int nesting) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto place, reader_.lookup().Locate(oid));
-    const auto& [pack, offset] = place;
-    if (pack == nullptr) return std::nullopt;
-    REPOTXN_ASSIGN_OR_RETURN(const objects::PackEntryHeader header,
-                             pack->file().ReadHeader(offset));
-    ObjectId base = header.base;
-    if (header.kind == PackEntryKind::kOffsetDelta) {
-      REPOTXN_ASSIGN_OR_RETURN(base, CandidateAt(pack, offset - header.distance));
-    }
-    if (header.IsDelta()) {
-      if (progress_.contains(base) && nesting < kFetchDeltaDepthMax) {
-        REPOTXN_RETURN_IF_ERROR(Write(base, nesting + 1));
+    if (!chain_.empty()) {
+      const uint32_t slot = chain_.back();
+      if (copied_ == 0) offsets_[slot] = position_ + piece_.size();
+      if (entries_.is_built.Has(slot)) {
+        AppendBuilt(slot);
+      } else {
+        REPOTXN_RETURN_IF_ERROR(AppendStored(slot));
       }
-      if (!IsUsableBase(base)) return std::nullopt;
+      if (copied_ == 0) chain_.pop_back();
     }
-    REPOTXN_ASSIGN_OR_RETURN(auto compressed, ReadCompressed(pack->file(), offset, header));
-    if (!compressed) return std::nullopt;
-    return Entry{header.kind, static_cast<size_t>(header.size), *std::move(compressed), base};
+    if (chain_.empty()) ++next_;
+    return absl::OkStatus();
   }
 
-  absl::StatusOr<std::optional<Entry>> Deltify(const objects::ObjectContent& object,
-                                               const ObjectId& base) {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent from, reader_.Read(base));
-    if (from.type != object.type) return std::nullopt;
-    const std::string delta = EncodeDelta(from.content, object.content);
-    if (delta.size() + base.bytes().size() > object.content.size() / 2) return std::nullopt;
-    REPOTXN_ASSIGN_OR_RETURN(std::string compressed, objects::Deflate(delta));
-    return Entry{PackEntryKind::kIdDelta, delta.size(), std::move(compressed), base};
-  }
-
-  // Empty if there is none.
-  ObjectId BaseFor(const PackPlan::Object& object) const {
-    if (IsUsableBase(object.in_parent)) return object.in_parent;
-    ObjectId previous = object.previous;
-    while (!IsUsableBase(previous) && progress_.contains(previous)) {
-      previous = progress_.at(previous).object->previous;
-    }
-    return IsUsableBase(previous) ? previous : ObjectId();
-  }
-
-  absl::StatusOr<Entry> ChooseEntry(const ObjectId& oid, int nesting) {
-    REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> best, ReuseEntry(oid, nesting));
-    if (best && (!best->base.empty() || best->compressed.size() <= kUndeltifiedEntryBytes)) {
-      return *std::move(best);
-    }
-    const ObjectId base = BaseFor(*progress_.at(oid).object);
-    if (!base.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_.Read(oid));
-      REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> delta, Deltify(object, base));
-      if (delta && (!best || delta->compressed.size() < best->compressed.size())) {
-        best = std::move(delta);
-      }
-    }
-    if (best) return *std::move(best);
-    REPOTXN_ASSIGN_OR_RETURN(const auto whole, reader_.ReadCompressed(oid));
-    return Entry{static_cast<PackEntryKind>(whole->type), whole->size, whole->compressed};
-  }
-
-  absl::Status Write(const ObjectId& oid, int nesting) {
-    Progress& progress = progress_.at(oid);
-    if (std::exchange(progress.is_begun, true)) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const Entry entry, ChooseEntry(oid, nesting));
-    progress.is_written = true;
-    progress.offset = pack_.size();
-    const auto base = progress_.find(entry.base);
-    if (base != progress_.end()) progress.depth = base->second.depth + 1;
-    if (entry.base.empty()) {
-      objects::AppendPackEntryHeader(entry.kind, entry.size, &pack_);
-    } else if (base != progress_.end() && request_.accepts_offset_deltas) {
-      objects::AppendOffsetDeltaHeader(entry.size, base->second.offset, &pack_);
+  void AppendBuilt(uint32_t slot) {
+    PackEntries::Built& built = entries_.built.at(slot);
+    const EntryMemo::Pointer data = std::move(built.data);
+    if (built.base.empty()) {
+      objects::AppendPackEntryHeader(static_cast<objects::PackEntryKind>(data->type), data->size,
+                                     &piece_);
     } else {
-      objects::AppendPackEntryHeader(PackEntryKind::kIdDelta, entry.size, &pack_);
-      absl::StrAppend(&pack_, entry.base.bytes());
+      AppendDeltaHeader(slot, data->size, built.base);
     }
-    pack_ += entry.compressed;
-    return pack_.size() > reader_.budget().pack_bytes ? FetchIsLarge() : absl::OkStatus();
+    piece_ += data->compressed;
   }
 
-  FetchObjectReader& reader_;
-  const PackPlan& plan_;
-  const FetchRequest& request_;
-  // Gets no keys after construction, so references into it stay valid.
-  absl::flat_hash_map<ObjectId, Progress> progress_;
-  absl::flat_hash_map<PackPointer, absl::flat_hash_map<int64_t, ObjectId>> candidates_;
-  std::string pack_;
+  absl::Status AppendStored(uint32_t slot) {
+    const Entry& entry = table().EntryOf(slot);
+    if (copied_ == 0) crc_ = 0;
+    if (copied_ == 0 && entry.is_delta) {
+      AppendDeltaHeader(slot, static_cast<size_t>(entry.size),
+                        table().IdOf(table().entries()[entry.base].object));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view bytes, StoredBytes(entry));
+    crc_ = objects::ExtendPackedCrc(crc_, bytes);
+    const size_t replaced = copied_ == 0 && entry.is_delta ? entry.header_bytes : 0;
+    REPOTXN_DCHECK(replaced <= bytes.size());
+    piece_.append(bytes.data() + replaced, bytes.size() - replaced);
+    copied_ += std::ssize(bytes);
+    if (entry.offset + copied_ < entry.end) return absl::OkStatus();
+    copied_ = 0;
+    return crc_ == entry.crc ? absl::OkStatus() : absl::DataLossError("an entry is damaged");
+  }
+
+  void AppendDeltaHeader(uint32_t slot, size_t size, const ObjectId& base_id) {
+    const uint32_t base = entries_.BaseOf(slot);
+    if (uses_offsets_ && base != PackEntries::kNoSlot) {
+      REPOTXN_DCHECK(offsets_[base] != 0);
+      objects::AppendDistanceDeltaHeader(size, offsets_[slot] - offsets_[base], &piece_);
+    } else {
+      objects::AppendPackEntryHeader(objects::PackEntryKind::kIdDelta, size, &piece_);
+      absl::StrAppend(&piece_, base_id.bytes());
+    }
+  }
+
+  // The uncopied bytes of the current entry, up to a window. Those of its neighbors are read along.
+  absl::StatusOr<absl::string_view> StoredBytes(const Entry& entry) {
+    const int64_t begin = entry.offset + copied_;
+    const int64_t end = std::min(entry.end, begin + kStoredWindowBytes);
+    if (entry.pack != window_pack_ || begin < window_begin_ || end > window_end_) {
+      window_pack_ = entry.pack;
+      window_begin_ = begin;
+      window_end_ = end;
+      // A base that is sent ahead of its turn has other neighbors.
+      for (size_t i = next_ + 1; chain_.size() == 1 && i < entries_.slots.size(); ++i) {
+        if (entries_.slots[i] >= table().count()) break;
+        const Entry& later = table().EntryOf(entries_.slots[i]);
+        if (later.pack != entry.pack || later.end > begin + kStoredWindowBytes ||
+            later.offset > window_end_ + kStoredGapBytesMax) {
+          break;
+        }
+        window_end_ = later.end;
+      }
+      const absl::Span<char> span(window_.data(), static_cast<size_t>(window_end_ - begin));
+      REPOTXN_ASSIGN_OR_RETURN(const size_t read, files_->file(entry.pack).ReadAt(begin, span));
+      if (read != span.size()) return absl::DataLossError("it is truncated");
+    }
+    return absl::string_view(window_.data() + (begin - window_begin_),
+                             static_cast<size_t>(end - begin));
+  }
+
+  const std::shared_ptr<const objects::BitmappedPacks> packs_;
+  std::unique_ptr<objects::PackTable::Reader> files_;
+  PackEntries entries_;
+  size_t next_ = 0;
+  std::vector<uint32_t> chain_;  // That slot, followed by its bases that are not sent yet.
+  int64_t copied_ = 0;           // Of the current entry.
+  uint32_t crc_ = 0;
+  // Where each object begins in the new pack, or 0.
+  std::vector<size_t> offsets_;
+  bool uses_offsets_ = false;
+
+  std::vector<char> window_;
+  uint32_t window_pack_ = 0;
+  int64_t window_begin_ = 0, window_end_ = 0;
+
+  std::string piece_;
+  size_t position_ = 0;  // Of `piece_` in the new pack.
+  objects::Checksum checksum_;
+  std::string framed_;
+  size_t framed_read_ = 0;
+  bool is_finished_ = false;
+  absl::Status failure_;
 };
 
 }  // namespace
 
-absl::StatusOr<std::string> WriteFetchEntries(FetchObjectReader& reader, const PackPlan& plan,
-                                              const FetchRequest& request) {
-  return FetchPackWriter(&reader, &plan, &request).Run();
-}
-
-void BeginPackSection(size_t objects, const FetchRequest& request, std::string* response) {
-  AppendPkt("packfile\n", response);
-  if (!request.shows_progress) return;
-  AppendBand(Band::kProgress, absl::StrCat("Enumerating objects: ", objects, ", done.\n"),
-             response);
+absl::StatusOr<std::unique_ptr<FetchOutput>> StreamPack(
+    std::string head, PackEntries entries, std::shared_ptr<const objects::BitmappedPacks> packs,
+    const FetchRequest& request, const objects::ObjectLookup& lookup) {
+  auto output = std::make_unique<PackOutput>(std::move(head), std::move(entries), std::move(packs),
+                                             lookup.format());
+  REPOTXN_RETURN_IF_ERROR(output->Prepare(request, *lookup.file_system()));
+  return output;
 }
 
 }  // namespace repotxn::protocol

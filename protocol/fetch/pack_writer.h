@@ -1,27 +1,27 @@
-// Builds the entries of a fetch's pack in memory. Private to protocol/.
+// Streams the pack of every fetch that the server answers itself. Private to protocol/.
 //
-// A stored delta is copied if its base is in the pack or, for a thin pack, known to the client.
-// Any other object becomes a new delta against the previous version at its path if that is smaller;
-// otherwise it is sent whole, with its stored compression if it has one.
-#ifndef REPOTXN_PROTOCOL_PACK_WRITER_H_
-#define REPOTXN_PROTOCOL_PACK_WRITER_H_
+// A base precedes its deltas, which name it by its offset if the client accepts that. Some clients
+// look for a base that is named by id only in their own repository. A copied entry is compared with
+// the CRC-32 of its index on the way.
+#ifndef REPOTXN_PROTOCOL_FETCH_PACK_WRITER_H_
+#define REPOTXN_PROTOCOL_FETCH_PACK_WRITER_H_
 
+#include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "protocol/fetch/fetch_request.h"
-#include "protocol/fetch/fetch_walk.h"
+#include "objects/read/bitmapped_packs.h"
+#include "protocol/fetch/fetch_output.h"
+#include "protocol/fetch/pack_entries.h"
 
 namespace repotxn::protocol {
 
-// The entries may stand anywhere in a pack.
-// Errors: kOutOfRange beyond the reader's budget, and those of ObjectLookup.
-absl::StatusOr<std::string> WriteFetchEntries(FetchObjectReader& reader, const PackPlan& plan,
-                                              const FetchRequest& request);
-
-// Appends the part of a response that precedes a pack of so many objects.
-void BeginPackSection(size_t objects, const FetchRequest& request, std::string* response);
+// `head` is the response up to the section "packfile". `packs` own the table of `entries`, if they
+// have one. The output does not refer to the last two arguments. Errors: those of opening a pack.
+absl::StatusOr<std::unique_ptr<FetchOutput>> StreamPack(
+    std::string head, PackEntries entries, std::shared_ptr<const objects::BitmappedPacks> packs,
+    const FetchRequest& request, const objects::ObjectLookup& lookup);
 
 }  // namespace repotxn::protocol
 
-#endif  // REPOTXN_PROTOCOL_PACK_WRITER_H_
+#endif  // REPOTXN_PROTOCOL_FETCH_PACK_WRITER_H_

@@ -48,7 +48,7 @@ absl::StatusOr<std::string> ReadAll(Stream& stream, RequestMemory::Share& memory
 
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
     const txn::SnapshotDirectory& snapshot, const FetchPolicy& policy, FetchStep mode,
-    Version version, int lock_descriptor) {
+    Version version, bool searches_deltas, int lock_descriptor) {
   objects::GitCommand git;
   git.repository = snapshot.absolute_path();
   git.arguments = {"upload-pack", "--strict"};
@@ -61,6 +61,7 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
   git.settings = snapshot.GitSettings();
   for (std::string& setting : policy.DefaultsFor(mode)) git.settings.push_back(std::move(setting));
   git.settings.insert(git.settings.end(), policy.overrides().begin(), policy.overrides().end());
+  if (std::string hook = policy.PackObjectsHook(searches_deltas); !hook.empty()) git.settings.push_back(std::move(hook));
   git.lock_fd = lock_descriptor;
   storage::ChildOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.argv, objects::ClosedArguments(git));
@@ -201,10 +202,14 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
                                                      const FetchPolicy& policy,
                                                      const std::string* command) {
   const FetchStep mode = command == nullptr ? FetchStep::kAdvertise : FetchStep::kOneRequest;
+  const bool has_wants = command != nullptr && absl::StrContains(*command, "want");
+  const bool has_haves = has_wants && absl::StrContains(*command, "have ");
   // By value: through the cache, the child can outlive this request.
   return std::make_unique<ChildFetchOutput>(
-      [place = std::move(snapshot), policy, mode, version = request.version,
-       lock = store_->lock_descriptor()] { return StartChild(*place, policy, mode, version, lock); },
+      [this, place = std::move(snapshot), policy, mode, has_wants, has_haves, path = request.path, version = request.version] {
+        const bool searches_deltas = has_wants && shortcuts_.NeedsDeltaSearch(path, has_haves).value_or(false);
+        return StartChild(*place, policy, mode, version, searches_deltas, store_->lock_descriptor());
+      },
       command == nullptr ? "" : *command);
 }
 
@@ -285,8 +290,9 @@ absl::Status UploadPack::Negotiate(const Request& request, const Source& source,
   const auto packs = AwaitPacks(*store_, request, nullptr, /*is_quiet=*/true);
   const auto snapshot = packs.ok() ? WithPacks(source) : packs.status();
   if (!snapshot.ok()) return SendError(snapshot.status(), stream);
+  const bool searches_deltas = shortcuts_.NeedsDeltaSearch(request.path, /*is_incremental=*/false).value_or(false);
   const auto child = StartChild(**snapshot, source.policy, FetchStep::kSession,
-                                request.version, store_->lock_descriptor());
+                                request.version, searches_deltas, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
   FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
   absl::Status status = relay.Run();

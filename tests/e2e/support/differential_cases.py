@@ -146,6 +146,8 @@ CASES = {
     "side band": Case(
         "sideband-all", [("uploadpack.allowSidebandAll", "true"), ("uploadpack.keepAlive", "1")],
         [V2_OFFER, fetch("sideband-all")]),
+    "packfile URIs": Case(
+        "packfile-uris", [("uploadpack.blobPackfileUri", f"{ONE.id} {ONE.id} https://example.org/pack")], [V2_OFFER]),
     "unborn HEAD": Case("!unborn", [("lsrefs.unborn", "ignore")], [V2_OFFER]),
     "object info": Case(
         "object-info", [("transfer.advertiseObjectInfo", "true")],
