@@ -1,6 +1,7 @@
 #include "protocol/fetch/pack_entries.h"
 
 #include <algorithm>
+#include <bit>
 #include <memory>
 #include <optional>
 #include <string>
@@ -41,17 +42,24 @@ bool IsUnsearched(const PackPlan& plan, const objects::PackTable::Entry& entry) 
 // Finds the most similar of the objects that were added before.
 class SimilarObjects {
  public:
+  explicit SimilarObjects(size_t count)
+      : last_holders_(std::bit_ceil(std::min(count * kHoldersPerObject, kHoldersMax))) {}
+
   // kNoSlot if none is similar.
   uint32_t FindAndAdd(uint32_t slot, const ContentSketch& sketch) {
     std::pair<int, size_t> best;  // Of equally similar objects, the latest wins.
+    const size_t mask = last_holders_.size() - 1;
+    const auto self = static_cast<uint32_t>(added_.size());
     for (const uint32_t hash : sketch) {
       if (hash == 0) continue;
-      const auto holder = last_holders_.try_emplace(hash, added_.size()).first;
-      const size_t other = std::exchange(holder->second, added_.size());
-      if (other == added_.size()) continue;
+      Holder& holder = last_holders_[hash & mask];
+      const bool is_shared = holder.hash == hash && holder.object != self;
+      const size_t other = holder.object;
+      holder = {hash, self};
+      if (!is_shared) continue;
       int agreeing = 0;
       for (size_t i = 0; i < sketch.size(); ++i)
-        agreeing += sketch[i] == added_[other].second[i] ? 1 : 0;
+        agreeing += sketch[i] != 0 && sketch[i] == added_[other].second[i] ? 1 : 0;
       best = std::max(best, {agreeing, other});
     }
     added_.emplace_back(slot, sketch);
@@ -59,8 +67,16 @@ class SimilarObjects {
   }
 
  private:
+  struct Holder {
+    uint32_t hash;
+    uint32_t object;
+  };
+  static constexpr size_t kHoldersPerObject = 16;
+  static constexpr size_t kHoldersMax = 1 << 20;
+
   std::vector<std::pair<uint32_t, ContentSketch>> added_;
-  absl::flat_hash_map<uint32_t, size_t> last_holders_;
+  // A collision evicts, because one surviving hash is enough to find an object.
+  std::vector<Holder> last_holders_;
 };
 
 class EntryChooser {
@@ -78,6 +94,7 @@ class EntryChooser {
     const uint32_t end = stored_count_ + static_cast<uint32_t>(plan_.objects.size());
     entries_.is_built = objects::ObjectBits(end);
     for (const PackPlan::Object& object : plan_.stored_versions) versions_[object.oid] = &object;
+    entries_.built.reserve(plan_.objects.size());
     ReuseStoredEntries();
     for (uint32_t slot = stored_count_; slot < end; ++slot) {
       versions_[IdOf(slot)] = &plan_.objects[slot - stored_count_];
@@ -89,6 +106,7 @@ class EntryChooser {
 
     int64_t stored_bytes = 0;
     for (const Target& target : targets_) stored_bytes += target.stored_bytes;
+    similar_ = SimilarObjects(targets_.size());
     const bool is_much = stored_bytes > settled_bytes_ / kUnsearchedShareDivisor;
     for (const Target& target : targets_) {
       if (is_much || target.stored_bytes == 0) REPOTXN_RETURN_IF_ERROR(Search(target));
@@ -111,6 +129,7 @@ class EntryChooser {
 
   // kNoSlot for a base that the client has. No value if it will lack the object.
   std::optional<uint32_t> FindBase(const ObjectId& oid) const {
+    if (oid.empty()) return std::nullopt;
     const auto number = plan_.table == nullptr ? std::nullopt : plan_.table->Find(oid.bytes());
     if (number) return FindStoredBase(*number);
     if (const auto it = versions_.find(oid); it != versions_.end())
@@ -259,7 +278,8 @@ class EntryChooser {
     if (slot >= stored_count_) return {};
     for (const auto* entry = &plan_.table->EntryOf(slot); entry->is_delta;) {
       entry = &plan_.table->entries()[entry->base];
-      if (DepthOn(FindStoredBase(entry->object), slot)) return IdOf(entry->object);
+      const std::optional<uint32_t> base = FindStoredBase(entry->object);
+      if (base && DepthOn(base, slot)) return IdOf(entry->object);
     }
     return {};
   }
@@ -307,7 +327,7 @@ class EntryChooser {
   absl::flat_hash_map<ObjectId, const PackPlan::Object*> versions_;
   absl::flat_hash_map<PackPointer, absl::flat_hash_map<int64_t, ObjectId>> candidates_;
   std::vector<Target> targets_;
-  SimilarObjects similar_;
+  SimilarObjects similar_{0};
   absl::flat_hash_set<uint32_t> branches_;
   int64_t settled_bytes_ = 0;  // Of the entries that are no targets.
   size_t built_bytes_ = 0;

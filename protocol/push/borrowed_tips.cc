@@ -4,9 +4,11 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "protocol/push/push_judge.h"
 #include "protocol/push/push_policy.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
 #include "txn/ref_selection.h"
@@ -122,8 +124,9 @@ absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction
   REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> members, sharing.Of(transaction, *network));
   for (const RepositoryId& member : members) {
     if (member == id) continue;
-    IgnoreBecause(AppendPooled(transaction, member, *network, hidden, tips_max, &known, &tips),
-                  "the damage of another member must not stop this push");
+    // The damage of another member must not stop this push.
+    const absl::Status status = AppendPooled(transaction, member, *network, hidden, tips_max, &known, &tips);
+    if (!status.ok()) storage::LogWarning(absl::StrCat("cannot advertise the tips of ", member.ToHex(), ": ", status.message()));
   }
   return tips;
 }
