@@ -138,6 +138,19 @@ class Repotxnd(Server):
             raise BenchmarkError("cannot read the CPU time of repotxnd")
         return time.clock_gettime(clock.value)
 
+    def children_memory_mib(self) -> float:
+        """The resident memory of the server's child processes now, with the packs that they have mapped."""
+        pages = 0
+        for path in Path("/proc").glob("[0-9]*/stat"):
+            try:
+                name, fields = path.read_text().rsplit(")", 1)
+            except (OSError, ValueError):  # The process has ended.
+                continue
+            # Until it runs Git, a child shares the server's memory.
+            if name.endswith("(git") and int(fields.split()[1]) == self._process.pid:
+                pages += int(fields.split()[21])
+        return pages * resource.getpagesize() / 2**20
+
     def peak_memory_mib(self) -> float:
         status = Path(f"/proc/{self._process.pid}/status").read_text()
         return int(status.split("VmHWM:")[1].split()[0]) / 1024

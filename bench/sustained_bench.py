@@ -8,7 +8,7 @@ import signal
 import statistics
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from backup_bench import Commit
@@ -17,8 +17,10 @@ from git_servers import BenchmarkError, Repotxnd
 from http_servers import RepotxnSite, Site
 
 PERIODS = 10
+WINDOWS = 6  # In each period.
 PROBES = 15
-UNITS = {"small pushes": "/s", "clone of depth 1": "ms", "fetch of 10 commits": "ms", "peak memory": "MiB"}
+UNITS = {"small pushes": "/s", "clone of depth 1": "ms", "fetch of 10 commits": "ms", "peak memory": "MiB",
+         "peak memory of Git": "MiB"}
 
 
 class Client:
@@ -28,14 +30,16 @@ class Client:
         self._site, self._ref, self._random = site, f"refs/heads/b{number}", random.Random(number)
         self._tips: list[str] = []
 
-    def push_until(self, deadline: float) -> int:
-        before = len(self._tips)
+    def push_until(self, deadline: float) -> list[float]:
+        """Returns the times at which the pushes ended."""
+        ends = []
         while time.monotonic() < deadline:
             old = self._tips[-1] if self._tips else None
             commit = Commit([1024] * self._random.randint(1, 10), old, self._random)
             self._site.push("hot", [(self._ref, old or "0" * 40, commit.id)], commit.pack())
             self._tips.append(commit.id)
-        return len(self._tips) - before
+            ends.append(time.monotonic())
+        return ends
 
     def fetch_ms(self, is_clone: bool) -> float:
         begun = time.perf_counter()
@@ -43,31 +47,40 @@ class Client:
         return 1000 * (time.perf_counter() - begun)
 
 
-def run_period(server: Repotxnd, clients: list[Client], seconds: float) -> list[float]:
-    """Returns the values of UNITS."""
-    begun = time.monotonic()
+def run_period(server: Repotxnd, clients: list[Client], seconds: float, rates: list[float]) -> list[float]:
+    """Returns the values of UNITS, and appends the rate of each window to `rates`."""
+    begun, git_mib, window = time.monotonic(), 0.0, seconds / WINDOWS
     with ThreadPoolExecutor(len(clients)) as pool:
-        pushes = sum(pool.map(Client.push_until, clients, [begun + seconds] * len(clients)))
-    values = [pushes / (time.monotonic() - begun)]
+        floods = [pool.submit(client.push_until, begun + seconds) for client in clients]
+        while wait(floods, timeout=0.2).not_done:
+            git_mib = max(git_mib, server.children_memory_mib())
+    windows = [int((end - begun) / window) for flood in floods for end in flood.result()]
+    values = [len(windows) / (time.monotonic() - begun)]
+    rates += [windows.count(number) / window for number in range(WINDOWS)]
     values += [statistics.median(client.fetch_ms(is_clone) for client in clients[:PROBES])
                for is_clone in (True, False)]
-    values.append(server.peak_memory_mib())
+    values += [server.peak_memory_mib(), git_mib]
     print(*(f"{name} {value:.1f} {unit}" for (name, unit), value in zip(UNITS.items(), values)), sep=", ", flush=True)
     return values
 
 
 def table_of(options: argparse.Namespace) -> list[dict[str, object]]:
     server = Repotxnd(options.binaries, options.dir / "store", "sha1")
+    rates: list[float] = []
     try:
         site = RepotxnSite("repotxn", server.port)
         site.create("hot", "sha1")
         clients = [Client(site, number) for number in range(SMALL_CLIENTS)]
-        periods = [run_period(server, clients, 3 if options.quick else 60) for _ in range(PERIODS)]
+        periods = [run_period(server, clients, 3 if options.quick else 60, rates) for _ in range(PERIODS)]
     finally:
         server.stop()
-    return [{"benchmark": "Sustained", "question": f"{name}, last tenth", "value": last, "unit": unit,
-             "peer": "first tenth", "peer_value": first, "ratio": last / first, "runs": 1}
-            for (name, unit), first, last in zip(UNITS.items(), periods[0], periods[-1])]
+    rows = [(f"{name}, last tenth", last, unit, "first tenth", first)
+            for (name, unit), first, last in zip(UNITS.items(), periods[0], periods[-1][:-1])]
+    rows += [("small pushes, worst window", min(rates), "/s", "mean", statistics.mean(rates)),
+             ("peak memory of Git", max(period[-1] for period in periods), "MiB", "server", periods[-1][-2])]
+    return [{"benchmark": "Sustained", "question": question, "value": value, "unit": unit,
+             "peer": peer, "peer_value": peer_value, "ratio": value / peer_value, "runs": 1}
+            for question, value, unit, peer, peer_value in rows]
 
 
 def main() -> int:

@@ -6,8 +6,10 @@
 
 #include "objects/read/object_reader.h"
 #include "objects/repack/pack_copy.h"
+#include "objects/repack/pack_join.h"
 #include "storage/base/check.h"
 #include "tests/objects/open_indexed_pack.h"
+#include "tests/support/memory_file_system.h"
 
 namespace {
 
@@ -15,9 +17,18 @@ using repotxn::ObjectFormat;
 using repotxn::testing::TextFile;
 using namespace repotxn::objects;
 
+void TryJoin(const std::string& index, absl::string_view pack, ObjectFormat format) {
+  repotxn::testing::MemoryFileSystem fs;
+  const repotxn::storage::StorePath root;
+  if (!WriteFile(fs, root / "pack-a.idx", index).ok() || !WriteFile(fs, root / "pack-a.pack", pack).ok()) return;
+  const auto joined = JoinPacks(fs, {root, {"pack-a", "pack-a"}}, root, {.format = format});
+  REPOTXN_DCHECK(!joined.ok() || Pack::Open(fs, root, joined->pack_name, format).ok());
+}
+
 void Try(const std::string& index_bytes, absl::string_view pack, ObjectFormat format) {
   const auto index = PackIndex::FromFile(std::make_unique<TextFile>(index_bytes), "fuzz", format);
   if (!index.ok() || (*index)->count() > 10'000) return;
+  TryJoin(index_bytes, pack, format);
   const auto copied = CopyPacks({{index->get(), pack}, {index->get(), pack}}, format);
   if (!copied) return;
   REPOTXN_DCHECK(copied->objects == (*index)->count());

@@ -100,9 +100,10 @@ unsigned DeltaThreads(int64_t objects) {
 GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
                        const ObjectPackingOptions& options) {
   GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
-  command.settings = {absl::StrCat("pack.threads=", DeltaThreads(objects)), "pack.windowMemory=256m",
+  command.settings = {absl::StrCat("pack.threads=", options.uses_one_core ? 1 : DeltaThreads(objects)), "pack.windowMemory=256m",
                       "pack.writeReverseIndex=true"};
   if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
+  if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
   return command;
 }
 

@@ -40,6 +40,9 @@ struct ObjectPackingOptions {
   bool checks_links = true;
   // Without it Git only copies the stored entries, which is many times faster.
   bool searches_deltas = true;
+  // Without it Git compares and compresses every object anew.
+  bool reuses_entries = true;
+  bool uses_one_core = false;
 };
 
 // A pack that was made, or none.

@@ -1,7 +1,6 @@
 #include "objects/repack/repack.h"
 
 #include <algorithm>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -25,6 +24,7 @@
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
+#include "objects/repack/delta_trial.h"
 #include "objects/repack/fresh_deltas.h"
 #include "objects/repack/index_coverage.h"
 #include "storage/base/checksum.h"
@@ -468,41 +468,58 @@ class Repacking {
     return found;
   }
 
-  // Appends the reachable objects that are in no kept pack and pass `filter`, in the order of the walk.
-  absl::Status ListReachable(absl::FunctionRef<bool(const ObjectId&)> filter, IdFile* list) const {
+  // The reachable objects that are in no kept pack, in the order of the walk.
+  std::vector<ObjectAtPath> ReachableToPack() const {
+    std::vector<ObjectAtPath> objects;
     absl::string_view paths = paths_;
     for (const size_t at : reachable_) {
       const absl::string_view path = paths.substr(0, paths.find('\n'));
       paths.remove_prefix(path.size() + 1);
-      if (!own_.is_in_kept_pack[at] && filter(own_.ids[at])) REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[at], path));
+      if (!own_.is_in_kept_pack[at]) objects.push_back({&own_.ids[at], path});
     }
-    return absl::OkStatus();
+    return objects;
+  }
+
+  absl::StatusOr<PackedObjects> RewriteReachable(const ObjectPackingOptions& options) {
+    absl::flat_hash_set<ObjectId> pushed;
+    if (options.reuses_entries) {
+      REPOTXN_ASSIGN_OR_RETURN(pushed, FindPushedDeltas());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
+    REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
+    for (const bool is_pushed : {true, false}) {
+      for (const auto& [oid, path] : ReachableToPack()) {
+        if (pushed.contains(*oid) != is_pushed) continue;
+        REPOTXN_RETURN_IF_ERROR(list->Append(*oid, path));
+        if (is_pushed) REPOTXN_RETURN_IF_ERROR(fresh->Append(*oid, path));
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(fresh->Finish());
+    REPOTXN_RETURN_IF_ERROR(list->Finish());
+    const auto rewrite = [&] {
+      return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options);
+    };
+    return WithFreshDeltas(fs_, request_.snapshot, *fresh, options, rewrite);
+  }
+
+  // Returns the name of the pack that `write` has made of `objects`, which are of `fate`; empty if an old pack serves.
+  absl::StatusOr<std::string> PackOrKeep(Fate fate, std::vector<ObjectAtPath> objects, RepackedObjects* result,
+                                         absl::FunctionRef<absl::StatusOr<PackedObjects>(const ObjectPackingOptions&)> write) {
+    if (objects.empty()) return "";
+    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(fate, std::ssize(objects)));
+    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects first, same != nullptr ? PackedObjects{same->name} : write(options_));
+    const StorePath directory = same != nullptr ? request_.objects / "pack" : request_.snapshot / "objects/pack";
+    REPOTXN_ASSIGN_OR_RETURN(std::string name,
+                             ShrinkPack(fs_, request_.snapshot, directory, first.pack_name, std::move(objects), options_, write));
+    if (same == nullptr || name != same->name) return name;
+    result->kept_packs.push_back(std::move(name));
+    return "";
   }
 
   absl::Status PackReachable(RepackedObjects* result) {
     result->reachable = std::ssize(reachable_);
-    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
-    const int64_t count =
-        std::count_if(reachable_.begin(), reachable_.end(), [this](size_t at) { return !own_.is_in_kept_pack[at]; });
-    if (count == 0) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kReachable, count));
-    if (same != nullptr) {
-      result->kept_packs.push_back(same->name);
-      return absl::OkStatus();
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const auto pushed, FindPushedDeltas());
-    const auto is_pushed = [&pushed](const ObjectId& oid) { return pushed.contains(oid); };
-    REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
-    REPOTXN_RETURN_IF_ERROR(ListReachable(is_pushed, fresh.get()));
-    REPOTXN_RETURN_IF_ERROR(fresh->Finish());
-    REPOTXN_RETURN_IF_ERROR(ListReachable(is_pushed, list.get()));
-    REPOTXN_RETURN_IF_ERROR(ListReachable(std::not_fn(is_pushed), list.get()));
-    REPOTXN_RETURN_IF_ERROR(list->Finish());
-    const auto rewrite = [&] {
-      return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options_);
-    };
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, WithFreshDeltas(fs_, request_.snapshot, *fresh, options_, rewrite));
-    result->reachable_pack = packed.pack_name;
+    const auto write = [this](const ObjectPackingOptions& options) { return RewriteReachable(options); };
+    REPOTXN_ASSIGN_OR_RETURN(result->reachable_pack, PackOrKeep(Fate::kReachable, ReachableToPack(), result, write));
     return absl::OkStatus();
   }
 
@@ -510,26 +527,26 @@ class Repacking {
     std::vector<ObjectId> ids = own_.With(Fate::kUnreachable);
     result->cruft = static_cast<int64_t>(ids.size());
     std::erase_if(ids, [this](const ObjectId& oid) -> bool { return own_.is_in_kept_pack[*own_.Find(oid)]; });
-    if (ids.empty()) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kUnreachable, std::ssize(ids)));
-    if (same != nullptr) {
-      result->kept_packs.push_back(same->name);
-      return absl::OkStatus();
-    }
-    // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
-    ObjectPackingOptions unparsed = options_;
-    unparsed.checks_links = false;
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, PackObjects(fs_, request_.snapshot, ids, unparsed));
+    std::vector<ObjectAtPath> objects;
+    objects.reserve(ids.size());
+    for (const ObjectId& oid : ids) objects.push_back({&oid});
+    const auto write = [&](ObjectPackingOptions unparsed) {
+      // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
+      unparsed.checks_links = false;
+      return PackObjects(fs_, request_.snapshot, ids, unparsed);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const std::string name, PackOrKeep(Fate::kUnreachable, std::move(objects), result, write));
+    if (name.empty()) return absl::OkStatus();
     const StorePath packs = request_.snapshot / "objects/pack";
     REPOTXN_ASSIGN_OR_RETURN(
-        const auto index, PackIndex::Open(fs_, packs / PackFileName(packed.pack_name, PathKind::kPackIndex), options_.format));
+        const auto index, PackIndex::Open(fs_, packs / PackFileName(name, PathKind::kPackIndex), options_.format));
     REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, index->PackChecksum());
     std::vector<uint32_t> times;
     times.reserve(ids.size());
     for (const ObjectId& oid : ids) times.push_back(own_.times[*own_.Find(oid)]);
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, packs / PackFileName(packed.pack_name, PathKind::kCruftTimes),
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, packs / PackFileName(name, PathKind::kCruftTimes),
                                                FormatCruftTimes(times, checksum, options_.format), 0444));
-    result->cruft_pack = packed.pack_name;
+    result->cruft_pack = name;
     return absl::OkStatus();
   }
 

@@ -8,10 +8,12 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "objects/repack/index_coverage.h"
+#include "services/housekeeping/job_transaction.h"
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "storage/log.h"
+#include "storage/os/heap.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/format/layout.h"
@@ -36,6 +38,12 @@ constexpr absl::Duration kFloodMemory = absl::Minutes(1);
 // In a flood, indexes rest so many times as long as they took, up to a limit.
 constexpr int kFloodIndexesRest = 50;
 constexpr absl::Duration kFloodIndexesPauseMax = absl::Minutes(10);
+// The next merge of a flood discards the bitmap, so a repository of this size always takes the longest rest.
+constexpr int64_t kFloodIndexedBytesMax = 128 << 20;
+// The relief workers step in when the packs for so many merges wait.
+constexpr int64_t kMergesPerPile = 4;
+// A shorter task leaves little freed memory behind.
+constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
 size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
 
@@ -75,33 +83,15 @@ StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
   return changes;
 }
 
+bool HasPile(const RepositoryState& repository, const HousekeepingRules& rules) {
+  return repository.packs_added() >= std::min<int64_t>(kMergesPerPile * rules.packs_added_max, PackPressure::kPacksWaitingMin);
+}
+
 bool NeedsAttention(const TaskStatus& task) {
   return task.is_needed() || task.is_running || (task.last && !task.last->is_success());
 }
 
 }  // namespace
-
-absl::string_view TaskOutcomeName(TaskOutcome outcome) {
-  switch (outcome) {
-    case TaskOutcome::kDone: return "done";
-    case TaskOutcome::kNothingToDo: return "nothing to do";
-    case TaskOutcome::kStoodInTheWay: return "stood in the way";
-    case TaskOutcome::kFailed: return "failed";
-  }
-  return "outcome";
-}
-
-TaskOutcome TaskResult::outcome() const {
-  switch (status.code()) {
-    case absl::StatusCode::kOk: return did_work ? TaskOutcome::kDone : TaskOutcome::kNothingToDo;
-    case absl::StatusCode::kFailedPrecondition:
-    case absl::StatusCode::kAborted:
-    case absl::StatusCode::kUnimplemented:
-    case absl::StatusCode::kCancelled:
-    case absl::StatusCode::kDeadlineExceeded: return TaskOutcome::kStoodInTheWay;
-    default: return TaskOutcome::kFailed;
-  }
-}
 
 Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline,
                          TransactionManager* transactions, RefPacker* ref_packer, const HistoryTable* history)
@@ -134,6 +124,10 @@ void Housekeeper::Start() {
     next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
   }
   for (int i = 0; i < options.housekeeping_concurrency; ++i) workers_.emplace_back([this] { WorkerLoop(); });
+  if (options.packs_added_max == 0) return;
+  for (const PackJob::Scope scope : {PackJob::Scope::kSmallPacks, PackJob::Scope::kFreePacks}) {
+    workers_.emplace_back([this, scope] { ReliefLoop(scope); });
+  }
 }
 
 void Housekeeper::Stop() {
@@ -142,6 +136,7 @@ void Housekeeper::Stop() {
     const storage::MutexLock lock(&mutex_);
     stop_ = true;
     wake_.SignalAll();
+    wake_relief_.SignalAll();
     workers.swap(workers_);
   }
   stop_source_.request_stop();
@@ -151,6 +146,7 @@ void Housekeeper::Stop() {
 void Housekeeper::Pause(bool is_paused) {
   const storage::MutexLock lock(&mutex_);
   is_paused_ = is_paused;
+  wake_relief_.SignalAll();
   wake_.SignalAll();
 }
 
@@ -158,6 +154,9 @@ void Housekeeper::NotePackAdded(const RepositoryState& repository) {
   if (rules_.packs_added_max == 0 || repository.packs_added() < rules_.packs_added_max) return;
   const storage::MutexLock lock(&mutex_);
   Queue(repository.id());
+  if (workers_.empty() || !HasPile(repository, rules_) || std::ranges::find(piles_, repository.id()) != piles_.end()) return;
+  piles_.push_back(repository.id());
+  wake_relief_.SignalAll();
 }
 
 void Housekeeper::NoteRead(RepositoryState* repository) {
@@ -177,10 +176,21 @@ void Housekeeper::Queue(const RepositoryId& id) {
   wake_.Signal();
 }
 
-bool Housekeeper::PostponeIndexes(const RepositoryId& id) {
+bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) {
+  if (task != HousekeepingTask::kRepack && task != HousekeepingTask::kIndexes) return false;
   const absl::Duration now = root_->clock()->Monotonic();
+  const absl::Time wall = root_->clock()->Now();
+  // Other repositories should not wait with this one.
+  absl::Duration until = jobs_.HasLongJob(id) ? now + kIndexesPause : now;
   const storage::MutexLock lock(&mutex_);
-  const absl::Duration until = histories_[id].indexes_rest_until;
+  if (task == HousekeepingTask::kIndexes) {
+    const History& history = histories_[id];
+    until = std::max(until, history.indexes_rest_until);
+    if (sizes.pack_bytes > kFloodIndexedBytesMax && !history.are_indexes_urgent) {
+      const absl::Duration left = history.indexed_at + kFloodIndexesPauseMax - wall;
+      until = std::max(until, std::min(history.flooded_until, now + left));
+    }
+  }
   if (until <= now) return false;
   postponed_[id] = until;
   return true;
@@ -261,6 +271,34 @@ void Housekeeper::WorkerLoop() {
   }
 }
 
+bool Housekeeper::AwaitPile(RepositoryId* id) {
+  const storage::MutexLock lock(&mutex_);
+  while (!stop_ && (is_paused_ || piles_.empty())) wake_relief_.Wait(&mutex_);
+  if (stop_) return false;
+  *id = piles_.front();
+  piles_.pop_front();
+  return true;
+}
+
+void Housekeeper::ReliefLoop(PackJob::Scope scope) {
+  Work work;
+  work.is_background = true;
+  work.run.cancellation = stop_source_.get_token();
+  for (RepositoryId id; AwaitPile(&id);) {
+    if (!GoesOn(work)) continue;
+    TaskResult result;
+    result.task = HousekeepingTask::kMergePacks;
+    const auto repository = Open(id);
+    const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, result.task);
+    if (!repository.ok() || !packs.ok() || !HasPile(**repository, rules_)) continue;
+    // The repository is also queued for a worker, which repeats and reports a merge that fails.
+    DoTask(repository->get(), work.run, scope, &result);
+    const storage::MutexLock lock(&mutex_);
+    ++results_[IndexOf(result.task)][static_cast<size_t>(result.outcome())];
+    if ((*repository)->CheckNotPurged().ok()) NoteRewrite(**repository, result);
+  }
+}
+
 absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
   std::vector<RepositoryId> all;
   // Pools come last, after their members have fed them.
@@ -333,7 +371,7 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
       if (was_run[IndexOf(need.task)]) continue;
       if (!GoesOn(work)) return first_failure;
       was_run[IndexOf(need.task)] = true;
-      if (need.task == HousekeepingTask::kIndexes && work.is_background && PostponeIndexes(id)) continue;
+      if (work.is_background && Postpone(id, need.task, plan->sizes)) continue;
       const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, need.task);
       if (IsEvicted(packs.status())) continue;
       const TaskResult result = RunTask(id, need.task, work.run);
@@ -497,11 +535,8 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     if (absl::IsNotFound(result.status)) Forget(id);
     return result;
   }
-  bool is_in_flood = false;
   {
     const storage::MutexLock lock(&mutex_);
-    const auto history = histories_.find(id);
-    is_in_flood = !run.all && history != histories_.end() && begun < history->second.flooded_until;
     TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
     if (status.is_running) {
       result.status = absl::AbortedError("this task is already running for the repository");
@@ -512,19 +547,25 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   // Before the look: what changes from here on counts for the next time.
   const wal::Lsn seen = (*state)->changed_lsn();
   const int packs_seen = (*state)->packs_added();
-  const bool rewrites_packs = task == HousekeepingTask::kMergePacks || task == HousekeepingTask::kRepack;
-  if (rewrites_packs) {
-    (*state)->NotePacksMerged();
-    pipeline_->pack_pressure()->NoteMerge();
-  }
-  DoTask(state->get(), run, is_in_flood, &result);
-  if (rewrites_packs) pipeline_->pack_pressure()->NoteMerge();
+  const bool is_partial = task == HousekeepingTask::kMergePacks && !run.all;
+  DoTask(state->get(), run, is_partial ? PackJob::Scope::kFreePacksAndLooseObjects : PackJob::Scope::kAllPacks, &result);
   result.duration = root_->clock()->Monotonic() - begun;
   NoteResult(**state, seen, packs_seen, result);
   return result;
 }
 
-void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result) {
+bool Housekeeper::IsFlooded(const RepositoryId& id) const {
+  const absl::Duration now = root_->clock()->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  const auto history = histories_.find(id);
+  return history != histories_.end() && now < history->second.flooded_until;
+}
+
+void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Scope scope, TaskResult* result) {
+  if (result->task == HousekeepingTask::kMergePacks || result->task == HousekeepingTask::kRepack) {
+    repository->NotePacksMerged();
+    pipeline_->pack_pressure()->NoteMerge();
+  }
   const RepositoryId& id = repository->id();
   const PackRequest download{PackUse::kUpkeep, {root_->clock(), run.deadline, run.cancellation}, run.progress};
   const absl::StatusOr<FileHold> packs = state_->Hold({id}, {.owner = HoldOwner::kUpkeep, .download = download, .since = kCurrentFiles});
@@ -546,10 +587,13 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   RunOptions options;
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
-  const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
+  const storage::WaitLimit limit{root_->clock(), run.deadline, options.begin.cancellation};
+  const absl::Duration begun = root_->clock()->Monotonic();
+  const CommitResult committed = RunAsJob(*transactions_, jobs_, id, scope, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
     StagedChanges* const changes = MarkAsHousekeeping(transaction);
     changes->is_incremental = !run.all;
-    changes->is_in_flood = is_in_flood;
+    changes->job = job;
+    changes->is_in_flood = IsFlooded(id);
     changes->collects_all_garbage = run.grace.has_value();
     switch (result->task) {
       case HousekeepingTask::kPackRefs: break;
@@ -568,6 +612,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     }
     return absl::OkStatus();
   });
+  if (root_->clock()->Monotonic() - begun > kLargeTaskTime) storage::ReturnFreeMemory();
   result->status = committed.status;
   result->did_work = committed.committed() && committed.lsn != wal::Lsn::Zero();
   if (committed.committed() && result->merge.loose_objects > 0) {
@@ -576,7 +621,8 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   if (!committed.committed() || result->task != HousekeepingTask::kRepack) return;
   const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
   if (!pools.ok() || !pools->empty()) {
-    const CommitResult shared = transactions_->Run(options, [&](Transaction& transaction) {
+    // It moves all packs, so it keeps its turn and no merge begins meanwhile.
+    const CommitResult shared = RunAsJob(*transactions_, jobs_, id, scope, limit, [&](Transaction& transaction, PackJob*) {
       MarkAsHousekeeping(transaction);
       return transaction.SharePacks(id).status();
     });
@@ -622,14 +668,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       [[fallthrough]];
     case HousekeepingTask::kMergePacks:
       record.packs_owed = result.is_success() ? 0 : record.packs_owed + packs_seen;
-      if (!result.did_work) break;
-      if (result.task == HousekeepingTask::kMergePacks && rules_.packs_added_max > 0 &&
-          repository.packs_added() >= rules_.packs_added_max) {
-        record.flooded_until = now + kFloodMemory;
-      }
-      record.packs_rewritten_since_indexes = true;
-      record.packs_merged_since_indexes += result.merge.packs_merged;
-      record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
+      NoteRewrite(repository, result);
       break;
     case HousekeepingTask::kIndexes:
       record.indexes_rest_until = now + kIndexesPause;
@@ -643,6 +682,18 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       record.are_indexes_urgent = false;
       break;
   }
+}
+
+void Housekeeper::NoteRewrite(const RepositoryState& repository, const TaskResult& result) {
+  if (!result.did_work) return;
+  History& record = histories_[repository.id()];
+  if (result.task == HousekeepingTask::kMergePacks && rules_.packs_added_max > 0 &&
+      repository.packs_added() >= rules_.packs_added_max) {
+    record.flooded_until = root_->clock()->Monotonic() + kFloodMemory;
+  }
+  record.packs_rewritten_since_indexes = true;
+  record.packs_merged_since_indexes += result.merge.packs_merged;
+  record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
 }
 
 void Housekeeper::Forget(const RepositoryId& id) {

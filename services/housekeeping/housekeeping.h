@@ -6,13 +6,16 @@
 // after another; two never work on one repository. Others may ask for tasks at any time, beside the workers and one another:
 // only the same task of the same repository is not done twice at once, who comes second gets kAborted.
 //
+// Two relief workers merge the packs that pile up while those are busy. One of them takes only small packs, so it is never
+// away for long. All tasks reserve their packs (txn/commit/pack_jobs.h).
+//
 // In a large store a periodic round takes only a slice of the repositories, by id, and those known to need something.
 //
 // A task without success stays needed, with its age; it is tried again in the next round, or when packs come.
 //
 // Indexes follow a merge that removed or outgrew the multi-pack-index, and otherwise only every so many merges. In the
-// background they come no sooner than kIndexesPause after the last ones, because in a flood of pushes the next merge is due by
-// then and pushes would wait for it. While pushes outrun the merges, the pause grows with the time that the indexes take.
+// background they come no sooner than kIndexesPause after the last ones, because in a flood of pushes the next merge soon
+// outdates them. While pushes outrun the merges, the pause grows with the time that the indexes take.
 //
 // Thread-safe. Mutex: rank kLeaf, never held while something is measured or done.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_H_
@@ -37,6 +40,7 @@
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/housekeeping_plan.h"
 #include "txn/housekeeping_status.h"
 #include "txn/state/repository_state.h"
@@ -119,13 +123,16 @@ class Housekeeper {
   };
 
   void WorkerLoop() ABSL_LOCKS_EXCLUDED(mutex_);
+  void ReliefLoop(PackJob::Scope scope) ABSL_LOCKS_EXCLUDED(mutex_);
+  // False: it is time to stop.
+  bool AwaitPile(RepositoryId* id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Waits until there is something to do. False: it is time to stop. With `*is_round` all repositories are to be queued,
   // else `*id`, which is busy then.
   bool AwaitWork(RepositoryId* id, bool* is_round) ABSL_LOCKS_EXCLUDED(mutex_);
   bool TakeQueued(RepositoryId* id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Queue(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Whether the indexes rest still; then the repository is queued again when they have.
-  bool PostponeIndexes(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the background has to do the task later; then the repository is queued again at that time.
+  bool Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   // Queues those that were postponed until now; when the next one is due.
   absl::Duration QueuePostponed(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<std::vector<RepositoryId>> AllRepositories() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -141,10 +148,12 @@ class Housekeeper {
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  void DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result)
+  void DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Scope scope, TaskResult* result)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteRewrite(const RepositoryState& repository, const TaskResult& result) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool IsFlooded(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes the record if there is none, and may free others.
   Record& UseRecord(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -156,10 +165,13 @@ class Housekeeper {
   const HistoryTable* const history_;
   HousekeepingRules rules_;
   storage::CancellationSource stop_source_;
+  PackJobs jobs_;
 
   std::function<void()> before_task_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar wake_;
+  storage::CondVar wake_relief_;
+  std::deque<RepositoryId> piles_ ABSL_GUARDED_BY(mutex_);  // for the relief workers
   bool stop_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::thread> workers_ ABSL_GUARDED_BY(mutex_);
   bool is_paused_ ABSL_GUARDED_BY(mutex_) = false;

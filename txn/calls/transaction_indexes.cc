@@ -17,6 +17,7 @@
 #include "objects/read/object_set.h"
 #include "objects/repack/derived_files.h"
 #include "storage/status_macros.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/live_objects.h"
@@ -77,12 +78,14 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
     return IndexesAfter(*committed.file_system(), *repository);
   }
-  // From here on what is there stays, removed or not.
-  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager.StageObjectsOf(changes->id, live, live->format()));
+  // From here on what is there stays, removed or not. A job needs only the packs that it declares as read.
+  const StagingOptions staging{.keeps_replaced_packs = changes->job == nullptr};
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager.StageObjectsOf(changes->id, live, live->format(), staging));
   // What was pushed since the transaction began is covered too.
   REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
   objects::DerivedFilesRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));
+  if (changes->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes->job->Reserve(request.packs, /*is_long=*/true));
   request.format = live->format();
   request.is_incremental = changes->is_incremental;
   request.snapshot = staged->directory();

@@ -1,6 +1,5 @@
 // Transactions that move whole sets of objects: into one pack, or into a new pool.
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/id_file.h"
@@ -20,9 +20,11 @@
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_copy.h"
+#include "objects/repack/pack_join.h"
 #include "objects/repack/pack_merge.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
@@ -48,6 +50,14 @@ constexpr int64_t kCopiedSmallPacks = 16;
 // In a flood, larger packs are merged by tiers. All smaller ones together can usually be copied in this process.
 constexpr int64_t kTieredPackBytesMin = 4 << 20;
 constexpr int64_t kPacksInTier = 16;
+// A routine merge of more objects is streamed, and leaves the search for deltas to a repack.
+constexpr int64_t kSearchedObjectsMax = 250'000;
+
+struct ChosenPacks {
+  std::vector<std::string> names;
+  int64_t objects = 0;
+  int64_t bytes = 0;
+};
 
 // Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
 absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string>* packs) {
@@ -68,63 +78,96 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
 
 // The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
 // replicate, and leaves out those of a multi-pack-index that is worth keeping.
-absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, const RepositoryState& live,
-                                                     std::vector<std::string> names, bool all, const StagedChanges& changes) {
+absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const RepositoryState& live, std::vector<std::string> names,
+                                        bool all, const StagedChanges& changes) {
+  storage::FileSystem& fs = *committed.file_system();
   const bool is_incremental = changes.is_incremental;
   std::vector<std::string> indexed;
   if (is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
   REPOTXN_RETURN_IF_ERROR(LeaveOutKept(fs, live.directory() / objects::kPackDirectory, &names));
-  if (all) return names;
+  if (changes.job != nullptr && !all) {
+    // In this order, because a job gives up its packs only after it has removed them.
+    const std::set<std::string> reserved = changes.job->ReservedByOthers();
+    std::erase_if(names, [&](const auto& name) { return reserved.contains(name) || committed.condemned().Contains(live.id(), name); });
+  }
+  const bool may_be_long = all || changes.job == nullptr || changes.job->MayBeLong();
   std::vector<objects::PackSize> sizes;
+  absl::flat_hash_map<std::string, std::pair<int64_t, int64_t>> objects_and_bytes;
   for (const std::string& name : names) {
     if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
     REPOTXN_ASSIGN_OR_RETURN(
         const auto pack,
         objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
-    sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+    if (may_be_long || pack->size() < kTieredPackBytesMin) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+    objects_and_bytes[name] = {pack->count(), pack->size()};
   }
-  if (changes.is_in_flood) return objects::PacksToMergeInFlood(sizes, kPackGrowth, kTieredPackBytesMin, kPacksInTier);
-  return objects::PacksToMerge(sizes, kPackGrowth);
+  ChosenPacks chosen{std::move(names)};
+  if (!all) {
+    chosen.names = changes.is_in_flood ? objects::PacksToMergeInFlood(sizes, kPackGrowth, kTieredPackBytesMin, kPacksInTier)
+                                       : objects::PacksToMerge(sizes, kPackGrowth);
+  }
+  for (const std::string& name : chosen.names) {
+    chosen.objects += objects_and_bytes[name].first;
+    chosen.bytes += objects_and_bytes[name].second;
+  }
+  return chosen;
 }
 
+absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndexOf(storage::FileSystem& fs, const RepositoryState& live,
+                                                                const std::string& name) {
+  return objects::PackIndex::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPackIndex), live.format());
+}
+
+// Packs `ids` and all objects of `packs`.
 absl::StatusOr<objects::PackedObjects> MergeWithGit(storage::FileSystem& fs, const RepositoryState& live,
-                                                    const StagedObjects& staged, const std::vector<ObjectId>& ids,
+                                                    const StagedObjects& staged, std::vector<ObjectId> ids,
                                                     const std::vector<std::string>& packs,
                                                     const objects::ObjectPackingOptions& options) {
+  for (const std::string& name : packs) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndexOf(fs, live, name));
+    REPOTXN_RETURN_IF_ERROR(index->ForEach([&ids](const ObjectId& oid, int64_t) {
+      ids.push_back(oid);
+      return absl::OkStatus();
+    }));
+  }
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   REPOTXN_ASSIGN_OR_RETURN(const auto list, objects::IdFile::Create(&fs, staged.directory() / "merged-objects"));
-  for (const ObjectId& oid : ids) REPOTXN_RETURN_IF_ERROR(list->Append(oid));
+  for (const ObjectId& oid : std::exchange(ids, {})) REPOTXN_RETURN_IF_ERROR(list->Append(oid));
   REPOTXN_RETURN_IF_ERROR(list->Finish());
   return objects::RewritePacks(fs, staged.directory(), *list, live.directory() / objects::kPackDirectory, packs, options);
 }
 
-// All objects of the packs, and `loose`, each once.
-absl::StatusOr<std::vector<ObjectId>> IdsOf(const std::map<std::string, std::unique_ptr<objects::PackIndex>>& indexes,
-                                            const std::vector<std::string>& packs, std::vector<ObjectId> loose) {
-  std::vector<ObjectId> all = std::move(loose);
+absl::StatusOr<objects::PackedObjects> MergeByStreaming(storage::FileSystem& fs, const RepositoryState& live,
+                                                        const StagedObjects& staged, std::vector<std::string> packs,
+                                                        const objects::ObjectPackingOptions& options) {
+  // A newer pack has whole copies of the bases that it shares with an older one. Taking those keeps delta chains short.
+  absl::flat_hash_map<std::string, absl::Time> times;
   for (const std::string& name : packs) {
-    REPOTXN_RETURN_IF_ERROR(indexes.at(name)->ForEach([&all](const ObjectId& oid, int64_t) {
-      all.push_back(oid);
-      return absl::OkStatus();
-    }));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(layout::PackFile(live.id(), name, objects::PathKind::kPack)));
+    times[name] = info.modified;
   }
-  std::sort(all.begin(), all.end());
-  all.erase(std::unique(all.begin(), all.end()), all.end());
-  return all;
+  std::stable_sort(packs.begin(), packs.end(), [&times](const auto& a, const auto& b) { return times.at(a) > times.at(b); });
+  auto joined = objects::JoinPacks(fs, {live.directory() / objects::kPackDirectory, packs},
+                                   staged.directory() / objects::kPackDirectory, options);
+  return absl::IsDataLoss(joined.status()) ? MergeWithGit(fs, live, staged, {}, packs, options) : joined;
 }
 
 // The packs as one, made in this process; nothing when they hold more than `bytes_max`, or something about them is for Git to judge.
-std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, const RepositoryState& live,
-                                                   const std::map<std::string, std::unique_ptr<objects::PackIndex>>& indexes,
-                                                   const std::vector<std::string>& packs, int64_t bytes_max) {
+std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, const RepositoryState& live, const ChosenPacks& packs,
+                                                   int64_t bytes_max) {
+  if (packs.bytes > bytes_max) return std::nullopt;
   std::vector<std::string> files;
-  for (const std::string& name : packs) {
+  std::vector<std::unique_ptr<objects::PackIndex>> indexes;
+  for (const std::string& name : packs.names) {
     auto file = storage::ReadFile(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), bytes_max);
-    if (!file.ok()) return std::nullopt;
-    bytes_max -= static_cast<int64_t>(file->size());
+    auto index = OpenIndexOf(fs, live, name);
+    if (!file.ok() || !index.ok()) return std::nullopt;
     files.push_back(*std::move(file));
+    indexes.push_back(*std::move(index));
   }
   std::vector<objects::PackSource> sources;
-  for (size_t i = 0; i < packs.size(); ++i) sources.push_back({indexes.at(packs[i]).get(), files[i]});
+  for (size_t i = 0; i < files.size(); ++i) sources.push_back({indexes[i].get(), files[i]});
   return objects::CopyPacks(sources, live.format());
 }
 
@@ -148,22 +191,22 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   storage::FileSystem* const fs = committed.file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn));
-  const int64_t packs_before = static_cast<int64_t>(names.size());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> chosen,
-                           ChoosePacks(*fs, *live, std::move(names), options.all, *changes));
-  std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
-  for (const std::string& name : chosen) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        indexes[name],
-        objects::PackIndex::Open(*fs, layout::PackFile(id, name, objects::PathKind::kPackIndex), live->format()));
-  }
+  PackJob* const job = changes->job;
+  const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
-  merge.packs_before = packs_before;
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
-                           objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
+  merge.packs_before = std::ssize(names);
+  REPOTXN_ASSIGN_OR_RETURN(const ChosenPacks input, ChoosePacks(committed, *live, std::move(names), options.all, *changes));
+  const std::vector<std::string>& chosen = input.names;
+  std::vector<ObjectId> loose;
+  if (job == nullptr || job->takes_loose_objects()) {
+    REPOTXN_ASSIGN_OR_RETURN(loose, objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
+  }
   merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
+  const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
+  const bool is_long = !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, chosen));
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
   for (const std::string& name : chosen) {
@@ -171,22 +214,22 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
         objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
   }
   std::optional<objects::IndexedPack> copied;
-  if (loose.empty()) {
-    const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
-    copied = CopySmallPacks(*fs, *live, indexes, chosen, bytes_max);
-  }
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsOf(changes->id, live, live->format(),
-                                                                {.waits_with_directory = copied.has_value()}));
+  if (loose.empty()) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  const StagingOptions staging{.waits_with_directory = copied.has_value(), .keeps_replaced_packs = job == nullptr};
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsOf(changes->id, live, live->format(), staging));
   objects::PackedObjects packed;
   if (copied) {
     REPOTXN_PROBE("txn.packs_copied");
     packed = {copied->name, copied->objects};
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
-    packing.searches_deltas = !changes->is_in_flood || !loose.empty();
-    const auto rewrite = [&] { return MergeWithGit(*fs, *live, *staged, ids, chosen, packing); };
+    packing.searches_deltas =
+        !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
+    const auto rewrite = [&] {
+      if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);
+      return MergeByStreaming(*fs, *live, *staged, chosen, packing);
+    };
     REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
   }
   REPOTXN_RETURN_IF_ERROR(
@@ -194,6 +237,8 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
+  // A job beside this one may have changed the multi-pack-index, which is read only now.
+  if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removed));
   merge.packs_merged = static_cast<int64_t>(chosen.size());
   merge.objects = packed.objects;

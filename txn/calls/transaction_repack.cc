@@ -17,6 +17,7 @@
 #include "refs/ref_inspection.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
@@ -120,13 +121,15 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
   const std::shared_ptr<RepositoryState> live = repository->live;
   storage::FileSystem& fs = *committed.file_system();
   const storage::StorePath objects = live->directory() / "objects";
-  const objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
+  objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
+  packing.uses_one_core = changes->is_in_flood;
   REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
   if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
 
   objects::RepackRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));  // [hard case A7]
+  if (changes->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes->job->Reserve(request.packs, /*is_long=*/true));
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, request.packs));
   auto removal = std::make_unique<ObjectRemoval>();
   removal->id = id;
@@ -149,7 +152,10 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
     REPOTXN_ASSIGN_OR_RETURN(request.stays_out_of_alternates, IsPoolOfNetwork(committed, *changes, pools.front()));
   }
   request.collects_all_garbage = changes->collects_all_garbage;
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsToWalk(changes->id, live, changes->snapshot_lsn));
+  // No guard covers the packs of the pools, so even a job has to keep those.
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, committed.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles}));
+  const StagingOptions staging{.keeps_replaced_packs = changes->job == nullptr};
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsToWalk(changes->id, live, changes->snapshot_lsn, staging));
   request.snapshot = staged->directory();
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(committed, changes, id));
   if (request.is_chain_shallow) {
@@ -214,7 +220,7 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
   stays.insert(packed.reachable_pack);
   stays.insert(packed.cruft_pack);
   if (!packed.cruft_pack.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager.StageObjectsOf(changes->id, live, live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager.StageObjectsOf(changes->id, live, live->format(), staging));
     for (const objects::PathKind kind : objects::kCruftPackFiles) {
       const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
       REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));

@@ -1,17 +1,24 @@
 #include "txn/commit/pack_pressure.h"
 
+#include <algorithm>
+
 #include "storage/clock.h"
 
 namespace repotxn::txn {
 
+absl::Duration PackPressure::DelayAt(int packs_added) {
+  constexpr int64_t kSteps = 600;
+  const int64_t step = std::clamp<int64_t>(packs_added - kPacksWaitingMin + 1, 0, kSteps);
+  return kPatience * (step * step) / (kSteps * kSteps);
+}
+
 void PackPressure::Await(const storage::WaitLimit& limit, storage::Clock* clock, absl::FunctionRef<int()> packs_added) {
   if (packs_added() < kPacksWaitingMin) return;
-  const absl::Duration until = clock->Monotonic() + kPatience;
+  const absl::Duration begun = clock->Monotonic();
   const storage::CancellationWaker waker(limit, &mutex_, &moved_);
   const storage::MutexLock lock(&mutex_);
-  const uint64_t seen = merges_;
-  while (merges_ == seen && !is_released_ && packs_added() >= kPacksWaitingMin && limit.Check().ok()) {
-    const absl::Duration left = until - clock->Monotonic();
+  while (!is_released_ && limit.Check().ok()) {
+    const absl::Duration left = begun + DelayAt(packs_added()) - clock->Monotonic();
     if (left <= absl::ZeroDuration()) return;
     storage::WaitWithin(limit, &moved_, &mutex_, left);
   }
@@ -19,7 +26,6 @@ void PackPressure::Await(const storage::WaitLimit& limit, storage::Clock* clock,
 
 void PackPressure::NoteMerge() {
   const storage::MutexLock lock(&mutex_);
-  ++merges_;
   moved_.SignalAll();
 }
 

@@ -1,8 +1,8 @@
 // Slows those who add packs to a repository faster than its packs are merged: at a thousand packs Git's own commands, and the
 // proof of a push among them, are many times slower, so that waiting for a merge now is the shorter way [hard case P3].
 //
-// Who finds too many waits until a merge has begun (which counts anew) or ended, for at most a moment: a merge that cannot be done
-// must not shut a repository.
+// The delay grows smoothly with the packs that wait, so writers settle at the rate that merging sustains. It ends when a merge
+// takes those packs, and has a limit: a merge that cannot be done must not shut a repository.
 //
 // Thread-safe. Mutex: rank kLeaf.
 #ifndef REPOTXN_TXN_PACK_PRESSURE_H_
@@ -23,7 +23,8 @@ class PackPressure {
   static constexpr int kPacksWaitingMin = 200;
   static constexpr absl::Duration kPatience = absl::Seconds(1);
 
-  // Waits while `packs_added` tells that they are too many, until `limit` or the patience is over.
+  static absl::Duration DelayAt(int packs_added);
+  // Waits for the delay that `packs_added` calls for, or until `limit`.
   void Await(const storage::WaitLimit& limit, storage::Clock* clock, absl::FunctionRef<int()> packs_added)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // A merge has begun or ended.
@@ -34,7 +35,6 @@ class PackPressure {
  private:
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar moved_;
-  uint64_t merges_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_released_ ABSL_GUARDED_BY(mutex_) = false;
 };
 

@@ -18,6 +18,9 @@
 namespace repotxn::txn {
 namespace {
 
+// Each replaced pack that stays in its directory slows the pushes and merges there.
+constexpr int64_t kPacksBehindJobsMax = 32;
+
 absl::Status TooOld(wal::Lsn snapshot, wal::Lsn oldest_known) {
   locks::CheckResult result;
   result.verdict = locks::Verdict::kTooOld;
@@ -116,6 +119,11 @@ void MemoryLimiter::EndOldestTransactionsBeyondBounds() {
 
 void MemoryLimiter::RunRound() {
   EndIdleTransactions();
+  if (state_->condemned().size() > kPacksBehindJobsMax) {
+    for (const auto& snapshot : state_->registry()->Movable()) {
+      if (!snapshot->keeps_files()) snapshot->Advance();
+    }
+  }
   TrimToOldestReader();
   EndOldestTransactionsBeyondBounds();
   CloseUnusedRepositories();

@@ -25,22 +25,24 @@ absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committ
                                 [&](absl::string_view name) { return committed.condemned().Contains(id, name); });
 }
 
-absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live,
-                                                     wal::Lsn at) {
+absl::StatusOr<std::vector<std::string>> ListPacksFrom(const CommittedState& committed, const RepositoryState& live,
+                                                       wal::Lsn at) {
   // What was removed since is there still.
-  bool is_removed_since = false;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::vector<std::string> listed,
-      objects::ListPackNames(*committed.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
-        const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
-        is_removed_since |= removed > at;
-        return removed > wal::Lsn::Zero() && removed <= at;
-      }, objects::LaterPacks::kIgnored));
-  if (is_removed_since) {
-    return absl::AbortedError("packs of the repository were removed concurrently");
-  }
+  return objects::ListPackNames(*committed.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
+    const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
+    return removed > wal::Lsn::Zero() && removed <= at;
+  }, objects::LaterPacks::kIgnored);
+}
+
+absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live,
+                                                     wal::Lsn at, RemovedPacks removed) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacksFrom(committed, live, at));
   std::vector<std::string> packs;
   for (const std::string& name : listed) {
+    if (committed.condemned().Contains(live.id(), name)) {
+      if (removed == RemovedPacks::kLeftOut) continue;
+      return absl::AbortedError("packs of the repository were removed concurrently");
+    }
     REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));
     if (was_there) packs.push_back(name);
   }

@@ -6,6 +6,9 @@
 // the footprint and moves the snapshot to the newest LSN. The packs stay on disk until the
 // transaction ends. Pushes, forks and links since the first snapshot are found at commit without
 // the history (txn/staging/object_looks.h).
+//
+// A job of housekeeping (txn/commit/pack_jobs.h) reads only packs whose removal aborts it. It
+// therefore keeps no files, and also advances when replaced packs pile up behind its snapshot.
 #ifndef REPOTXN_TXN_LONG_STEP_H_
 #define REPOTXN_TXN_LONG_STEP_H_
 
@@ -33,8 +36,14 @@ class MovableSnapshot {
 
   // The pointers must stay valid until Finish() returns.
   MovableSnapshot(SnapshotRegistry* registry, TransactionLife* life, wal::Lsn lsn,
-                  Validator validate)
-      : registry_(registry), life_(life), validate_(std::move(validate)), lsn_(lsn) {}
+                  Validator validate, bool keeps_files)
+      : registry_(registry),
+        life_(life),
+        validate_(std::move(validate)),
+        keeps_files_(keeps_files),
+        lsn_(lsn) {}
+
+  bool keeps_files() const { return keeps_files_; }
 
   // Moves to the newest committed LSN. A conflict fails the transaction, and the snapshot moves all
   // the same. Does nothing after Finish().
@@ -46,6 +55,7 @@ class MovableSnapshot {
   SnapshotRegistry* const registry_;
   TransactionLife* const life_;
   const Validator validate_;
+  const bool keeps_files_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   wal::Lsn lsn_ ABSL_GUARDED_BY(mutex_);
   absl::Status conflict_ ABSL_GUARDED_BY(mutex_);

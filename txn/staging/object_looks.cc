@@ -290,7 +290,9 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
     return absl::AbortedError("a repository with evicted packs was linked or changed concurrently");
   }
   REPOTXN_RETURN_IF_ERROR(hold.status());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
+  // In a flood the directory never stands still. Any change to its own packs after `at` brings another round.
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed,
+                           id == removal->id ? ListPacksFrom(*state_, *watched.live, at) : ListPacks(*state_, id));
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);
   // A borrower that has packed anew may have given up what it had of its own.

@@ -75,8 +75,9 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
     // Only a push holds a small pack. For other stagings the transaction has counted as the use.
     const PackUse use = options.holds_small_pack ? PackUse::kClient : PackUse::kUpkeep;
     const HoldOwner owner = options.holds_small_pack ? HoldOwner::kPush : HoldOwner::kTransaction;
-    REPOTXN_ASSIGN_OR_RETURN(FileHold hold,
-                             state_->Hold({live->id()}, {owner, {use, options.limit}}));
+    HoldRequest request{owner, {use, options.limit}};
+    if (!options.keeps_replaced_packs) request.since = kCurrentFiles;
+    REPOTXN_ASSIGN_OR_RETURN(FileHold hold, state_->Hold({live->id()}, request));
     context.links_from = hold.repositories();
     context.packs = std::move(hold).Share();
     context.are_links_doubtful = [this, repository = live->id()] {
@@ -87,9 +88,10 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsToWalk(
-    const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at) {
-  REPOTXN_ASSIGN_OR_RETURN(std::string shallow, ShallowFileOf(*live, at));
-  return Create(id, live, live->format(), {.shallow = std::move(shallow)});
+    const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at,
+    StagingOptions options) {
+  REPOTXN_ASSIGN_OR_RETURN(options.shallow, ShallowFileOf(*live, at));
+  return Create(id, live, live->format(), options);
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(

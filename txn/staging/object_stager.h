@@ -39,7 +39,8 @@ class ObjectStager {
   // For Git to walk the history of `live` as it is at `at`, a snapshot in use. The `shallow` file
   // on disk may still list a commit whose parents count again, and Git would leave them out.
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsToWalk(
-      const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at);
+      const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at,
+      StagingOptions options = {});
 
  private:
   absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id,

@@ -30,6 +30,7 @@
 
 namespace repotxn::txn {
 
+class PackJob;
 struct ObjectRemoval;
 
 struct StagedRepository {
@@ -129,7 +130,7 @@ struct StagedChanges {
 
   // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
   bool is_incremental = false;
-  // Set with it during a flood of pushes: a merge does as little as keeps the packs few.
+  // Set during a flood of pushes: a routine merge does as little as keeps the packs few, and Git takes one core.
   bool is_in_flood = false;
   // An incremental repack still rewrites every pack that holds an unreachable object.
   bool collects_all_garbage = false;
@@ -159,6 +160,8 @@ struct StagedChanges {
   std::vector<std::string> push_options;
   // Gone when the transaction ends.
   std::vector<std::unique_ptr<WriteDirectories>> write_snapshots;
+  // Set by housekeeping for a transaction that only merges, repacks or writes indexes. It outlives the transaction.
+  PackJob* job = nullptr;
 };
 
 }  // namespace repotxn::txn

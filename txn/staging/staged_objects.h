@@ -43,6 +43,8 @@ struct StagingOptions {
   bool streams_blobs = false;
   // A small pack that is indexed in process stays in memory until WritePack() or MakeDirectory().
   bool holds_small_pack = false;
+  // Packs that are replaced while the staging lives stay on the disk.
+  bool keeps_replaced_packs = true;
 };
 
 class StagedObjects final : public ObjectStaging {

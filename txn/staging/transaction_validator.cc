@@ -71,7 +71,8 @@ absl::Status TransactionValidator::RunWithMovableSnapshot(StagedChanges* changes
     return pipeline_->CheckFootprint(guarded);
   };
   const auto snapshot =
-      std::make_shared<MovableSnapshot>(state_->registry(), changes->life.get(), before, validate);
+      std::make_shared<MovableSnapshot>(state_->registry(), changes->life.get(), before, validate,
+                                        /*keeps_files=*/changes->job == nullptr);
   changes->life->ExemptCall();
   state_->registry()->AddMovable(snapshot);
   step();

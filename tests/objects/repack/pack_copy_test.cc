@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "objects/repack/pack_join.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/objects/text_file.h"
@@ -65,6 +66,30 @@ class PackCopyTest : public ::testing::TestWithParam<ObjectFormat> {
 };
 INSTANTIATE_TEST_SUITE_P(BothFormats, PackCopyTest, ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
                          [](const auto& parameter) { return parameter.param == ObjectFormat::kSha1 ? "Sha1" : "Sha256"; });
+
+TEST_P(PackCopyTest, AStreamedJoinIsWhatGitIndexesAndRefusesDamage) {
+  git_.Write("history", RandomHistory(5, 60));
+  git_.Run(absl::StrCat("git init -q --bare -b main --object-format=", ObjectFormatName(GetParam()), " client.git\n",
+                        "mkdir in out && cd client.git && git fast-import --quiet --done < ../history && git repack -qadf"));
+  git_.Run("seq 99999 | git -C client.git hash-object -w --stdin | xargs git -C client.git tag large");
+  PacksInDirectory sources{*storage::StorePath::Parse("in"), {}};
+  for (const char* revisions : {"main\n^main~2", "main~1\n^main~5\nlarge", "main~3"}) {
+    sources.names.push_back(absl::StrCat("pack-", sources.names.size()));
+    git_.Write("in/" + sources.names.back() + ".pack", MakeSource("--thin --delta-base-offset", revisions).file);
+  }
+  git_.Run("cd client.git && for pack in ../in/*.pack; do git index-pack $pack; done");
+  const auto join = [&] { return JoinPacks(git_.fs(), sources, *storage::StorePath::Parse("out"), {.format = GetParam()}); };
+  ASSERT_THAT(join(), IsOk());
+  git_.Run("cd client.git && git index-pack --rev-index -o ../git.idx ../out/*.pack\n"
+           "cmp ../git.idx ../out/*.idx\ncmp ../git.rev ../out/*.rev");
+  const auto ids = [&](const std::string& directory) {
+    return git_.Run("for index in " + directory + "/*.idx; do git -C client.git show-index <$index; done | cut -d' ' -f2 | sort -u");
+  };
+  EXPECT_EQ(ids("out"), ids("in"));
+  git_.Run("rm -f out/* && printf spoilt | dd of=in/pack-0.pack bs=1 seek=30 conv=notrunc 2>&1");
+  EXPECT_TRUE(absl::IsDataLoss(join().status()));
+  EXPECT_EQ(git_.Run("ls out"), "");
+}
 
 TEST_P(PackCopyTest, HoldsEveryObjectOfItsSourcesOnceAsGitIndexesIt) {
   const std::string format(ObjectFormatName(GetParam()));

@@ -19,10 +19,18 @@ TEST(PackPressureTest, LetsThroughWhoFindsFewPacks) {
   pressure.Await({}, storage::Clock::System(), [] { return PackPressure::kPacksWaitingMin - 1; });
 }
 
+TEST(PackPressureTest, TheDelayGrowsInSmallStepsUpToThePatience) {
+  EXPECT_EQ(PackPressure::DelayAt(PackPressure::kPacksWaitingMin - 1), absl::ZeroDuration());
+  for (int packs = 0; packs < 1000; ++packs) {
+    EXPECT_LT(PackPressure::DelayAt(packs + 1) - PackPressure::DelayAt(packs), absl::Milliseconds(4));
+  }
+  EXPECT_EQ(PackPressure::DelayAt(1000), PackPressure::kPatience);
+}
+
 // P3
 TEST(PackPressureTest, WaitsUntilAMergeBegins) {
   PackPressure pressure;
-  std::atomic<int> packs{PackPressure::kPacksWaitingMin}, asked{0};
+  std::atomic<int> packs{1000}, asked{0};
   std::thread adder([&] {
     pressure.Await({}, storage::Clock::System(), [&] {
       ++asked;

@@ -1,0 +1,198 @@
+// Small merges go on in the middle of a long job, which then commits and loses no object. A repack
+// finds the deltas that merges have left out.
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <thread>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "storage/posix_file_system.h"
+#include "tests/runner/labels.h"
+#include "tests/support/fault_file_system.h"
+#include "tests/txn/git_store.h"
+#include "txn/commit/pack_jobs.h"
+
+REPOTXN_LABEL("*", kThreads);
+
+namespace repotxn::txn {
+namespace {
+
+using repotxn::testing::GitStore;
+using repotxn::testing::IsOk;
+
+class ConcurrentJobsTest : public ::testing::Test {
+ protected:
+  ConcurrentJobsTest()
+      : id_(world_.Create("r")),
+        disk_(storage::OpenPosixFileSystem(world_.git().path() + "/store").value()),
+        fs_(disk_.get()) {
+    std::string history;
+    for (int n = 1; n <= 40; ++n) {
+      absl::StrAppend(&history, "commit refs/heads/main\ncommitter a <a@example.org> ", n,
+                      " +0000\ndata 0\n");
+    }
+    Import(history);
+    Reopen(GitStore::Options());
+  }
+  void TearDown() override {
+    world_.Close();
+    EXPECT_EQ(world_.Fsck(id_), "");
+  }
+  void Import(const std::string& history) {
+    world_.git().Write("history", history);
+    world_.git().Run("git init -q --bare source && git -C source fast-import --quiet <history");
+  }
+  void Reopen(const StoreOptions& options) {
+    world_.Close();
+    world_.OpenOn(&fs_, nullptr, options);
+  }
+  void Push(int count, const std::string& ref = "refs/heads/main") {
+    for (; count > 0; --count, ++pushed_) {
+      const std::string known = pushed_ == 0 ? "" : absl::StrCat("^main~", 40 - pushed_);
+      ASSERT_THAT(world_.Push("source", absl::StrCat("main~", 39 - pushed_), "r", ref, known),
+                  IsOk());
+    }
+  }
+  TaskResult Do(HousekeepingTask task) {
+    return world_.store()
+        .RunHousekeeping(GitStore::Path("r"), {.tasks = {task}, .grace = absl::ZeroDuration()})
+        ->at(0);
+  }
+  // Calls `step` when a job first writes a file whose path ends in `suffix`.
+  void During(const std::string& suffix, const std::function<void()>& step) {
+    fs_.SetWatcher(
+        [this, suffix, step](testing::FileOperation operation, const storage::StorePath& path) {
+          if (operation == testing::FileOperation::kOpenForWrite &&
+              absl::EndsWith(path.text(), suffix) && ++attempts_ == 1)
+            step();
+        });
+  }
+  void ExpectMergeBeside(HousekeepingTask task, const std::string& suffix) {
+    Push(3);
+    During(suffix, [this] {
+      Push(33);
+      EXPECT_EQ(Do(HousekeepingTask::kMergePacks).merge.packs_merged, 33);
+      for (int round = 0; round < 2; ++round)
+        EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+      EXPECT_EQ(world_.store().Metrics().packs_condemned, 0);
+    });
+    EXPECT_EQ(Do(task).outcome(), TaskOutcome::kDone);
+    EXPECT_EQ(attempts_, 1);
+  }
+  // Adopts one pack with similar versions of a file, all whole, beside `others` small files.
+  void ExpectRepackShrinksOnce(int others) {
+    std::string text;
+    for (int n = 0; n < 4000; ++n) absl::StrAppend(&text, n * n, "\n");
+    std::string history;
+    for (int n = 0; n < 40; ++n) {
+      absl::StrAppend(&history,
+                      "commit refs/heads/wide\ncommitter a <a@example.org> 1 +0000\ndata 0\n",
+                      "M 644 inline lock\ndata <<.\n", text, n, "\n.\n");
+    }
+    for (int n = 0; n < others; ++n)
+      absl::StrAppend(&history, "M 644 inline ", n / 99, "/", n, "\ndata <<.\n", n, "\n.\n");
+    Import(history);
+    world_.git().Run("git -C source repack -qadf --window=0 && mv source store/incoming.git");
+    const RepositoryPath path = GitStore::Path("adopted");
+    ASSERT_THAT(world_.store().Adopt("incoming.git", path, {}), IsOk());
+    const int64_t before = world_.store().PlanHousekeeping(path)->sizes.pack_bytes;
+    for (const TaskOutcome expected : {TaskOutcome::kDone, TaskOutcome::kNothingToDo}) {
+      const auto results =
+          world_.store().RunHousekeeping(path, {.tasks = {HousekeepingTask::kRepack}});
+      EXPECT_EQ(results->at(0).outcome(), expected);
+    }
+    EXPECT_LT(world_.store().PlanHousekeeping(path)->sizes.pack_bytes, before - 450'000);
+  }
+
+  GitStore world_;
+  RepositoryId id_;
+  std::unique_ptr<storage::FileSystem> disk_;
+  testing::FaultFileSystem fs_;
+  int pushed_ = 0;
+  std::atomic<int> attempts_{0};
+};
+
+TEST_F(ConcurrentJobsTest, AMergeFreesItsPacksDuringARepack) {
+  ExpectMergeBeside(HousekeepingTask::kRepack, "reachable-objects");
+}
+
+TEST_F(ConcurrentJobsTest, AMergeFreesItsPacksDuringAnIndexWrite) {
+  ExpectMergeBeside(HousekeepingTask::kIndexes, "multi-pack-index");
+}
+
+TEST_F(ConcurrentJobsTest, APruneKeepsWhatAPackNeedsThatWasMergedAway) {
+  Push(2);
+  Push(1, "refs/heads/topic");
+  EXPECT_THAT(world_.Do([this](Transaction& txn) {
+    return txn.UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/topic"),
+                               .value = refs::RefValue::Absent()});
+  }),
+              IsOk());
+  During("reachable-objects", [&] {
+    Push(33);
+    EXPECT_EQ(Do(HousekeepingTask::kMergePacks).merge.packs_merged, 33);
+    for (int round = 0; round < 2; ++round) EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  });
+  const TaskResult result = Do(HousekeepingTask::kRepack);
+  EXPECT_THAT(result.status, IsOk());
+  EXPECT_EQ(result.repack.removed, 0);
+  EXPECT_GE(attempts_, 2);
+}
+
+TEST_F(ConcurrentJobsTest, TheConflictCheckDecidesAgainstAMergeThatReservesNothing) {
+  Push(33);
+  During("reachable-objects", [this] {
+    EXPECT_THAT(
+        world_.Do([this](Transaction& txn) { return txn.MergePacks(id_, {.all = true}).status(); }),
+        IsOk());
+    for (int round = 0; round < 2; ++round) EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  });
+  const TaskResult result = Do(HousekeepingTask::kRepack);
+  EXPECT_THAT(result.status, IsOk());
+  EXPECT_EQ(result.repack.packs_before, 1);
+}
+
+TEST_F(ConcurrentJobsTest, PacksAreMergedWhileTheOnlyWorkerIsBusy) {
+  StoreOptions options = GitStore::Options();
+  options.background_thread = true;
+  options.packs_added_max = 3;
+  Reopen(options);
+  During("multi-pack-index", [this] {
+    while (attempts_ == 1) std::this_thread::yield();
+  });
+  Push(3);
+  while (attempts_ == 0) std::this_thread::yield();
+  const int64_t before = world_.store().Metrics().pack_merges;
+  Push(12);
+  while (world_.store().Metrics().pack_merges == before) std::this_thread::yield();
+  EXPECT_EQ(attempts_++, 1);
+}
+
+TEST_F(ConcurrentJobsTest, ARepackShrinksASmallPackOfWholeVersions) { ExpectRepackShrinksOnce(0); }
+
+TEST_F(ConcurrentJobsTest, ASampleFindsWholeVersionsInALargePack) { ExpectRepackShrinksOnce(8200); }
+
+TEST(PackJobTest, AJobThatWaitsForAllPacksLetsOnlyShortMergesPass) {
+  storage::CancellationSource source;
+  source.request_stop();
+  const storage::WaitLimit at_once{.cancellation = source.get_token()};
+  PackJobs jobs;
+  PackJob repack(&jobs, {}, PackJob::Scope::kAllPacks);
+  {
+    PackJob large(&jobs, {}, PackJob::Scope::kFreePacks);
+    ASSERT_THAT(large.Reserve({"a"}, /*is_long=*/true), IsOk());
+    EXPECT_TRUE(absl::IsCancelled(repack.AwaitTurn(at_once)));
+    PackJob small(&jobs, {}, PackJob::Scope::kFreePacks);
+    EXPECT_THAT(small.AwaitTurn(at_once), IsOk());
+    EXPECT_FALSE(small.MayBeLong());
+    EXPECT_TRUE(absl::IsAborted(small.Reserve({"a", "b"}, /*is_long=*/false)));
+  }
+  EXPECT_THAT(repack.AwaitTurn(at_once), IsOk());
+}
+
+}  // namespace
+}  // namespace repotxn::txn

@@ -1,0 +1,84 @@
+// Keeps the jobs of housekeeping in one repository on different packs, so that small merges can go
+// on beside a large merge, a repack or an index write.
+//
+// A reservation only avoids wasted work. The conflict check still decides who commits, also against
+// transactions that reserve nothing. Private to txn/.
+#ifndef REPOTXN_TXN_COMMIT_PACK_JOBS_H_
+#define REPOTXN_TXN_COMMIT_PACK_JOBS_H_
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "storage/base/sync.h"
+#include "storage/id128.h"
+#include "storage/wait_limit.h"
+
+namespace repotxn::txn {
+
+class PackJob;
+
+// The jobs of a store. Thread-safe; its mutex is a leaf.
+class PackJobs {
+ public:
+  // Whether a job that needs all packs would have to wait for long.
+  bool HasLongJob(const RepositoryId& id) const;
+
+ private:
+  friend class PackJob;
+
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  storage::CondVar changed_;
+  std::vector<const PackJob*> jobs_ ABSL_GUARDED_BY(mutex_);
+};
+
+// One job, from before its transaction begins until that has ended. Used by one thread.
+class PackJob {
+ public:
+  enum class Scope : uint8_t {
+    kSmallPacks,
+    kFreePacks,
+    kFreePacksAndLooseObjects,
+    kAllPacks,
+  };
+
+  // `jobs` must outlive it.
+  PackJob(PackJobs* jobs, const RepositoryId& id, Scope scope);
+  PackJob(const PackJob&) = delete;
+  PackJob& operator=(const PackJob&) = delete;
+  ~PackJob();
+
+  // Waits for the turn to choose packs, which lasts until Reserve(). With kAllPacks it also waits
+  // for the running jobs, and holds up new ones only once no long one is left. Errors: of `limit`.
+  absl::Status AwaitTurn(const storage::WaitLimit& limit);
+  std::set<std::string> ReservedByOthers() const;
+  // False also while a job waits for all packs, which long merges in a row would starve.
+  bool MayBeLong() const;
+  bool takes_loose_objects() const { return scope_ >= Scope::kFreePacksAndLooseObjects; }
+  // Replaces the job's reservation. kAborted if another job has one of `packs`.
+  absl::Status Reserve(const std::vector<std::string>& packs, bool is_long);
+
+ private:
+  friend class PackJobs;
+  enum class Stage : uint8_t { kWaiting, kChoosing, kShort, kLong };
+  using Predicate = absl::FunctionRef<bool(const PackJob&)>;
+
+  bool IsAnyOther(Predicate is_meant) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(table_->mutex_);
+  absl::Status AwaitNoOther(const storage::WaitLimit& limit, Predicate is_meant)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(table_->mutex_);
+
+  PackJobs* const table_;
+  const RepositoryId id_;
+  const Scope scope_;
+  // The table's mutex guards both.
+  Stage stage_ = Stage::kWaiting;
+  std::set<std::string> packs_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_COMMIT_PACK_JOBS_H_
