@@ -170,9 +170,10 @@ absl::StatusOr<std::vector<std::string>> InventoryKeeper::Log(
   for (int attempt = 0; attempt < kInventoryAttemptsMax; ++attempt) {
     status = TryToLog(state, accepted, pacer, &progress);
     if (!absl::IsAborted(status)) break;
-    if (const auto conflict = locks::ConflictDetailOf(status)) {
-      pipeline_->AwaitWinner(conflict->conflicting_lsn, {});
-    }
+    // A pack can be on the disk before its entry is published, and that abort names no winner.
+    const auto conflict = locks::ConflictDetailOf(status);
+    pipeline_->AwaitWinner(conflict ? conflict->conflicting_lsn : pipeline_->queue()->durable_lsn(),
+                           {});
   }
   REPOTXN_RETURN_IF_ERROR(status);
   return std::move(progress.changed);
