@@ -116,6 +116,15 @@ class LooseContent {
   absl::string_view view_;
 };
 
+void AppendLooseRef(const wal::RefChange& change, std::vector<wal::Operation>* operations) {
+  auto& put = std::get<wal::PutFile>(operations->emplace_back(std::in_place_type<wal::PutFile>));
+  put.id = change.id;
+  put.path = change.name;
+  put.mode = kRefFileMode;
+  const LooseContent content(change.new_value);
+  put.content.inline_bytes.append(content.view().data(), content.view().size());
+}
+
 // One repository's operations as pointers into the note, so that they can be compared with those of
 // a manifest without building them: an edit of packed-refs, removed files, then written files.
 class PartDerivation {
@@ -149,13 +158,7 @@ class PartDerivation {
       for (const std::string* name : removed_lines_) edit.remove.push_back(*name);
     }
     for (const std::string* name : removed_files_) Append<wal::RemoveFile>(operations).path = *name;
-    for (const wal::RefChange* change : put_files_) {
-      auto& put = Append<wal::PutFile>(operations);
-      put.path = change->name;
-      put.mode = kRefFileMode;
-      const LooseContent content(change->new_value);
-      put.content.inline_bytes.append(content.view().data(), content.view().size());
-    }
+    for (const wal::RefChange* change : put_files_) AppendLooseRef(*change, operations);
   }
 
   // Whether AppendTo() would append exactly these.
@@ -321,6 +324,12 @@ std::vector<wal::Operation> DeriveRefOperations(absl::Span<const wal::RefChange>
                                                 absl::Span<const wal::RefsPacked> refs_packed,
                                                 const RefOperationOptions& options) {
   std::vector<wal::Operation> operations;
+  // Most entries write one loose ref, which needs no grouping or sorting.
+  if (ref_changes.size() == 1 && refs_packed.empty() && options.packed_threshold > 0 && IsPackable(ref_changes[0])) {
+    operations.reserve(1);
+    AppendLooseRef(ref_changes[0], &operations);
+    return operations;
+  }
   for (const NotePart& part : PartsOf(ref_changes, refs_packed)) {
     const PartDerivation derivation(part, IsLargeBatch(part, options.packed_threshold));
     if (operations.empty()) operations.reserve(derivation.size());

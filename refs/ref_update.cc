@@ -90,7 +90,8 @@ std::vector<RefName> RefStaging::StagedNames() const {
   return names;
 }
 
-std::vector<wal::RefChange> RefStaging::Changes(const RepositoryId& id) const {
+// Flattened, so that the moves of five strings fold into their construction.
+[[gnu::flatten]] std::vector<wal::RefChange> RefStaging::Changes(const RepositoryId& id) const {
   std::vector<wal::RefChange> changes;
   changes.reserve(staged_.size());
   for (const auto& [name, values] : staged_) {
