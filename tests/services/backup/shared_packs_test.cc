@@ -1,6 +1,5 @@
 // The space that packs take in the archive, in a restored store, and while they await archiving.
 #include <fstream>
-#include <random>
 #include <string>
 #include <utility>
 
@@ -10,6 +9,7 @@
 #include "services/backup.h"
 #include "services/scan/twin_packs.h"
 #include "tests/support/memory_file_system.h"
+#include "tests/support/seeded_random.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
 
@@ -24,9 +24,8 @@ class SharedPacksTest : public ::testing::Test {
   static constexpr int kPackBytes = 200'000;
 
   SharedPacksTest() {
-    std::mt19937 random(1);
     std::string noise(kPackBytes, '\0');
-    for (char& byte : noise) byte = static_cast<char>(random());
+    testing::SeededRandom(1).Fill(noise.data(), noise.size());
     std::ofstream(world_.git().path() + "/noise") << noise;
     world_.git().Run(
         "git init -q -b main work; cd work; mv ../noise .; git add .; git commit -qm noise");
