@@ -72,12 +72,15 @@ absl::StatusOr<Bundle> Uploader::Send(const Attachment& attachment, const Reposi
     REPOTXN_RETURN_IF_ERROR(bucket_->Delete(put.object, cancel));
     put.object.clear();
   }
-  if (put.object.empty()) {
+  const bool is_new = put.object.empty();
+  if (is_new) {
     REPOTXN_ASSIGN_OR_RETURN(put, PutBundle(*bucket_, attachment, *records_->root().random(), id,
                                             bundle, source, cancel));
   }
   put.modified = bundle.modified;
   absl::StatusOr<Bundle> record = ReadBack(*bucket_, &put, cancel);
+  // An object that was lost while it waited says nothing about the next upload.
+  if (!is_new && put.object.empty()) return Send(attachment, id, bundle, source, cancel);
   if (record.ok()) put.object.clear();
   return record;
 }
