@@ -8,6 +8,7 @@
 #include "capi/handles.h"
 #include "capi/results.h"
 #include "storage/status_macros.h"
+#include "txn/calls/first_attempt.h"
 
 namespace repotxn::capi {
 namespace {
@@ -61,6 +62,19 @@ absl::Status CheckOwned(const repotxn_tx& tx) {
       "cannot commit the transaction of a callback: it commits when the callback has returned");
 }
 
+repotxn_error* BeginWith(decltype(&txn::BeginFirstAttempt) begin, repotxn_store* store,
+    const repotxn_tx_options* options, repotxn_tx** tx, repotxn_id* id) {
+  return Call({{"store", store}, {"tx", tx}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const TransactionSettings settings, SettingsOf(options));
+    REPOTXN_ASSIGN_OR_RETURN(auto owned, begin(store->open->store(), settings.run));
+    txn::Transaction& transaction = *owned;
+    settings.Annotate(transaction);
+    if (id != nullptr) *id = ToC(transaction.id());
+    *tx = new repotxn_tx{transaction, store->open, std::move(owned)};
+    return absl::OkStatus();
+  });
+}
+
 }  // namespace
 
 extern "C" repotxn_error* repotxn_run(repotxn_store* store, const repotxn_tx_options* options,
@@ -79,16 +93,14 @@ extern "C" repotxn_error* repotxn_run(repotxn_store* store, const repotxn_tx_opt
 }
 
 extern "C" repotxn_error* repotxn_begin(repotxn_store* store, const repotxn_tx_options* options,
-                                        repotxn_tx** tx, repotxn_id* id) {
-  return Call({{"store", store}, {"tx", tx}}, [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const TransactionSettings settings, SettingsOf(options));
-    REPOTXN_ASSIGN_OR_RETURN(auto owned, store->open->store().Begin(settings.run.begin));
-    txn::Transaction& transaction = *owned;
-    settings.Annotate(transaction);
-    if (id != nullptr) *id = ToC(transaction.id());
-    *tx = new repotxn_tx{transaction, store->open, std::move(owned)};
-    return absl::OkStatus();
-  });
+    repotxn_tx** tx, repotxn_id* id) {
+  const auto begin = [](txn::Store& in, const txn::RunOptions& run) { return in.Begin(run.begin); };
+  return BeginWith(begin, store, options, tx, id);
+}
+
+extern "C" repotxn_error* repotxn_begin_first_attempt(repotxn_store* store, const repotxn_tx_options* options,
+    repotxn_tx** tx, repotxn_id* id) {
+  return BeginWith(txn::BeginFirstAttempt, store, options, tx, id);
 }
 
 extern "C" repotxn_error* repotxn_tx_commit(repotxn_tx* tx, repotxn_outcome* outcome) {

@@ -31,22 +31,16 @@ func (s *Store) View(ctx context.Context, body func(tx *Tx) error) error {
 
 // RunWith is Run with options, and also returns the outcome.
 func (s *Store) RunWith(ctx context.Context, options *TxOptions, body func(tx *Tx) error) (Outcome, error) {
-	// A goroutine that waits for the disk inside C holds a thread, and for a while a processor, so
-	// the first attempt commits asynchronously. That would overtake writers whom the library has
-	// lined up after a conflict, and would run the body of a request that has committed before.
-	o := orZero(options)
-	if s.retrying.Load() > 0 || o.RequestID != "" || o.Transaction != (ID{}) {
-		return s.runInLibrary(ctx, o, body, 0)
-	}
-	outcome, err := s.runOnce(ctx, &o, body)
-	if outcome.State != NotCommitted || o.Retries < 0 || !errors.Is(err, ErrAborted) {
+	outcome, err := s.firstAttempt(ctx, options, body)
+	if outcome.State != NotCommitted || !errors.Is(err, ErrAborted) {
 		return outcome, err
 	}
-	return s.runInLibrary(ctx, o, body, 1)
+	return s.runOnThread(ctx, orZero(options), body, outcome.Attempts)
 }
 
-func (s *Store) runOnce(ctx context.Context, o *TxOptions, body func(*Tx) error) (Outcome, error) {
-	tx, err := s.Begin(ctx, o)
+// firstAttempt holds no thread while the body runs or the disk syncs.
+func (s *Store) firstAttempt(ctx context.Context, options *TxOptions, body func(*Tx) error) (Outcome, error) {
+	tx, err := s.begin(ctx, options, true)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -58,20 +52,20 @@ func (s *Store) runOnce(ctx context.Context, o *TxOptions, body func(*Tx) error)
 	return tx.await(tx.submit())
 }
 
-// runInLibrary leaves the retries to repotxn_run, after the given number of attempts.
-func (s *Store) runInLibrary(ctx context.Context, o TxOptions, body func(*Tx) error, attempts int) (Outcome, error) {
-	isRetrying := false
-	defer func() {
-		if isRetrying {
-			s.retrying.Add(-1)
-		}
-	}()
+// A goroutine inside C holds a thread, and Go ends a process that has 10,000 of those.
+const runThreadsMax = 128
+
+// runOnThread calls repotxn_run, after the given number of attempts.
+func (s *Store) runOnThread(ctx context.Context, o TxOptions, body func(*Tx) error, attempts int) (Outcome, error) {
+	select {
+	case s.runThreads <- struct{}{}:
+		defer func() { <-s.runThreads }()
+	case <-ctx.Done():
+		return Outcome{Attempts: attempts}, contextError(ctx)
+	}
 	var b bridge
 	b.body = func(handle *C.repotxn_tx) error {
-		if attempts++; attempts == 2 {
-			isRetrying = true
-			s.retrying.Add(1)
-		}
+		attempts++
 		b.err = nil // That of an earlier attempt does not explain this one.
 		return lend(ctx, handle, body)
 	}

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -47,7 +46,7 @@ type Store struct {
 	c        *C.repotxn_store
 	restart  chan struct{}
 	servers  sync.Map     // Its keys are the open servers.
-	retrying atomic.Int32 // The calls of Run that have had a conflict and not yet returned.
+	runThreads chan struct{} // Has an element for each call of repotxn_run.
 }
 
 // Open opens the store in a directory, and recovers it after a crash. It returns ErrNotFound if
@@ -106,7 +105,7 @@ func open(a *arena, directory string, o Options, node *C.repotxn_node_options) (
 		a.free()
 		return nil, takeError(failure)
 	}
-	return &Store{c: store, guard: guard{free: func() {
+	return &Store{c: store, runThreads: make(chan struct{}, runThreadsMax), guard: guard{free: func() {
 		C.repotxn_store_free(store)
 		a.free()
 	}}}, nil

@@ -13,7 +13,7 @@ import (
 type TxOptions struct {
 	ReadOnly      bool
 	Actor, Origin string // Who and from where, for the log.
-	RequestID     string // A second commit with it returns the outcome of the first.
+	RequestID     string // Once it has committed, RunWith returns that outcome and skips the body.
 	Transaction   ID     // From Store.NewTransactionID.
 	AtLeastLSN    uint64 // Begins once this entry is visible on this node.
 	Retries       int    // The least that RunWith allows. The default is 3, and -1 is none.
@@ -51,11 +51,19 @@ type Tx struct {
 
 // Begin starts a transaction without retries, which ctx can cancel. Call Commit or Abort to free it.
 func (s *Store) Begin(ctx context.Context, options *TxOptions) (*Tx, error) {
+	return s.begin(ctx, options, false)
+}
+
+func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bool) (*Tx, error) {
 	tx := &Tx{ctx: ctx}
-	err := s.call(ctx, func(a *arena) *C.repotxn_error {
+	err := s.call(ctx, func(a *arena) (failure *C.repotxn_error) {
 		var handle *C.repotxn_tx
 		var id C.repotxn_id
-		failure := C.repotxn_begin(s.c, orZero(options).c(a, tx.lasting.cancel(ctx)), &handle, &id)
+		if how := orZero(options).c(a, tx.lasting.cancel(ctx)); isFirstAttempt {
+			failure = C.repotxn_begin_first_attempt(s.c, how, &handle, &id)
+		} else {
+			failure = C.repotxn_begin(s.c, how, &handle, &id)
+		}
 		tx.c, tx.id = handle, goID(id)
 		return failure
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
@@ -73,26 +74,47 @@ func TestConflictIsRetriedOrDescribed(t *testing.T) {
 		winner, options.Retries = Outcome{}, 0
 		equal(t, must(store.RunWith(background, options, losesOnce)).Attempts, 2)
 		equal(t, get(store, "hot"), "wwl")
-		equal(t, store.retrying.Load(), 0)
+		equal(t, len(store.runThreads), 0)
 	})
 }
 
-func TestConcurrentWritersLoseNoUpdate(t *testing.T) {
-	store := newStore(t)
-	var writers sync.WaitGroup
-	for i := 0; i < 64; i++ {
-		writers.Add(1)
+func TestFirstAttemptYieldsToAWriterInLine(t *testing.T) {
+	store, attempts := newStore(t), 0
+	run(t, store, func(tx *Tx) {
+		ok(t, put("hot", string(must(tx.Keys().Get("hot")))+"l")(tx))
+		// The third attempt has lost inside the library, and so holds the turn.
+		if attempts++; attempts < 3 {
+			ok(t, store.Run(background, put("hot", fmt.Sprint(attempts))))
+		} else {
+			is(t, errorOf(store.firstAttempt(background, nil, put("hot", "w"))), ErrAborted)
+			ok(t, errorOf(store.firstAttempt(background, nil, put("cold", "w"))))
+		}
+	})
+	equal(t, get(store, "hot"), "2l")
+}
+
+func TestConcurrentWritersLoseNoUpdateAndHoldFewThreads(t *testing.T) {
+	const count = 4 * runThreadsMax
+	store, threads := newStore(t), pprof.Lookup("threadcreate")
+	before := threads.Count()
+	var begun, writers sync.WaitGroup
+	begun.Add(count)
+	writers.Add(count)
+	for i := 0; i < count; i++ {
 		go func() {
 			defer writers.Done()
-			for n := 0; n < 5; n++ {
-				ok(t, errorOf(store.RunWith(background, &TxOptions{Retries: 1000}, func(tx *Tx) error {
-					return put("k", string(must(tx.Keys().Get("k")))+"x")(tx)
-				})))
-			}
+			var once sync.Once
+			ok(t, errorOf(store.RunWith(background, &TxOptions{Retries: 1000}, func(tx *Tx) error {
+				once.Do(func() { begun.Done(); begun.Wait() })
+				return put("k", string(must(tx.Keys().Get("k")))+"x")(tx)
+			})))
 		}()
 	}
 	writers.Wait()
-	equal(t, get(store, "k"), strings.Repeat("x", 64*5))
+	equal(t, get(store, "k"), strings.Repeat("x", count))
+	if created := threads.Count() - before; created > 3*runThreadsMax {
+		t.Errorf("%d writers took %d threads", count, created)
+	}
 }
 
 func TestContextEndsATransaction(t *testing.T) {

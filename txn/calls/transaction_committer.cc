@@ -242,7 +242,7 @@ absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,
     if (has_slow_writers) look(RangeLinesPassedBy(part.footprint));
   }
   if (lines.empty()) return absl::OkStatus();
-  if (changes->is_attempt) {
+  if (!changes->has_turn) {
     changes->lines_to_stand_in = std::move(lines);
     changes->was_put_off = true;
     return absl::AbortedError("other transactions are queued for a contended key");
