@@ -95,6 +95,7 @@ absl::StatusOr<protocol::Request> RequestOf(const repotxn_request& given,
   request.settings.hidden_refs = in.Strings("hidden refs", given.hidden_refs);
   request.deadline = absl::Now() + in.Timeout(given.timeout_ms);
   request.context = given.context;
+  request.cancellation = repotxn_cancel::TokenOf(given.cancel);
   REPOTXN_RETURN_IF_ERROR(in.status());
   return request;
 }

@@ -17,6 +17,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "protocol/stream.h"
+#include "storage/wait_limit.h"
 #include "txn/repository_path.h"
 
 namespace repotxn::txn {
@@ -72,6 +73,9 @@ struct Request {
   std::map<std::string, std::string> hook_variables = {};
   // Stateless calls share nothing, so give the same settings to each call of one client.
   RequestSettings settings = {};
+  // Ends the session and kills its hooks and Git processes, but interrupts no Stream call or
+  // callback. A push that has begun to commit is completed, with the hooks that follow a commit.
+  storage::CancellationToken cancellation = {};
 };
 
 // Parses "git-upload-pack" or "git-receive-pack".

@@ -12,6 +12,7 @@
 //   kPermissionDenied    http.uploadpack or http.receivepack forbids a stateless request.
 //   kResourceExhausted   The request exceeds a limit, or the repository's quota (txn/quota.h).
 //   kDeadlineExceeded    Request::deadline passed.
+//   kCancelled           Request::cancellation was triggered, or the push was aborted.
 //   kUnknown, kInternal  `git upload-pack` refused the request or could not read the repository,
 //                        or a callback or the stream threw an exception.
 #ifndef REPOTXN_PROTOCOL_SERVER_H_

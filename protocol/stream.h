@@ -17,9 +17,8 @@ namespace repotxn::protocol {
 // A connection to a Git client, or the bodies of one request and its response.
 //
 // The server makes one call at a time, though not always from the same thread, and none after it
-// has returned. It cannot interrupt a call, so give blocking calls a timeout. To cancel a session,
-// make them fail. Methods must not call the store. If one throws, the session fails with
-// kInternal and the stream is not called again.
+// has returned. It cannot interrupt a call, so give blocking calls a timeout. Methods must not call
+// the store. If one throws, the session fails with kInternal and the stream is not called again.
 class Stream {
  public:
   virtual ~Stream() = default;

@@ -172,6 +172,8 @@ class Activity {
   // Who keeps files on this node: at most 20, those with the most replaced packs first, and then
   // the oldest.
   virtual std::vector<HeldFiles> Holds() { return {}; }
+  // Like Abort(), for work that its own caller has called off. It logs nothing.
+  virtual absl::Status Cancel(const TransactionId& id) { return Abort(id, ""); }
 };
 
 struct HealthReason {

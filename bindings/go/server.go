@@ -100,7 +100,7 @@ func (s *Server) Close() {
 
 // ServeSSH serves an SSH session, given its command and its variable GIT_PROTOCOL. A refused ref is
 // not an error, and a push can commit although its report cannot be sent, so check both results.
-// The context does not interrupt a blocked read or write; close conn for that.
+// The context ends the session and its hooks, but not a blocked read or write; close conn for that.
 func (s *Server) ServeSSH(ctx context.Context, conn io.ReadWriter, client Client, command, gitProtocol string) (Served, error) {
 	return s.serve(ctx, conn, client, target{C.REPOTXN_SSH, command, "", gitProtocol})
 }
@@ -116,7 +116,7 @@ type target struct {
 	command, path, gitProtocol string
 }
 
-// A session is one request. Its stream fails once the context has ended, which cancels it.
+// A session is one request. Its stream fails once the context has ended.
 type session struct {
 	*ServerOptions
 	ctx  context.Context
@@ -156,6 +156,7 @@ func (s *Server) serve(ctx context.Context, conn io.ReadWriter, client Client, t
 			read:         C.repotxn_read_fn(C.repotxnGoRead),
 			write:        C.repotxn_write_fn(C.repotxnGoWrite),
 			context:      a.context(b),
+			cancel: a.cancel(ctx),
 		}
 		return b.call(func() *C.repotxn_error { return C.repotxn_serve(s.c, &request, &served) })
 	})

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -112,6 +113,21 @@ func TestGitIsToldOfAPanicOrAnAbortOverHTTP(t *testing.T) {
 		options.CreateOnPush = true
 		contains(t, work.fails("push", host(t, must(store.NewServer(options))), "main"), want)
 	}
+	equal(t, must(store.Repositories(background, "", "", 1)), nil)
+}
+
+func TestContextEndsAPushInItsHook(t *testing.T) {
+	store, hooks := newStore(t), t.TempDir()
+	ok(t, syscall.Mkfifo(hooks+"/started", 0o600))
+	ok(t, os.WriteFile(hooks+"/pre-receive", []byte("#!/bin/sh\n: >'"+hooks+"/started'\nsleep 600\n"), 0o755))
+	server := must(store.NewServer(&ServerOptions{CreateOnPush: true, HooksDirectory: hooks}))
+	ctx, cancel := context.WithCancel(background)
+	go func() {
+		must(os.ReadFile(hooks + "/started"))
+		cancel()
+	}()
+	url := host(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { server.ServeHTTP(w, r.WithContext(ctx)) }))
+	newWorkTree(t).fails("push", url, "main")
 	equal(t, must(store.Repositories(background, "", "", 1)), nil)
 }
 

@@ -101,7 +101,8 @@ class PackCache::Reader final : public FetchOutput {
   // Helps to produce the response. Returns whether this reader is sure to get all of it.
   absl::StatusOr<bool> AwaitWholeOrLead(absl::Span<char> scratch, absl::Time deadline) {
     Response& response = *response_;
-    const absl::Time patience = absl::Now() + cache_->limits_.silence_max;
+    // A read that is repeated after its deadline goes on with the same wait.
+    patience_ = std::min(patience_, absl::Now() + cache_->limits_.silence_max);
     while (true) {
       {
         const storage::MutexLock lock(&cache_->mutex_);
@@ -115,14 +116,14 @@ class PackCache::Reader final : public FetchOutput {
         }
         const absl::Time now = absl::Now();
         if (now >= deadline) return FetchTookTooLong();
-        if (!response.unstored.empty() || now >= patience) return false;
+        if (!response.unstored.empty() || now >= patience_) return false;
         if (response.is_producing) {
-          response.changed.WaitFor(&cache_->mutex_, std::min(deadline, patience) - now);
+          response.changed.WaitFor(&cache_->mutex_, std::min(deadline, patience_) - now);
           continue;
         }
         response.is_producing = true;
       }
-      Produce(scratch, std::min(deadline, patience));
+      Produce(scratch, std::min(deadline, patience_));
     }
   }
 
@@ -209,6 +210,7 @@ class PackCache::Reader final : public FetchOutput {
   std::shared_ptr<Response> response_;  // null once the reader has left it
   const bool is_hit_;
   std::unique_ptr<FetchOutput> fallback_;
+  absl::Time patience_ = absl::InfiniteFuture();
   bool is_committed_ = false;  // It is the leader, or the response is whole.
   int64_t position_ = 0;
 };

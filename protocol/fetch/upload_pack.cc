@@ -4,6 +4,7 @@
 #include <array>
 #include <memory>
 #include <set>
+#include <stop_token>
 #include <string>
 #include <utility>
 #include <vector>
@@ -134,6 +135,22 @@ bool HasWantsAsTips(const txn::SnapshotDirectory& snapshot, absl::string_view re
   });
 }
 
+absl::Status FetchCancelled() { return absl::CancelledError("the fetch was cancelled"); }
+
+// Other fetches may share the child behind `output`, so a cancellation must not kill it. It ends
+// with its last reader.
+absl::StatusOr<size_t> ReadUnlessCancelled(FetchOutput& output, absl::Span<char> buffer,
+                                           const Request& request) {
+  constexpr absl::Duration kCheckPeriod = absl::Milliseconds(100);
+  while (!request.cancellation.stop_requested()) {
+    absl::Time until = request.deadline;
+    if (request.cancellation.stop_possible()) until = std::min(until, absl::Now() + kCheckPeriod);
+    absl::StatusOr<size_t> size = output.Read(buffer, until);
+    if (!absl::IsDeadlineExceeded(size.status()) || until == request.deadline) return size;
+  }
+  return FetchCancelled();
+}
+
 }  // namespace
 
 PinnedSnapshots& UploadPack::Pins() {
@@ -223,7 +240,7 @@ UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& outp
   size_t sent = 0;
   while (true) {
     if (sent >= kBulkResponseBytes) buffer.resize(kBulkPieceBytes);
-    const absl::StatusOr<size_t> size = output.Read(absl::MakeSpan(buffer), request.deadline);
+    const absl::StatusOr<size_t> size = ReadUnlessCancelled(output, absl::MakeSpan(buffer), request);
     status = size.status();
     if (absl::IsUnknown(status)) store_->SuspectDamage(request.path);
     if (size.value_or(0) == 0) break;
@@ -244,7 +261,7 @@ UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& outp
       break;
     }
   }
-  if (end == ChildEnd::kFailed && !absl::IsDeadlineExceeded(status)) {
+  if (end == ChildEnd::kFailed && !absl::IsDeadlineExceeded(status) && !absl::IsCancelled(status)) {
     status = SilentChildError(/*is_advertisement=*/command == nullptr);
   }
   if (end == ChildEnd::kAnswered && command != nullptr && absl::StrContains(*command, "want ")) {
@@ -295,7 +312,9 @@ absl::Status UploadPack::Negotiate(const Request& request, const Source& source,
                                 request.version, searches_deltas, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
   FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
+  const std::stop_callback on_cancel(request.cancellation, [&child] { (*child)->KillGroup(); });
   absl::Status status = relay.Run();
+  if (!status.ok() && request.cancellation.stop_requested()) return FetchCancelled();
   if (relay.has_child_finished()) {
     status.ok() ? store_->NoteFetched(request.path) : store_->SuspectDamage(request.path);
   }

@@ -39,7 +39,7 @@ absl::Status PushHooks::Open(const std::optional<RepositoryId>& repository,
                              const std::vector<ObjectId>& shallow_roots, PushReport* report) {
   if (repository) {
     turn_.emplace(context_.turns, *repository, HookTurns::Phase::kBeforeCommit,
-                  context_.client->deadline);
+                  context_.client->deadline, context_.cancellation);
   }
   path_ = context_.client->path.text();
   REPOTXN_RETURN_IF_ERROR(MakeWorkspace(repository, staging, shallow_roots));

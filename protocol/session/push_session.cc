@@ -1,8 +1,10 @@
 #include "protocol/session/push_session.h"
 
 #include <algorithm>
+#include <stop_token>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -16,6 +18,7 @@
 #include "protocol/wire/served_format.h"
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
+#include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
@@ -287,6 +290,10 @@ absl::Status PushSession::MakeStaging() {
 absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   REPOTXN_RETURN_IF_ERROR(MakeStaging());
   if (!request_.has_pack()) return absl::OkStatus();
+  // No transaction is open yet that would end Git.
+  storage::ChildScope children({.cancellation = context_.client->cancellation});
+  storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(&children);
+  const auto restore = absl::MakeCleanup([outer] { storage::ChildScope::MakeCurrent(outer); });
   index_options_.timeout = context_.client->deadline - absl::Now();
   if (!policy_.shallow_update || request_.shallow.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(
@@ -317,6 +324,9 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 }
 
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
+  const std::stop_callback on_cancel(context_.client->cancellation, [this] {
+    IgnoreBecause(context_.store->activity()->Cancel(transaction_id_), "an admitted commit is completed");
+  });
   push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
                                          context_.hook_jobs, context_.client, &request_, &hooks_,
                                          &server_hooks_, [&out](absl::string_view text) { out.Progress(text); },
@@ -401,6 +411,8 @@ absl::Status PushSession::JudgeForUpdateHook() {
 void PushSession::Commit(BandWriter& out, Result* result) {
   txn::RunOptions run;
   run.begin.deadline = context_.client->deadline;
+  // Unlike the client's token, this one cannot fire during the sync and leave the outcome unknown.
+  if (context_.client->cancellation.stop_possible()) run.begin.cancellation = tracked_->cancellation();
   run.begin.transaction_id = transaction_id_;
   run.retries_max = context_.options->retries_max;
   const txn::CommitResult commit =

@@ -13,8 +13,9 @@
 namespace repotxn::protocol {
 namespace {
 
-absl::Status CheckDeadline(absl::Time deadline) {
-  if (absl::Now() < deadline) return absl::OkStatus();
+absl::Status CheckStillWanted(const Request& request) {
+  if (request.cancellation.stop_requested()) return absl::CancelledError("the request was cancelled");
+  if (absl::Now() < request.deadline) return absl::OkStatus();
   return absl::DeadlineExceededError("the request did not finish before its deadline");
 }
 
@@ -22,10 +23,10 @@ absl::Status CheckDeadline(absl::Time deadline) {
 // nothing after a failed write, which may have cut a packet. After an exception it calls nothing.
 class SessionStream final : public Stream {
  public:
-  SessionStream(Stream& stream, absl::Time deadline) : stream_(stream), deadline_(deadline) {}
+  SessionStream(Stream& stream, const Request& request) : stream_(stream), request_(request) {}
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer) override {
-    REPOTXN_RETURN_IF_ERROR(CheckDeadline(deadline_));
+    REPOTXN_RETURN_IF_ERROR(CheckStillWanted(request_));
     absl::StatusOr<size_t> size;
     REPOTXN_RETURN_IF_ERROR(Call("Stream::Read", [&] { size = stream_.Read(buffer); }));
     return size;
@@ -70,7 +71,7 @@ class SessionStream final : public Stream {
   }
 
   Stream& stream_;
-  const absl::Time deadline_;
+  const Request& request_;
   absl::Status write_status_;
   absl::Status thrown_;
   bool responded_ = false;
@@ -91,14 +92,14 @@ absl::Status Server::Admit(const Request& request) const {
   if (request.path.text().empty()) {
     return absl::InvalidArgumentError("invalid request: expected a repository path");
   }
-  REPOTXN_RETURN_IF_ERROR(CheckDeadline(request.deadline));
+  REPOTXN_RETURN_IF_ERROR(CheckStillWanted(request));
   REPOTXN_RETURN_IF_ERROR(CheckHostAdditions(request));
   if (!authorize_) return absl::OkStatus();
   return CallHost("the authorize callback", [&] { return authorize_(request); });
 }
 
 Result Server::Serve(const Request& request, Stream& stream) {
-  SessionStream session(stream, request.deadline);
+  SessionStream session(stream, request);
   if (const absl::Status status = Admit(request); !status.ok()) {
     return session.Finish({SendError(status, session)});
   }
@@ -109,7 +110,7 @@ Result Server::Serve(const Request& request, Stream& stream) {
 
 Result Server::Advertise(const Request& request, Stream& stream) {
   if (const absl::Status status = Admit(request); !status.ok()) return {status};
-  SessionStream session(stream, request.deadline);
+  SessionStream session(stream, request);
   return session.Finish(request.service == Service::kReceivePack
                             ? receive_pack_->Advertise(request, session)
                             : upload_pack_->Advertise(request, session));
@@ -117,7 +118,7 @@ Result Server::Advertise(const Request& request, Stream& stream) {
 
 Result Server::ServeStateless(const Request& request, Stream& stream) {
   if (const absl::Status status = Admit(request); !status.ok()) return {status};
-  SessionStream session(stream, request.deadline);
+  SessionStream session(stream, request);
   return session.Finish(request.service == Service::kReceivePack
                             ? receive_pack_->ServeStateless(request, session)
                             : upload_pack_->ServeStateless(request, session));

@@ -1,6 +1,7 @@
 #include "protocol/wire/pack_wait.h"
 
 #include <cstdint>
+#include <stop_token>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -16,6 +17,7 @@ absl::StatusOr<std::shared_ptr<const void>> AwaitPacks(txn::Store& store, const 
   if (!store.cache()->is_in_use()) return nullptr;
   constexpr absl::Duration kInterval = absl::Milliseconds(500);
   storage::CancellationSource gone;
+  const std::stop_callback on_cancel(request.cancellation, [&gone] { gone.request_stop(); });
   const auto send = [&](Band band, absl::string_view text) {
     // An empty message shows nothing, and keeps a proxy from ending the connection.
     std::string packet;

@@ -172,20 +172,28 @@ std::vector<OpenTransaction> ActivityMonitor::OpenTransactions() {
 }
 
 absl::Status ActivityMonitor::Abort(const TransactionId& id, absl::string_view by) {
-  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
   const std::string who =
       by.empty() ? "an administrator" : absl::StrCat("the administrator ", ShortName(by).text());
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::shared_ptr<TransactionRecord> record,
-      outcomes_->live()->Abort(id, absl::CancelledError(absl::StrCat("transaction ", id.ToHex(),
-                                                                     " was aborted by ", who))));
+  const std::string why = absl::StrCat("transaction ", id.ToHex(), " was aborted by ", who);
+  REPOTXN_RETURN_IF_ERROR(Interrupt(id, absl::CancelledError(why)));
+  storage::LogWarning(why);
+  return absl::OkStatus();
+}
+
+absl::Status ActivityMonitor::Cancel(const TransactionId& id) {
+  return Interrupt(id, absl::CancelledError("the request was cancelled"));
+}
+
+absl::Status ActivityMonitor::Interrupt(const TransactionId& id, const absl::Status& why) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<TransactionRecord> record,
+                           outcomes_->live()->Abort(id, why));
   // An attempt that opens its snapshot after this looks at the record itself.
   for (const SnapshotRegistry::Ended& ended :
        state_->registry()->Interrupt(id, record->CheckNotAborted())) {
     if (!ended.is_attempt) outcomes_->live()->GiveUp(id);
   }
   record->cancellation().request_stop();
-  storage::LogWarning(record->CheckNotAborted().message());
   return absl::OkStatus();
 }
 

@@ -35,6 +35,7 @@ class ActivityMonitor final : public Activity {
   bool is_owner() const override { return !pipeline_->is_follower(); }
   std::vector<OpenTransaction> OpenTransactions() override;
   absl::Status Abort(const TransactionId& id, absl::string_view by) override;
+  absl::Status Cancel(const TransactionId& id) override;
   std::shared_ptr<TrackedTransaction> Track(absl::string_view actor, absl::string_view origin,
                                             const RepositoryPath& repository) override;
   std::vector<Conflict> RecentConflicts(int limit) override;
@@ -47,6 +48,7 @@ class ActivityMonitor final : public Activity {
   UnreadableRepositories RepositoriesGitCannotRead() override ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  absl::Status Interrupt(const TransactionId& id, const absl::Status& why);
   void SampleIfDue() ABSL_LOCKS_EXCLUDED(mutex_);
   UnreadableRepositories FindUnreadable();
   // Its path, or its id if that cannot be found.
