@@ -2,13 +2,20 @@
 #ifndef REPOTXN_CAPI_HANDLES_H_
 #define REPOTXN_CAPI_HANDLES_H_
 
-#include <atomic>
 #include <memory>
+#include <string>
+#include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "capi/c.h"
+#include "protocol/server.h"
 #include "storage/wait_limit.h"
 #include "txn/store.h"
+
+namespace repotxn::daemon {
+class ClusterRole;
+}  // namespace repotxn::daemon
 
 namespace repotxn::capi {
 
@@ -16,25 +23,33 @@ namespace repotxn::capi {
 // them in any order. Thread-safe.
 class OpenStore {
  public:
+  explicit OpenStore(std::string root) : root_(std::move(root)) {}
   virtual ~OpenStore() = default;
 
   virtual txn::Store& store() = 0;
   virtual absl::Status CheckWritable() = 0;
   virtual absl::Status Write(repotxn_route_fn route, void* context) = 0;
   virtual absl::Status CatchUp(absl::Duration timeout) = 0;
+  // Runs `call` unless the store is closed. The role is null outside a cluster.
+  virtual absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) = 0;
+
+  const std::string& root() const { return root_; }
+  storage::CancellationToken closing() const { return closing_.get_token(); }
 
   absl::Status Close() {
-    is_closed_.store(true);
+    closing_.request_stop();
     return Stop();
   }
   absl::Status CheckOpen() const {
-    return is_closed_.load() ? absl::UnavailableError("the store is closed") : absl::OkStatus();
+    return closing_.stop_requested() ? absl::UnavailableError("the store is closed")
+                                     : absl::OkStatus();
   }
 
  private:
   virtual absl::Status Stop() = 0;
 
-  std::atomic<bool> is_closed_ = false;
+  const std::string root_;
+  storage::CancellationSource closing_;
 };
 
 // As repotxn_node_open().
@@ -46,6 +61,12 @@ absl::StatusOr<std::shared_ptr<OpenStore>> OpenNode(const std::string& root,
 
 struct repotxn_store {
   std::shared_ptr<repotxn::capi::OpenStore> open;
+};
+
+struct repotxn_server {
+  std::shared_ptr<repotxn::capi::OpenStore> open;
+  repotxn::protocol::Server server;
+  std::string backup_directory;
 };
 
 struct repotxn_tx {

@@ -14,6 +14,7 @@
 #if REPOTXN_CLUSTER
 #include "cluster/node.h"
 #include "cluster/write_router.h"
+#include "daemon/cluster/cluster_node.h"
 #endif
 
 namespace repotxn::capi {
@@ -23,8 +24,11 @@ namespace {
 
 class NodeStore final : public OpenStore {
  public:
-  explicit NodeStore(std::unique_ptr<cluster::Node> node)
-      : node_(std::move(node)), router_(node_.get()) {}
+  NodeStore(std::string root, daemon::HostedNode hosted)
+      : OpenStore(std::move(root)),
+        role_(std::move(hosted.role)),
+        node_(hosted.node),
+        router_(hosted.router) {}
 
   txn::Store& store() override { return *node_->store(); }
 
@@ -44,7 +48,7 @@ class NodeStore final : public OpenStore {
       const repotxn_bytes url = Borrow(owner.url);
       return call(&url);
     };
-    REPOTXN_RETURN_IF_ERROR(WhileOpen([&] { return router_.Write(serve, forward); }));
+    REPOTXN_RETURN_IF_ERROR(WhileOpen([&] { return router_->Write(serve, forward); }));
     return reply;
   }
 
@@ -55,6 +59,10 @@ class NodeStore final : public OpenStore {
       if (node_->reads()->AwaitApplied(point.lsn, deadline - absl::Now())) return absl::OkStatus();
       return absl::UnavailableError("this node has not caught up with the cluster in time");
     });
+  }
+
+  absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) override {
+    return WhileOpen([&] { return call(role_.get()); });
   }
 
  private:
@@ -73,8 +81,9 @@ class NodeStore final : public OpenStore {
     return stopped_;
   }
 
-  const std::unique_ptr<cluster::Node> node_;
-  cluster::WriteRouter router_;
+  const std::unique_ptr<daemon::ClusterRole> role_;
+  cluster::Node* const node_;
+  cluster::WriteRouter* const router_;
   std::shared_mutex stopping_;
   std::once_flag stop_once_;
   absl::Status stopped_;
@@ -93,12 +102,13 @@ absl::StatusOr<std::shared_ptr<OpenStore>> OpenNode(const std::string& root,
   options.cancellation = repotxn_cancel::TokenOf(given.cancel);
   const auto restart = [given] { given.restart(given.context); };
   REPOTXN_ASSIGN_OR_RETURN(auto node, cluster::Node::Open(root, store_options, options, restart));
-  return std::make_shared<NodeStore>(std::move(node));
+  return std::make_shared<NodeStore>(root, daemon::HostNode(std::move(node)));
 }
 #else
 absl::StatusOr<std::shared_ptr<OpenStore>> OpenNode(const std::string&, const txn::StoreOptions&,
                                                     const repotxn_node_options&) {
-  return absl::UnimplementedError("cannot open a node: expected a build with REPOTXN_CLUSTER=ON");
+  return absl::UnimplementedError(
+      "cannot open a node: expected a build with REPOTXN_CLUSTER=ON and CLI11");
 }
 #endif
 

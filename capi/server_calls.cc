@@ -2,19 +2,16 @@
 #include <any>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/time/clock.h"
 #include "capi/arguments.h"
 #include "capi/handles.h"
+#include "capi/http_calls.h"
 #include "capi/results.h"
 #include "protocol/server.h"
 #include "storage/status_macros.h"
-
-struct repotxn_server {
-  std::shared_ptr<repotxn::capi::OpenStore> open;
-  repotxn::protocol::Server server;
-};
 
 struct repotxn_push {
   repotxn::protocol::PendingPush& pending;
@@ -27,8 +24,8 @@ namespace {
 
 class CallbackStream final : public protocol::Stream {
  public:
-  explicit CallbackStream(const repotxn_request& given)
-      : read_(SourceOf(given.read, given.context)), write_(SinkOf(given.write, given.context)) {}
+  CallbackStream(txn::ByteSource read, const repotxn_request& given)
+      : read_(std::move(read)), write_(SinkOf(given.write, given.context)) {}
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer) override { return read_(buffer); }
   absl::Status Write(absl::string_view bytes) override { return write_(bytes); }
@@ -100,16 +97,25 @@ absl::StatusOr<protocol::Request> RequestOf(const repotxn_request& given,
   return request;
 }
 
-protocol::Result Serve(protocol::Server& server, const repotxn_request& given,
+protocol::Result Serve(repotxn_server& handle, const repotxn_request& given,
                        protocol::Stream&& stream) {
-  const absl::StatusOr<protocol::Request> request = RequestOf(given, stream);
+  protocol::Server& server = handle.server;
+  absl::StatusOr<protocol::Request> request = RequestOf(given, stream);
   if (given.transport == REPOTXN_GIT_DAEMON || given.transport == REPOTXN_SSH) {
     if (!request.ok()) return {protocol::SendError(request.status(), stream)};
     return server.Serve(*request, stream);
   }
   if (!request.ok()) return {request.status()};
-  return given.transport == REPOTXN_HTTP_GET ? server.Advertise(*request, stream)
-                                             : server.ServeStateless(*request, stream);
+  const auto answer = [&](protocol::Stream& client) {
+    return given.transport == REPOTXN_HTTP_GET ? server.Advertise(*request, client)
+                                               : server.ServeStateless(*request, client);
+  };
+  if (given.http == nullptr || request->service != protocol::Service::kReceivePack)
+    return answer(stream);
+  return PushOnOwner(*handle.open, given, &*request, [&](const txn::ByteSource& body) {
+    CallbackStream client(body, given);
+    return answer(client);
+  });
 }
 
 }  // namespace
@@ -173,8 +179,11 @@ extern "C" repotxn_error* repotxn_server_new(repotxn_store* store,
         return TakeError(authorize(std::any_cast<void*>(request.context), &client));
       };
     }
+    const std::string backups = in.Text("backup directory", given.backup_directory);
     REPOTXN_RETURN_IF_ERROR(in.status());
-    *server = new repotxn_server{store->open, protocol::Server(&store->open->store(), how)};
+    if (!backups.empty()) REPOTXN_RETURN_IF_ERROR(UseBackupDirectory(*store->open, backups));
+    *server =
+        new repotxn_server{store->open, protocol::Server(&store->open->store(), how), backups};
     return absl::OkStatus();
   });
 }
@@ -193,11 +202,13 @@ extern "C" repotxn_error* repotxn_serve(repotxn_server* server, const repotxn_re
     const bool has_descriptors = given.input_fd >= 0 && given.output_fd > 0;
     in.Expect(has_callbacks == (given.read != nullptr) && has_callbacks != has_descriptors,
               "request", "either two descriptors, or the callbacks read and write");
+    in.Expect(has_callbacks || given.http == nullptr, "request",
+              "the callbacks read and write with http");
     REPOTXN_RETURN_IF_ERROR(in.status());
     const protocol::Result result =
-        has_callbacks ? Serve(server->server, given, CallbackStream(given))
-                      : Serve(server->server, given,
-                              protocol::DescriptorStream(given.input_fd, given.output_fd));
+        has_callbacks
+            ? Serve(*server, given, CallbackStream(SourceOf(given.read, given.context), given))
+            : Serve(*server, given, protocol::DescriptorStream(given.input_fd, given.output_fd));
     if (served != nullptr) {
       Output out;
       const repotxn_outcome* outcome = result.commit ? out.Copy(ToC(*result.commit)) : nullptr;

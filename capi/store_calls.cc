@@ -18,7 +18,8 @@ constexpr absl::Duration kCatchUpTimeout = absl::Seconds(10);
 
 class SingleStore final : public OpenStore {
  public:
-  explicit SingleStore(std::unique_ptr<txn::Store> store) : store_(std::move(store)) {}
+  SingleStore(std::string root, std::unique_ptr<txn::Store> store)
+      : OpenStore(std::move(root)), store_(std::move(store)) {}
 
   txn::Store& store() override { return *store_; }
   absl::Status CheckWritable() override { return store_->Readiness(); }
@@ -28,6 +29,10 @@ class SingleStore final : public OpenStore {
     return TakeError(route(context, nullptr, &unreachable));
   }
   absl::Status CatchUp(absl::Duration) override { return CheckOpen(); }
+  absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) override {
+    REPOTXN_RETURN_IF_ERROR(CheckOpen());
+    return call(nullptr);
+  }
 
  private:
   absl::Status Stop() override { return store_->Close(); }
@@ -62,7 +67,7 @@ absl::Status Open(repotxn_bytes root, const repotxn_store_options* store_options
     REPOTXN_ASSIGN_OR_RETURN(open, OpenNode(directory, options, given_node));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(auto store, txn::Store::Open(directory, options));
-    open = std::make_shared<SingleStore>(std::move(store));
+    open = std::make_shared<SingleStore>(directory, std::move(store));
   }
   *result = new repotxn_store{std::move(open)};
   return absl::OkStatus();

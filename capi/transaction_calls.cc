@@ -63,7 +63,7 @@ absl::Status CheckOwned(const repotxn_tx& tx) {
 }
 
 repotxn_error* BeginWith(decltype(&txn::BeginFirstAttempt) begin, repotxn_store* store,
-    const repotxn_tx_options* options, repotxn_tx** tx, repotxn_id* id) {
+                         const repotxn_tx_options* options, repotxn_tx** tx, repotxn_id* id) {
   return Call({{"store", store}, {"tx", tx}}, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const TransactionSettings settings, SettingsOf(options));
     REPOTXN_ASSIGN_OR_RETURN(auto owned, begin(store->open->store(), settings.run));
@@ -93,13 +93,14 @@ extern "C" repotxn_error* repotxn_run(repotxn_store* store, const repotxn_tx_opt
 }
 
 extern "C" repotxn_error* repotxn_begin(repotxn_store* store, const repotxn_tx_options* options,
-    repotxn_tx** tx, repotxn_id* id) {
+                                        repotxn_tx** tx, repotxn_id* id) {
   const auto begin = [](txn::Store& in, const txn::RunOptions& run) { return in.Begin(run.begin); };
   return BeginWith(begin, store, options, tx, id);
 }
 
-extern "C" repotxn_error* repotxn_begin_first_attempt(repotxn_store* store, const repotxn_tx_options* options,
-    repotxn_tx** tx, repotxn_id* id) {
+extern "C" repotxn_error* repotxn_begin_first_attempt(repotxn_store* store,
+                                                      const repotxn_tx_options* options,
+                                                      repotxn_tx** tx, repotxn_id* id) {
   return BeginWith(txn::BeginFirstAttempt, store, options, tx, id);
 }
 

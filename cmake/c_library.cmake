@@ -1,12 +1,13 @@
 # The C interface: the internal archive repotxn_capi, which the tests link, and from it librepotxn.so.
 
-if(REPOTXN_CLUSTER)
-  repotxn_library(capi COLD capi DEPS protocol cluster)
+if(TARGET repotxn_daemon)
+  repotxn_library(capi COLD capi DEPS daemon)
+  target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=1 REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>)
 else()
   repotxn_library(capi COLD capi DEPS protocol)
+  target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=0 REPOTXN_CLUSTER=0)
 endif()
-target_compile_definitions(repotxn_capi PRIVATE REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>
-  REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")
+target_compile_definitions(repotxn_capi PRIVATE REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")
 
 set(repotxn_exports ${PROJECT_SOURCE_DIR}/capi/exports.map)
 add_library(repotxn_c SHARED $<TARGET_OBJECTS:repotxn_capi>)

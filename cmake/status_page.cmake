@@ -21,7 +21,7 @@ find_file(REPOTXN_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_
 if(REPOTXN_CHART_JS)
   list(APPEND page_names chart.min.js)
   list(APPEND page_files ${REPOTXN_CHART_JS})
-else()
+elseif(REPOTXN_PROGRAMS)
   message(WARNING "The status page will have no plots: install libjs-chart.js, or set REPOTXN_CHART_JS")
 endif()
 

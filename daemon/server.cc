@@ -12,7 +12,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "admin/base/retention_record.h"
 #include "daemon/base/authorizer.h"
 #include "daemon/base/metrics.h"
@@ -35,7 +34,6 @@
 #include "storage/os/host_programs.h"
 #include "storage/os/lock_holders.h"
 #include "storage/os/port_probe.h"
-#include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
@@ -82,17 +80,13 @@ absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
   return storage::AbsoluteHostPath(path);
 }
 
-// Returns the absolute path or URL of the backup directory, or "". A backup disk that fails must not keep the server from starting.
+// Returns the absolute path or URL of the backup directory, or "".
 absl::StatusOr<std::string> PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
   REPOTXN_RETURN_IF_ERROR(CheckBackupOptions(options));
   if (options.backup_directory.empty()) return std::string();
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, txn::backup::AbsoluteLocation(options.backup_directory));
   if (options.archive_log) store_options.archive_directory = directory;
-  if (storage::IsBucketUrl(directory)) return directory;
-  if (const absl::Status made = storage::MakeRootDirectoryLike(directory, options.store); !made.ok()) {
-    storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
-                                   absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
-  }
+  if (!storage::IsBucketUrl(directory)) MakeBackupDirectory(directory, options.store);
   return directory;
 }
 

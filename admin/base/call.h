@@ -4,9 +4,11 @@
 #ifndef REPOTXN_ADMIN_CALL_H_
 #define REPOTXN_ADMIN_CALL_H_
 
+#include <any>
 #include <functional>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -40,6 +42,9 @@ struct Call {
   std::function<absl::StatusOr<size_t>(absl::Span<char>)> input = {};
   // For a route that gives a download: takes its next bytes. They are complete only if the reply is a success.
   std::function<absl::Status(absl::string_view)> output = {};
+  // For a commit or merge, which is a push: as in protocol::Request.
+  std::any context = {};
+  std::vector<std::string> hidden_refs = {};
 };
 
 struct Reply {

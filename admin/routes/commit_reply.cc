@@ -141,7 +141,8 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
   std::optional<protocol::Server> own_server;
   protocol::StagedPushes pushes(
       matched.git != nullptr ? matched.git : &own_server.emplace(&matched.store),
-      {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline});
+      {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline,
+       .context = call.context, .settings = {.hidden_refs = call.hidden_refs}, .cancellation = call.cancellation});
   const absl::Time now = absl::Now();
   TransactionId own_id;
   absl::Status staged;

@@ -13,6 +13,10 @@ repotxn_error* repotxnGoRoute(void*, repotxn_bytes*, bool*);
 repotxn_error* repotxnGoAuthorize(void*, repotxn_client*);
 repotxn_error* repotxnGoPolicy(void*, repotxn_push*, repotxn_push_info*);
 repotxn_error* repotxnGoBeforeCommit(void*, repotxn_push*, repotxn_push_info*);
+void repotxnGoStart(void*, int32_t, repotxn_strings);
+void repotxnGoCutOff(void*);
+repotxn_error* repotxnGoSend(void*, repotxn_forward*, repotxn_forward_info*, bool*);
+void repotxnGoStop(void*);
 void repotxnGoRestart(void*);
 void repotxnGoLog(void*, int32_t, repotxn_bytes);
 

@@ -6,6 +6,7 @@ import "C"
 import (
 	"errors"
 	"io"
+	"net"
 	"unsafe"
 )
 
@@ -74,6 +75,34 @@ func repotxnGoBeforeCommit(context unsafe.Pointer, push *C.repotxn_push, info *C
 	s := b.session
 	return b.onCaller(ErrPermissionDenied, func() error { return s.judge(s.BeforeCommit, push, info) })
 }
+
+//export repotxnGoStart
+func repotxnGoStart(context unsafe.Pointer, status C.int32_t, headers C.repotxn_strings) {
+	b := contextValue(context).(*bridge)
+	b.streaming.Lock()
+	defer b.streaming.Unlock()
+	e := b.session.conn.(*exchange)
+	e.status, e.header = int(status), goHeader(headers)
+}
+
+//export repotxnGoCutOff
+func repotxnGoCutOff(context unsafe.Pointer) {
+	contextValue(context).(*bridge).session.conn.(*exchange).isCutOff.Store(true)
+}
+
+//export repotxnGoSend
+func repotxnGoSend(context unsafe.Pointer, forward *C.repotxn_forward, info *C.repotxn_forward_info, unreachable *C.bool) *C.repotxn_error {
+	b := contextValue(context).(*bridge)
+	return b.onCaller(ErrUnavailable, func() error {
+		err := b.session.conn.(*exchange).send(b.session.Transport, forward, info)
+		var failed *net.OpError
+		*unreachable = C.bool(errors.As(err, &failed) && failed.Op == "dial")
+		return err
+	})
+}
+
+//export repotxnGoStop
+func repotxnGoStop(context unsafe.Pointer) { contextValue(context).(func())() }
 
 //export repotxnGoRestart
 func repotxnGoRestart(context unsafe.Pointer) { close(contextValue(context).(chan struct{})) }

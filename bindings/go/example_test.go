@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"net/http"
 	"os"
+	"strings"
 
 	"repotxn"
 )
@@ -34,6 +36,48 @@ func commitFile(ctx context.Context, store *repotxn.Store, path string, content 
 		}
 		return repo.SetRef("refs/heads/main", id)
 	})
+}
+
+func grant(ctx context.Context, store *repotxn.Store, path, user string) error {
+	return store.Run(ctx, func(tx *repotxn.Tx) error {
+		repo, err := tx.Open(path)
+		if err != nil {
+			return err
+		}
+		return repo.Keys().Put("member/"+user, []byte("yes"))
+	})
+}
+
+func mount(store *repotxn.Store, checkPassword func(user, password string) error) error {
+	server, err := store.NewServer(&repotxn.ServerOptions{
+		BackupDirectory: "/var/backups/git",
+		Authenticate: func(r *http.Request) (repotxn.Client, error) {
+			user, password, _ := r.BasicAuth()
+			return repotxn.Client{Actor: user}, checkPassword(user, password)
+		},
+		Authorize: func(ctx context.Context, request repotxn.Request) error {
+			return store.View(ctx, func(tx *repotxn.Tx) error {
+				repo, err := tx.Open(request.Path)
+				if err != nil {
+					return err
+				}
+				member, err := repo.Keys().Get("member/" + request.Actor)
+				if err == nil && member == nil {
+					return repotxn.ErrPermissionDenied
+				}
+				return err
+			})
+		},
+	})
+	if err != nil {
+		return err
+	}
+	http.Handle("/", server)
+	http.Handle("/api/", server.Admin(func(r *http.Request) (repotxn.Client, error) {
+		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+		return repotxn.Client{Actor: "admin"}, checkPassword("admin", token)
+	}))
+	return nil
 }
 
 func Example() {

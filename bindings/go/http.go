@@ -6,22 +6,17 @@ import "C"
 import (
 	"compress/gzip"
 	"errors"
-	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"path"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 )
 
 const (
 	uploadPack, receivePack = "git-upload-pack", "git-receive-pack"
-	// Each node that forwards a push adds a value, so that two nodes cannot pass it on for ever.
-	hopHeader, hopsMax = "Repotxn-Forwarded", 3
 	// How much of a refused body is read, so that Git gets to see the reason.
 	discardBytesMax = 1 << 30
 )
@@ -30,15 +25,27 @@ const (
 // elsewhere. In a cluster, it forwards a push with its headers to the same URI on the owner, and
 // calls Store.CatchUp before a fetch.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	t, ok := parseTarget(w, r)
-	if !ok {
-		return
+	if t, ok := parseTarget(w, r); ok {
+		s.handle(w, r, s.options.Authenticate, t)
 	}
+}
+
+// Admin returns a handler for the JSON API of repotxnd below /api/, which the repotxn command uses.
+// Whoever authenticate accepts may read, change and delete everything; nil accepts nobody. In a
+// cluster, mount it under the same path at the URL of every node, because writes go to the owner.
+func (s *Server) Admin(authenticate func(r *http.Request) (Client, error)) http.Handler {
+	if authenticate == nil {
+		authenticate = func(*http.Request) (Client, error) { return Client{}, ErrPermissionDenied }
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.handle(w, r, authenticate, target{isAdmin: true}) })
+}
+
+func (s *Server) handle(w http.ResponseWriter, r *http.Request, authenticate func(*http.Request) (Client, error), t target) {
 	var client Client
 	var err error
-	if s.options.Authenticate != nil {
+	if authenticate != nil {
 		err = recovered(r, func() (err error) {
-			client, err = s.options.Authenticate(r)
+			client, err = authenticate(r)
 			return err
 		})
 		if err != nil {
@@ -49,14 +56,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if client.Origin == "" {
 		client.Origin = r.RemoteAddr
 	}
-	if t.command == receivePack {
-		err = s.store.OnOwner(r.Context(), func(owner string) error {
-			if owner != "" {
-				return s.forward(w, r, owner)
-			}
-			return s.respond(w, r, client, t)
-		})
-	} else if err = s.store.CatchUp(r.Context()); err == nil {
+	if t.command == uploadPack {
+		err = s.store.CatchUp(r.Context())
+	}
+	if err == nil {
 		err = s.respond(w, r, client, t)
 	}
 	if err != nil {
@@ -93,10 +96,13 @@ func parseTarget(w http.ResponseWriter, r *http.Request) (t target, ok bool) {
 
 // respond returns an error only if nothing was sent.
 func (s *Server) respond(w http.ResponseWriter, r *http.Request, client Client, t target) (err error) {
-	e := exchange{w: w, raw: r.Body, body: r.Body, contentType: "application/x-" + t.command + "-result"}
+	contentType := "application/x-" + t.command + "-result"
 	if t.transport == C.REPOTXN_HTTP_GET {
-		e.contentType = "application/x-" + t.command + "-advertisement"
+		contentType = "application/x-" + t.command + "-advertisement"
 	}
+	e := exchange{w: w, r: r, body: r.Body, status: http.StatusOK,
+		header: http.Header{"Content-Type": {contentType}, "Cache-Control": {"no-cache"}}}
+	defer e.lasting.free()
 	switch strings.ToLower(r.Header.Get("Content-Encoding")) {
 	case "", "identity":
 	case "gzip", "x-gzip":
@@ -110,8 +116,17 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, client Client, 
 		_, err := s.serve(r.Context(), &e, client, t)
 		return err
 	})
+	if err == nil && e.isCutOff.Load() {
+		err = &Error{Code: ErrUnavailable, Message: "the response broke off; the outcome is not known"}
+	} else if err == nil && !e.hasBegun {
+		// The session has refused to write the response.
+		err = contextError(r.Context())
+	}
 	if err != nil && !e.hasBegun {
 		return err
+	}
+	if e.isCutOff.Load() && r.Context().Value(http.ServerContextKey) != nil {
+		panic(http.ErrAbortHandler)
 	}
 	e.begin()
 	return nil
@@ -144,15 +159,42 @@ func badBody(err error) error {
 	return &Error{Code: ErrInvalidArgument, Message: "cannot read the request: " + err.Error()}
 }
 
-// An exchange is the bodies of a request and its response.
+// An exchange is a request and its response.
 type exchange struct {
-	w           http.ResponseWriter
-	raw, body   io.Reader
-	contentType string
-	hasBegun    bool
+	w       http.ResponseWriter
+	r       *http.Request
+	body    io.Reader // Decompressed.
+	lasting arena
+
+	// The head of the response, which is sent with its first bytes.
+	status   int
+	header   http.Header
+	hasBegun bool
+	isCutOff atomic.Bool
+}
+
+// target restores the slash that a stripped prefix may have ended with.
+func (e *exchange) target() string { return "/" + strings.TrimPrefix(e.r.URL.RequestURI(), "/") }
+
+func (e *exchange) c(a *arena) *C.repotxn_http {
+	c := (*C.repotxn_http)(a.alloc(C.sizeof_repotxn_http))
+	*c = C.repotxn_http{
+		size:     C.sizeof_repotxn_http,
+		method:   a.text(e.r.Method),
+		target:   a.text(e.target()),
+		headers:  a.header(e.r.Header, "Host", e.r.Host),
+		has_body: e.r.ContentLength != 0,
+		start:    (*[0]byte)(C.repotxnGoStart),
+		cut_off:  (*[0]byte)(C.repotxnGoCutOff),
+		send:     C.repotxn_send_fn(C.repotxnGoSend),
+	}
+	return c
 }
 
 func (e *exchange) Read(p []byte) (int, error) {
+	if e.body == nil {
+		return 0, io.EOF
+	}
 	n, err := e.body.Read(p)
 	if err != nil && err != io.EOF {
 		err = badBody(err)
@@ -167,11 +209,13 @@ func (e *exchange) begin() {
 	e.hasBegun = true
 	// The library has read all that it wants. Git reads no reply before it has sent the rest, and
 	// net/http would close the connection instead of reading that. An error recurs in the write.
-	if e.raw != nil {
-		_, _ = io.CopyN(io.Discard, e.raw, discardBytesMax)
+	if e.r.Body != nil {
+		_, _ = io.CopyN(io.Discard, e.r.Body, discardBytesMax)
 	}
-	e.w.Header().Set("Content-Type", e.contentType)
-	e.w.Header().Set("Cache-Control", "no-cache")
+	for name, values := range e.header {
+		e.w.Header()[name] = values
+	}
+	e.w.WriteHeader(e.status)
 }
 
 func (e *exchange) Write(p []byte) (int, error) {
@@ -181,39 +225,6 @@ func (e *exchange) Write(p []byte) (int, error) {
 		flusher.Flush()
 	}
 	return n, err
-}
-
-// forward returns an error only if the client has been sent nothing.
-func (s *Server) forward(w http.ResponseWriter, r *http.Request, owner string) error {
-	base, err := url.Parse(owner)
-	if err != nil || len(r.Header.Values(hopHeader)) >= hopsMax {
-		return fmt.Errorf("%w: cannot find the owner of the cluster", ErrUnavailable)
-	}
-	proxy := httputil.ReverseProxy{
-		Transport:     s.options.Transport,
-		FlushInterval: -1,
-		ErrorHandler:  func(_ http.ResponseWriter, _ *http.Request, failure error) { err = failure },
-		Director: func(out *http.Request) {
-			// Unlike the URL, this still has a prefix that was stripped.
-			if original, err := url.ParseRequestURI(r.RequestURI); err == nil {
-				out.URL = original
-			}
-			out.URL.Scheme, out.URL.Host = base.Scheme, base.Host
-			out.Header.Add(hopHeader, "1")
-		},
-	}
-	// The proxy closes the body, which the next attempt needs.
-	attempt := r.Clone(r.Context())
-	attempt.Body = io.NopCloser(r.Body)
-	proxy.ServeHTTP(w, attempt)
-	var failed *net.OpError
-	if errors.As(err, &failed) && failed.Op == "dial" {
-		return ErrUnreachable
-	}
-	if err != nil {
-		return fmt.Errorf("%w: the owner did not answer, and may have taken the push", ErrUnavailable)
-	}
-	return nil
 }
 
 // HTTPStatus returns the HTTP status that fits an error of this package, and 500 for any other.

@@ -10,7 +10,7 @@
 //
 // Callbacks run on the calling goroutine, and readers and writers on others while the call lasts.
 // If either panics or calls runtime.Goexit, the operation fails and the same goes on in the caller.
-// Only ServeHTTP recovers a panic: it logs it and tells the client of an internal error.
+// Only the HTTP handlers recover a panic: they log it and tell the client of an internal error.
 package repotxn
 
 // #cgo pkg-config: repotxn-c

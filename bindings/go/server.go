@@ -37,11 +37,12 @@ type ServerOptions struct {
 	// must be atomic with them.
 	BeforeCommit func(ctx context.Context, push *Push) error
 
-	CreateOnPush   bool
-	CreateFormat   ObjectFormat
-	MaxPackBytes   int64             // 4 GiB.
-	HooksDirectory string            // An absolute directory of hooks for every repository.
-	Transport      http.RoundTripper // Forwards pushes to the owner of a cluster.
+	CreateOnPush    bool
+	CreateFormat    ObjectFormat
+	MaxPackBytes    int64             // 4 GiB.
+	HooksDirectory  string            // An absolute directory of hooks for every repository.
+	Transport       http.RoundTripper // Forwards requests to other nodes of a cluster.
+	BackupDirectory string            // An absolute directory for the backups that Admin makes.
 }
 
 // A Server serves pushes and fetches. A push is one transaction, and is durable before the client
@@ -65,11 +66,12 @@ func (s *Store) NewServer(options *ServerOptions) (*Server, error) {
 	var handle *C.repotxn_server
 	err := s.call(context.Background(), func(a *arena) *C.repotxn_error {
 		how := C.repotxn_server_options{
-			size:            C.sizeof_repotxn_server_options,
-			create_on_push:  C.bool(o.CreateOnPush),
-			create_format:   C.int32_t(o.CreateFormat),
-			pack_bytes_max:  C.int64_t(o.MaxPackBytes),
-			hooks_directory: a.text(o.HooksDirectory),
+			size:             C.sizeof_repotxn_server_options,
+			create_on_push:   C.bool(o.CreateOnPush),
+			create_format:    C.int32_t(o.CreateFormat),
+			pack_bytes_max:   C.int64_t(o.MaxPackBytes),
+			hooks_directory:  a.text(o.HooksDirectory),
+			backup_directory: a.text(o.BackupDirectory),
 		}
 		if o.Authorize != nil {
 			how.authorize = C.repotxn_authorize_fn(C.repotxnGoAuthorize)
@@ -102,7 +104,7 @@ func (s *Server) Close() {
 // not an error, and a push can commit although its report cannot be sent, so check both results.
 // The context ends the session and its hooks, but not a blocked read or write; close conn for that.
 func (s *Server) ServeSSH(ctx context.Context, conn io.ReadWriter, client Client, command, gitProtocol string) (Served, error) {
-	return s.serve(ctx, conn, client, target{C.REPOTXN_SSH, command, "", gitProtocol})
+	return s.serve(ctx, conn, client, target{transport: C.REPOTXN_SSH, command: command, gitProtocol: gitProtocol})
 }
 
 // ServeConn is ServeSSH for a git:// connection.
@@ -114,6 +116,7 @@ func (s *Server) ServeConn(ctx context.Context, conn io.ReadWriter, client Clien
 type target struct {
 	transport                  C.int32_t
 	command, path, gitProtocol string
+	isAdmin                    bool
 }
 
 // A session is one request. Its stream fails once the context has ended.
@@ -156,7 +159,13 @@ func (s *Server) serve(ctx context.Context, conn io.ReadWriter, client Client, t
 			read:         C.repotxn_read_fn(C.repotxnGoRead),
 			write:        C.repotxn_write_fn(C.repotxnGoWrite),
 			context:      a.context(b),
-			cancel: a.cancel(ctx),
+			cancel:       a.cancel(ctx),
+		}
+		if e, isHTTP := conn.(*exchange); isHTTP {
+			request.http = e.c(a)
+		}
+		if t.isAdmin {
+			return b.call(func() *C.repotxn_error { return C.repotxn_serve_admin(s.c, &request) })
 		}
 		return b.call(func() *C.repotxn_error { return C.repotxn_serve(s.c, &request, &served) })
 	})

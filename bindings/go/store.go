@@ -43,9 +43,9 @@ type Options struct {
 // A Store is a directory of repositories with one log. Only one process can have it open.
 type Store struct {
 	guard
-	c        *C.repotxn_store
-	restart  chan struct{}
-	servers  sync.Map     // Its keys are the open servers.
+	c          *C.repotxn_store
+	restart    chan struct{}
+	servers    sync.Map      // Its keys are the open servers.
 	runThreads chan struct{} // Has an element for each call of repotxn_run.
 }
 

@@ -47,6 +47,23 @@ absl::Status CheckNotFromWebPage(const HttpRequest& request, const Route& route)
   return absl::OkStatus();
 }
 
+absl::Status CheckCaller(const Caller& caller, const Route& route) {
+  if (caller.right < route.needs) {
+    return caller.right == Right::kNone
+               ? absl::UnauthenticatedError("authentication required: expected a valid token")
+               : absl::PermissionDeniedError("the token does not allow this operation");
+  }
+  if (route.is_store_wide) return caller.prefix.CheckWholeStore();
+  if (!route.is_git()) return absl::OkStatus();
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  if (path.ok()) return caller.prefix.Check(path->text());
+  // No prefix covers a malformed path. For the whole store, the handler reports it.
+  return caller.prefix.is_whole_store() ? absl::OkStatus()
+                                        : absl::PermissionDeniedError(path.status().message());
+}
+
+}  // namespace
+
 // A browser that has logged in to the status page adds the Basic credentials to every request for
 // this server, whichever site made it. Git routes need a Content-Type that other sites cannot send.
 absl::Status CheckNotCrossSite(const HttpRequest& request, const Route& route) {
@@ -72,23 +89,6 @@ absl::Status CheckNotCrossSite(const HttpRequest& request, const Route& route) {
   return absl::PermissionDeniedError(
       "Basic credentials are not accepted from another site; send Authorization: Bearer");
 }
-
-absl::Status CheckCaller(const Caller& caller, const Route& route) {
-  if (caller.right < route.needs) {
-    return caller.right == Right::kNone
-               ? absl::UnauthenticatedError("authentication required: expected a valid token")
-               : absl::PermissionDeniedError("the token does not allow this operation");
-  }
-  if (route.is_store_wide) return caller.prefix.CheckWholeStore();
-  if (!route.is_git()) return absl::OkStatus();
-  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
-  if (path.ok()) return caller.prefix.Check(path->text());
-  // No prefix covers a malformed path. For the whole store, the handler reports it.
-  return caller.prefix.is_whole_store() ? absl::OkStatus()
-                                        : absl::PermissionDeniedError(path.status().message());
-}
-
-}  // namespace
 
 absl::StatusOr<std::unique_ptr<Authorizer>> Authorizer::Open(const std::string& token_file) {
   std::unique_ptr<Authorizer> authorizer(new Authorizer());

@@ -49,6 +49,9 @@ class Authorizer {
   std::shared_ptr<const AccessList> tokens_ ABSL_GUARDED_BY(mutex_);
 };
 
+// Returns kPermissionDenied if another site makes a browser call the API with Basic credentials.
+absl::Status CheckNotCrossSite(const HttpRequest& request, const Route& route);
+
 // Replies with 401 or 403 to a request whose Authorization::status is not OK.
 void ReplyDenied(const absl::Status& status, ResponseWriter& out);
 

@@ -25,8 +25,8 @@ namespace repotxn::daemon {
 
 // What a server gives its role. The authorizer outlives the role.
 struct ClusterHost {
-  const Authorizer* authorizer = nullptr;
-  http::TlsContext::Shared server_tls;  // Null for plain HTTP.
+  const Authorizer* authorizer = nullptr;  // Null for a host of the C interface.
+  http::TlsContext::Shared server_tls;     // Null for plain HTTP.
   // The authorities to trust when a node has an https URL, or null for the system's.
   http::TlsContext::Shared client_tls;
   // These two are those of cluster::Node::Open().
@@ -50,6 +50,8 @@ class ClusterRole {
   virtual bool is_handing_over() const = 0;
   // Whether another node has sent the request.
   virtual bool IsForwarded(const HttpRequest& request) = 0;
+  // Sets the origin and the hops of a hosted request, if another node has sent it.
+  virtual void AcceptHosted(HttpRequest* request) = 0;
   // Learns of fetches that broke off.
   virtual void NoteFinished(const FinishedRequest& finished) = 0;
 

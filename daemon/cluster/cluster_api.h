@@ -38,6 +38,7 @@ class ClusterApi {
   ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls = nullptr);
 
   Forwarder* forwarder() { return &forwarder_; }
+  cluster::WriteRouter* router() { return &router_; }
 
   // The rows live until the process exits.
   static const std::vector<ClusterRoute>& Routes();

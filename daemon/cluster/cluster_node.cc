@@ -28,8 +28,10 @@ class ClusterNode final : public ClusterRole {
         tunnel_(node_->link(), cluster::Node::kEmbedderCallsMax,
                 ForwardProbeTimeout(node_->options().lease)),
         reads_(node_.get(), api_.forwarder(), options.local_reads) {
-    DeclareTokens();
+    if (authorizer_ != nullptr) DeclareTokens();
   }
+
+  ClusterApi* api() { return &api_; }
 
   txn::Store* store() override { return node_->store(); }
   std::string name() const override { return node_->options().self.text(); }
@@ -39,6 +41,7 @@ class ClusterNode final : public ClusterRole {
   bool IsForwarded(const HttpRequest& request) override {
     return api_.forwarder()->IsForwarded(request);
   }
+  void AcceptHosted(HttpRequest* request) override { api_.forwarder()->AcceptHosted(request); }
   void NoteFinished(const FinishedRequest& finished) override { reads_.NoteFinished(finished); }
 
   absl::Span<const ClusterRoute> routes() const override { return ClusterApi::Routes(); }
@@ -156,6 +159,14 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions
       std::unique_ptr<cluster::Node> node,
       cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), host.restart));
   return std::make_unique<ClusterNode>(std::move(node), options, host);
+}
+
+HostedNode HostNode(std::unique_ptr<cluster::Node> node) {
+  cluster::Node* const kept = node.get();
+  auto role = std::make_unique<ClusterNode>(std::move(node), ServerOptions(), ClusterHost());
+  ClusterApi* const api = role->api();
+  api->forwarder()->ServeHost();
+  return {std::move(role), kept, api->router()};
 }
 
 admin::Json CheckClusterFile(const std::string& path) {

@@ -6,6 +6,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "cluster/node.h"
+#include "cluster/write_router.h"
 #include "daemon/base/cluster_role.h"
 #include "daemon/options/server_options.h"
 
@@ -17,6 +19,14 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions
                                                              const std::string& root,
                                                              const txn::StoreOptions& store_options,
                                                              const ClusterHost& host);
+
+// The node of a host of the C interface. The pointers live as long as the role.
+struct HostedNode {
+  std::unique_ptr<ClusterRole> role;
+  cluster::Node* node;
+  cluster::WriteRouter* router;
+};
+HostedNode HostNode(std::unique_ptr<cluster::Node> node);
 
 // The findings of `repotxn cluster check`: [{"subject", "result", "detail"}].
 admin::Json CheckClusterFile(const std::string& path);

@@ -11,13 +11,16 @@
 #include "daemon/base/routing.h"
 #include "daemon/cluster/tunnel.h"
 #include "daemon/cluster/url_forwarding.h"
+#include "storage/base/check.h"
 #include "storage/clock.h"
 #include "storage/log.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {
 
 constexpr absl::Duration kWatchPeriod = absl::Milliseconds(100);
+constexpr absl::Duration kHostProbePeriod = absl::Milliseconds(200);
 // Several heartbeats of the tunnel.
 constexpr absl::Duration kFormerOwnerSilenceMin = absl::Seconds(1);
 // Added to the lease: by then a silent owner has been replaced, if that is possible.
@@ -40,7 +43,7 @@ absl::Duration ForwardProbeTimeout(absl::Duration lease) {
 }
 
 struct Forwarder::Call {
-  enum class Phase : uint8_t { kProbe, kTunnel, kUrl };
+  enum class Phase : uint8_t { kProbe, kHeartbeats, kOldNode };
 
   TunnelCall tunnel;
   wal::NodeName node = {};
@@ -53,6 +56,7 @@ struct Forwarder::Call {
   bool may_have_sent = false;
   // Of the watcher: when it first saw another owner.
   absl::Duration replaced_at = absl::InfiniteDuration();
+  std::string host_key = {};  // Of the host that was probed last.
 };
 
 Forwarder::Forwarder(cluster::Node* node, absl::Duration write_timeout,
@@ -79,14 +83,16 @@ void Forwarder::Watch() {
         call->replaced_at = std::min(call->replaced_at, now);
         const Call::Phase phase = call->phase.load();
         if ((phase == Call::Phase::kProbe && now - call->replaced_at >= kWatchPeriod) ||
-            (phase == Call::Phase::kTunnel &&
+            (phase == Call::Phase::kHeartbeats &&
              call->tunnel.silence() > std::max(kFormerOwnerSilenceMin, lease / 2)) ||
-            (phase == Call::Phase::kUrl && now - call->replaced_at > lease)) {
+            (phase == Call::Phase::kOldNode && now - call->replaced_at > lease)) {
           call->tunnel.Cancel();
         }
       }
     }
     node_->AwaitOtherOwner(owner, kWatchPeriod);
+    // A node that has stopped does not wait, and a host may keep it for long.
+    if (node_->owner() == owner) watcher_.Sleep(now + kWatchPeriod - storage::MonotonicNow());
   }
 }
 
@@ -106,8 +112,20 @@ void Forwarder::ProbeMembers() {
   }
 }
 
+void Forwarder::ServeHost() {
+  hosts_.emplace(node_->link(), ForwardProbeTimeout(node_->options().lease));
+}
+
+absl::Status Forwarder::Reach(Call& call, const wal::NodeName& node, const wal::NodeName& onward,
+                              absl::Duration timeout) {
+  if (!hosts_) return call.tunnel.Probe(node, onward, timeout);
+  REPOTXN_ASSIGN_OR_RETURN(call.host_key,
+                           hosts_->Probe(node, onward, timeout, call.tunnel.cancellation()));
+  return absl::OkStatus();
+}
+
 absl::Status Forwarder::Probe(Call& call, const wal::NodeName& node) {
-  absl::Status status = call.tunnel.Probe(node, {}, ForwardProbeTimeout(node_->options().lease));
+  absl::Status status = Reach(call, node, {}, ForwardProbeTimeout(node_->options().lease));
   const storage::MutexLock lock(&mutex_);
   if (absl::IsUnimplemented(status)) old_nodes_.emplace(node.text());
   if (status.ok()) old_nodes_.erase(std::string(node.text()));
@@ -171,35 +189,61 @@ absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const Http
 absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const BodyReader& body) {
   const absl::Duration lease = node_->options().lease;
   const absl::Status probed = Probe(call, call.node);
-  if (absl::IsUnimplemented(probed)) {
-    if (request.is_delegated) return absl::FailedPreconditionError("the node's version is too old");
-    call.phase.store(Call::Phase::kUrl);
-    const UrlTarget target = {
-        node_->members()->AddressesOf(call.node).value_or(cluster::NodeAddresses()).url,
-        write_timeout_, tls_};
-    const ForwardOutcome outcome =
-        ForwardToUrl(target, request, body, *call.out, call.tunnel.cancellation());
-    call.may_have_sent = outcome.may_have_sent;
-    return outcome.status;
+  const bool is_old = absl::IsUnimplemented(probed);
+  if (is_old && request.is_delegated)
+    return absl::FailedPreconditionError("the node's version is too old");
+  if (is_old && !hosts_) {
+    call.phase.store(Call::Phase::kOldNode);
+    return SendToUrl(call, call.node, request, body);
   }
-  wal::NodeName next = probed.ok() ? call.node : wal::NodeName();
+  wal::NodeName next = probed.ok() || is_old ? call.node : wal::NodeName();
   if (next.IsNone() && call.is_to_owner && request.hops == 1) {
     for (const wal::NodeName& member : node_->reads()->Peers()) {
       if (member == call.node ||
-          !call.tunnel.Probe(member, call.node, 2 * ForwardProbeTimeout(lease)).ok())
+          !Reach(call, member, call.node, 2 * ForwardProbeTimeout(lease)).ok())
         continue;
       next = member;
       break;
     }
   }
   if (next.IsNone()) return probed;
-  call.phase.store(Call::Phase::kTunnel);
+  call.phase.store(Call::Phase::kHeartbeats);
   if (call.tunnel.cancellation().stop_requested())
     return absl::UnavailableError("ownership has just changed");
+  if (hosts_) return SendToHost(call, next, request, body);
   call.may_have_sent = true;
   return call.tunnel.Send(next, request, body, *call.out,
                           std::min(lease, cluster::kDefaultLease) + kSilenceBeyondLease,
                           call.start_by);
+}
+
+absl::Status Forwarder::SendToUrl(Call& call, const wal::NodeName& node, const HttpRequest& request,
+                                  const BodyReader& body) {
+  const UrlTarget target = {
+      node_->members()->AddressesOf(node).value_or(cluster::NodeAddresses()).url, write_timeout_,
+      tls_};
+  const ForwardOutcome outcome =
+      ForwardToUrl(target, request, body, *call.out, call.tunnel.cancellation());
+  call.may_have_sent = outcome.may_have_sent;
+  return outcome.status;
+}
+
+absl::Status Forwarder::SendToHost(Call& call, const wal::NodeName& node, HttpRequest request,
+                                   const BodyReader& body) {
+  REPOTXN_DCHECK(request.hosted != nullptr);
+  HostLink::Sign(call.host_key, &request);
+  call.tunnel.NoteAnswer();
+  const absl::Duration lease = node_->options().lease;
+  storage::Worker prober;
+  prober.Start([&] {
+    while (prober.Sleep(kHostProbePeriod)) {
+      const absl::Status probed = Reach(call, node, {}, ForwardProbeTimeout(lease));
+      if (probed.ok() || absl::IsUnimplemented(probed)) call.tunnel.NoteAnswer();
+      if (call.tunnel.silence() > lease + kSilenceBeyondLease) call.tunnel.Cancel();
+    }
+  });
+  const auto end_probe = absl::MakeCleanup([&call] { call.tunnel.Cancel(); });
+  return SendToUrl(call, node, request, body);
 }
 
 }  // namespace repotxn::daemon

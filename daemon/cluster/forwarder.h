@@ -2,13 +2,14 @@
 //
 // Requests are forwarded and not redirected, because Git follows no redirect after the first
 // request of a push. They go through the tunnel (daemon/cluster/tunnel.h), or to the `url` of a node that
-// is too old to have one. A probe comes first, so that the body stays unread until the node is
-// known to answer.
+// is too old to have one or is a host (daemon/cluster/host_link.h). A probe comes first, so that
+// the body stays unread until the node is known to answer.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_FORWARDER_H_
 #define REPOTXN_DAEMON_FORWARDER_H_
 
+#include <optional>
 #include <set>
 #include <string>
 
@@ -16,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "daemon/cluster/host_link.h"
 #include "daemon/http/http_message.h"
 #include "http/tls_context.h"
 #include "storage/base/sync.h"
@@ -53,6 +55,11 @@ class Forwarder {
   // Finds out which members are old.
   void ProbeMembers();
 
+  // Makes it the forwarder of a host, all of whose requests are hosted. Call it before any request.
+  void ServeHost();
+  // As HostLink::Accept(). Requires ServeHost().
+  void AcceptHosted(HttpRequest* request) const { hosts_->Accept(request); }
+
  private:
   struct Call;
 
@@ -61,6 +68,14 @@ class Forwarder {
       ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Transmit(Call& call, const HttpRequest& request, const BodyReader& body);
   absl::Status Probe(Call& call, const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Probes through the tunnel, or as a host.
+  absl::Status Reach(Call& call, const wal::NodeName& node, const wal::NodeName& onward,
+                     absl::Duration timeout);
+  absl::Status SendToUrl(Call& call, const wal::NodeName& node, const HttpRequest& request,
+                         const BodyReader& body);
+  // Probes take the place of the tunnel's heartbeats.
+  absl::Status SendToHost(Call& call, const wal::NodeName& node, HttpRequest request,
+                          const BodyReader& body);
   // The request as the next node is to get it.
   HttpRequest NextHop(const HttpRequest& request);
   // Cancels calls whose client has left, or whose node is silent and no longer the owner.
@@ -69,6 +84,7 @@ class Forwarder {
   cluster::Node* const node_;
   const absl::Duration write_timeout_;
   const http::TlsContext::Shared tls_;
+  std::optional<HostLink> hosts_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::set<Call*> calls_ ABSL_GUARDED_BY(mutex_);

@@ -74,6 +74,8 @@ class TunnelCall {
   storage::CancellationToken cancellation() const { return cancellation_.get_token(); }
   // For how long Send() has been waiting for the node; zero while it waits for the client.
   absl::Duration silence() const;
+  // Begins a new silence, for a request that takes another way than Send(). Thread-safe.
+  void NoteAnswer() { SetWaitsForNode(true); }
 
  private:
   void SetWaitsForNode(bool waits);

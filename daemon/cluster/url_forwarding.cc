@@ -2,13 +2,14 @@
 
 #include <algorithm>
 #include <array>
-#include <map>
 #include <stop_token>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "daemon/base/hosted_request.h"
+#include "daemon/base/routing.h"
 #include "http/client.h"
 
 namespace repotxn::daemon {
@@ -17,10 +18,11 @@ namespace {
 constexpr absl::Duration kUrlConnectTimeout = absl::Seconds(1);
 
 // The headers that do not describe one connection or the framing of the body on it.
-HeaderList EndToEndHeaders(const std::map<std::string, std::string>& headers) {
-  constexpr std::array<absl::string_view, 9> kHopByHop = {
-      "connection", "content-length",    "expect", "host", "keep-alive", "te",
-      "trailer",    "transfer-encoding", "upgrade"};
+HeaderList EndToEndHeaders(const auto& headers) {
+  constexpr std::array<absl::string_view, 11> kHopByHop = {
+      "connection", "content-length",      "expect",           "host",
+      "keep-alive", "proxy-authorization", "proxy-connection", "te",
+      "trailer",    "transfer-encoding",   "upgrade"};
   HeaderList passed;
   for (const auto& [name, value] : headers) {
     if (std::find(kHopByHop.begin(), kHopByHop.end(), name) != kHopByHop.end()) continue;
@@ -35,11 +37,9 @@ HeaderList EndToEndHeaders(const std::map<std::string, std::string>& headers) {
   return passed;
 }
 
-}  // namespace
-
-ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
-                            const BodyReader& body, ResponseWriter& out,
-                            const storage::CancellationToken& cancellation) {
+ForwardOutcome SendWithOwnClient(const UrlTarget& target, const HttpRequest& request,
+                                 const BodyReader& body, ResponseWriter& out,
+                                 const storage::CancellationToken& cancellation) {
   absl::StatusOr<http::Url> url = http::ParseUrl(target.url);
   if (!url.ok()) return {absl::FailedPreconditionError("the node has no valid url")};
   http::Client client(*std::move(url), {.connect_timeout = kUrlConnectTimeout,
@@ -52,14 +52,7 @@ ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
                               .target = request.raw_target,
                               .headers = EndToEndHeaders(request.headers),
                               .deadline = request.deadline};
-  absl::Status body_error;
-  if (request.has_body) {
-    sent.body_source = [&](absl::Span<char> buffer) {
-      absl::StatusOr<size_t> size = body(buffer);
-      body_error = size.status();
-      return size;
-    };
-  }
+  if (request.has_body) sent.body_source = body;
   sent.response_sink = [&](const http::Head& head, absl::string_view bytes) {
     if (!out.is_started()) {
       HeaderList headers = EndToEndHeaders(head.headers);
@@ -71,16 +64,60 @@ ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
     return out.Write(bytes);
   };
   const absl::Status status = client.Send(sent).status();
-  if (!body_error.ok()) {
-    out.Reply(absl::IsResourceExhausted(body_error) ? 413 : 400, "text/plain",
-              absl::StrCat(body_error.message(), "\n"));
-    return {absl::OkStatus()};
-  }
   if (absl::StrContains(status.message(), "certificate verify failed")) {
     return {absl::UnavailableError(
         absl::StrCat(status.message(), " (check the forwarding node's --tls-ca)"))};
   }
   return {status, client.may_have_sent()};
+}
+
+ForwardOutcome SendWithHostsClient(const std::string& url, const HttpRequest& request,
+                                   const BodyReader& body, ResponseWriter& out,
+                                   const storage::CancellationToken& cancellation) {
+  absl::Status unmounted;
+  const auto start = [&](int status, const HeaderList& headers) {
+    // The API itself reports what is missing in JSON.
+    const HeaderList::value_type json("content-type", "application/json");
+    if (status == 404 && request.route != nullptr && request.route->kind == RequestKind::kRest &&
+        std::ranges::count(headers, json) == 0) {
+      unmounted = absl::FailedPreconditionError(
+          absl::StrCat("expected the admin API under the same path at ", url));
+    } else {
+      out.Start(status, "", EndToEndHeaders(headers));
+    }
+    return unmounted;
+  };
+  bool is_unreachable = false;
+  const absl::Status sent = request.hosted->send(
+      {url, request.method, request.raw_target, EndToEndHeaders(request.headers),
+       request.has_body ? body : BodyReader(), start,
+       [&out](absl::string_view bytes) { return out.Write(bytes); }, cancellation},
+      &is_unreachable);
+  if (!unmounted.ok()) return {unmounted};
+  return {sent.ok() ? sent : absl::UnavailableError(sent.message()), !is_unreachable};
+}
+
+}  // namespace
+
+ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
+                            const BodyReader& body, ResponseWriter& out,
+                            const storage::CancellationToken& cancellation) {
+  absl::Status body_error;
+  const BodyReader watched = [&](absl::Span<char> buffer) {
+    absl::StatusOr<size_t> size = body(buffer);
+    body_error = size.status();
+    return size;
+  };
+  ForwardOutcome outcome =
+      request.hosted != nullptr
+          ? SendWithHostsClient(target.url, request, watched, out, cancellation)
+          : SendWithOwnClient(target, request, watched, out, cancellation);
+  if (!body_error.ok() && !out.is_started()) {
+    out.Reply(absl::IsResourceExhausted(body_error) ? 413 : 400, "text/plain",
+              absl::StrCat(body_error.message(), "\n"));
+    return {absl::OkStatus()};
+  }
+  return outcome;
 }
 
 void ReportUnknownOutcome(ResponseWriter& out) {

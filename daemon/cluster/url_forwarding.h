@@ -1,4 +1,4 @@
-// Forwards a request to the `url` of a node whose version has no tunnel (daemon/cluster/tunnel.h).
+// Forwards a request to the `url` of a node that has no tunnel (daemon/cluster/tunnel.h).
 #ifndef REPOTXN_DAEMON_URL_FORWARDING_H_
 #define REPOTXN_DAEMON_URL_FORWARDING_H_
 
@@ -31,7 +31,8 @@ struct ForwardOutcome {
   bool may_have_sent = false;
 };
 
-// Streams the request to the node, and its response to `out`. Thread-safe.
+// Streams the request to the node, and its response to `out`. A hosted request goes through the
+// client of its host. Thread-safe.
 ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
                             const BodyReader& body, ResponseWriter& out,
                             const storage::CancellationToken& cancellation);

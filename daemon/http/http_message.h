@@ -27,6 +27,7 @@ class TrackedTransaction;
 
 namespace repotxn::daemon {
 
+struct HostedRequest;
 struct Route;
 
 struct HttpRequest {
@@ -46,6 +47,8 @@ struct HttpRequest {
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
   // What Admission::route was when its head arrived. Null for a request that was never admitted.
   std::shared_ptr<const Route> route = {};
+  // Null unless it has arrived at the HTTP server of a host of the C interface.
+  const HostedRequest* hosted = nullptr;
 
   // Empty when absent. `name` in lower case.
   absl::string_view Header(absl::string_view name) const;

@@ -47,7 +47,36 @@ protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view acto
           .chooses_object_format = ChoosesObjectFormat(request.Header("user-agent"))};
 }
 
+void NotePushFailure(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
+                     const absl::Status& failure, int64_t bytes) {
+  // Another owner would have the same bucket.
+  if (failure.ok() || cluster == nullptr || txn::IsEvicted(failure)) return;
+  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which
+  // it is.
+  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) ||
+      absl::IsFailedPrecondition(failure))
+    store->SuspectDamage(path);
+  cluster->NoteWriteFailure(failure, bytes);
+}
+
 }  // namespace
+
+protocol::Result WatchPush(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
+                           const BodyReader& body,
+                           absl::FunctionRef<protocol::Result(const BodyReader&)> serve) {
+  int64_t bytes = 0;
+  bool is_body_broken = false;
+  const BodyReader counted = [&](absl::Span<char> buffer) {
+    absl::StatusOr<size_t> size = body(buffer);
+    bytes += static_cast<int64_t>(size.value_or(0));
+    is_body_broken = !size.ok();
+    return size;
+  };
+  protocol::Result result = serve(counted);
+  if (!is_body_broken && !result.committed())
+    NotePushFailure(store, cluster, path, result.status, bytes);
+  return result;
+}
 
 void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path,
                           const HttpRequest& request, ResponseWriter& out) {
@@ -56,7 +85,7 @@ void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path,
                                  : "application/x-git-receive-pack-advertisement");
   const protocol::Result result =
       server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, "", request), stream);
-  if (!is_upload) NoteFailure(path, result.status, 0);
+  if (!is_upload) NotePushFailure(store_, cluster_, path, result.status, 0);
   stream.Finish(result);
 }
 
@@ -76,30 +105,12 @@ void GitRoutes::Push(const txn::RepositoryPath& path, absl::string_view actor,
     return out.Reply(415, "text/plain",
                      "invalid Content-Type: expected application/x-git-receive-pack-request\n");
   }
-  int64_t bytes = 0;
-  bool is_body_broken = false;
-  const BodyReader counted = [&](absl::Span<char> buffer) {
-    absl::StatusOr<size_t> size = body(buffer);
-    bytes += static_cast<int64_t>(size.value_or(0));
-    is_body_broken = !size.ok();
-    return size;
-  };
-  HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
-  const protocol::Result result = server_.ServeStateless(PushOf(path, actor, request), stream);
-  if (!is_body_broken && !result.committed()) NoteFailure(path, result.status, bytes);
-  stream.Finish(result);
-}
-
-void GitRoutes::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure,
-                            int64_t bytes) {
-  // Another owner would have the same bucket.
-  if (failure.ok() || cluster_ == nullptr || txn::IsEvicted(failure)) return;
-  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which
-  // it is.
-  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) ||
-      absl::IsFailedPrecondition(failure))
-    store_->SuspectDamage(path);
-  cluster_->NoteWriteFailure(failure, bytes);
+  WatchPush(store_, cluster_, path, body, [&](const BodyReader& counted) {
+    HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
+    protocol::Result result = server_.ServeStateless(PushOf(path, actor, request), stream);
+    stream.Finish(result);
+    return result;
+  });
 }
 
 }  // namespace repotxn::daemon

@@ -10,10 +10,15 @@
 
 namespace repotxn::daemon {
 
+// Has `serve` take the push in `body`. Unless `cluster` is null, it is told of a failure, and one
+// that damage may have caused also starts a scrub.
+protocol::Result WatchPush(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
+                           const BodyReader& body,
+                           absl::FunctionRef<protocol::Result(const BodyReader&)> serve);
+
 class GitRoutes {
  public:
-  // The pointers must outlive it. `cluster` is null outside a cluster. In one, it is told of each
-  // failed push, and a failure that damage may have caused also starts a scrub.
+  // The pointers must outlive it. `cluster` is null outside a cluster.
   GitRoutes(txn::Store* store, const protocol::ServerOptions& options, ClusterRole* cluster)
       : store_(store), cluster_(cluster), server_(store, options) {}
 
@@ -33,8 +38,6 @@ class GitRoutes {
   void Shutdown() { server_.Shutdown(); }
 
  private:
-  void NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure, int64_t bytes);
-
   txn::Store* const store_;
   ClusterRole* const cluster_;
   protocol::Server server_;

@@ -10,13 +10,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "daemon/base/error_reply.h"
-#include "daemon/http/read_ahead.h"
 #include "daemon/routes/status_page.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
-#include "storage/status_macros.h"
 #include "txn/activity.h"
-#include "txn/format/layout.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -65,23 +62,6 @@ protocol::ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
   return receive;
 }
 
-admin::BackupHost BackupHostOf(const ServerOptions& options, ClusterRole* cluster) {
-  admin::BackupHost host;
-  if (options.backup_directory.empty()) return host;
-  // Server::Start() has refused a directory inside the store.
-  host.paths = admin::BackupPaths::Below(options.backup_directory, options.store)
-                   .value_or(admin::BackupPaths());
-  host.scratch_directory = absl::StrCat(options.store, "/", txn::layout::Staging().text());
-  if (cluster != nullptr) host.catch_up = [cluster] { return cluster->CatchUp(); };
-  return host;
-}
-
-std::string RepositoryPathOf(const Route& route) {
-  if (!route.is_git()) return route.repository;
-  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
-  return path.ok() ? path->text() : "";
-}
-
 // A forwarded push is counted by the owner, and 401 is how a client learns to send its token.
 bool IsRefusal(const RequestNotes& notes, int status) {
   if (notes.result.empty()) return status >= 400 && status != 401;
@@ -96,12 +76,13 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
     : authorizer_(authorizer),
       store_(store),
       cluster_(cluster),
-      store_directory_(options.store),
+      placement_{store, cluster, options.store},
       body_bytes_max_(options.http.body_bytes_max),
       packing_timeout_(options.packing_timeout),
       append_metrics_(std::move(append_metrics)),
       git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster),
-      rest_(store, git_.server(), BackupHostOf(options, cluster), cluster) {}
+      rest_(store, git_.server(), BackupHostOf(options.backup_directory, options.store, cluster),
+            cluster) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
   return {{.running_max = options.pushes_max},
@@ -180,49 +161,14 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
   if (!authorization.status.ok()) {
     out.notes().detail = std::string(authorization.status.message());
     ReplyDenied(authorization.status, out);
-  } else if (route.cluster != nullptr) {
-    cluster_->Handle(*route.cluster, request, body, out);
-  } else if (cluster_ != nullptr && route.runs_on_owner) {
-    // New slow uploads would keep a planned hand-over waiting for ever.
-    const BodyReader whole =
-        ReadAhead(body, store_directory_, [this] { return cluster_->is_handing_over(); });
-    cluster_->Write(request, whole, out, [&] { Serve(route, caller, request, whole, out); });
   } else {
-    Serve(route, caller, request, body, out);
+    placement_.Serve(request, body, out, [&](const BodyReader& input, ResponseWriter& output) {
+      Dispatch(route, caller, request, input, output);
+    });
   }
   if (route.kind == RequestKind::kPush && IsRefusal(out.notes(), out.status()))
     requests_.CountRefusedPush();
   requests_.End(route.kind, out.status(), absl::Now() - begun);
-}
-
-void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpRequest& request,
-                           const BodyReader& body, ResponseWriter& out) {
-  const auto dispatch = [&](const BodyReader& input, ResponseWriter& output) {
-    Dispatch(route, caller, request, input, output);
-  };
-  if (!route.is_read) return dispatch(body, out);
-  if (route.kind == RequestKind::kFetch || route.is_content) {
-    // A response in the spool has copies of objects, even if another node made it. An expunge must
-    // see it as a reader.
-    const auto path = txn::RepositoryPath::Parse(RepositoryPathOf(route));
-    if (path.ok()) out.KeepUntilSent(store_->PinObjectsOf(*path).value_or(nullptr));
-  }
-  if (const absl::Status read = Read(route, request, body, out, dispatch); !read.ok()) {
-    route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
-  }
-}
-
-absl::Status RequestHandler::Read(const Route& route, const HttpRequest& request,
-                                  const BodyReader& body, ResponseWriter& out,
-                                  ClusterRole::LocalRead local) {
-  REPOTXN_ASSIGN_OR_RETURN(const ReadDemand demand, ReadDemandOf(request, *store_));
-  if (cluster_ != nullptr && !route.is_node_local) {
-    return cluster_->Read(route, request, demand, body, out, local);
-  }
-  const absl::Duration lease = cluster_ != nullptr ? cluster_->lease() : absl::ZeroDuration();
-  REPOTXN_RETURN_IF_ERROR(AwaitCommitted(*store_, demand.at_least, ReadDeadline(request, lease)));
-  local(body, out);
-  return absl::OkStatus();
 }
 
 void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,

@@ -14,6 +14,7 @@
 #include "daemon/http/http_server.h"
 #include "daemon/options/server_options.h"
 #include "daemon/routes/git_routes.h"
+#include "daemon/routes/placement.h"
 #include "daemon/routes/rest.h"
 #include "txn/store.h"
 
@@ -39,12 +40,6 @@ class RequestHandler {
 
  private:
   Admission Schedule(const Route& route, const HttpRequest& request) const;
-  // Answers a request that need not go to the owner, or has reached it.
-  void Serve(const Route& route, const Caller& caller, const HttpRequest& request,
-             const BodyReader& body, ResponseWriter& out);
-  // Nothing has been written to `out` after an error.
-  absl::Status Read(const Route& route, const HttpRequest& request, const BodyReader& body,
-                    ResponseWriter& out, ClusterRole::LocalRead local);
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                 const BodyReader& body, ResponseWriter& out);
   void Probe(ProbeKind probe, ResponseWriter& out);
@@ -54,7 +49,7 @@ class RequestHandler {
   const Authorizer* const authorizer_;
   txn::Store* const store_;
   ClusterRole* const cluster_;
-  const std::string store_directory_;
+  const Placement placement_;
   const int64_t body_bytes_max_;
   const absl::Duration packing_timeout_;
   const std::function<void(std::string*)> append_metrics_;

@@ -11,8 +11,12 @@
 #include "admin/base/bounded_json.h"
 #include "admin/routes/openapi.h"
 #include "daemon/base/error_reply.h"
+#include "daemon/base/hosted_request.h"
 #include "daemon/routes/long_call.h"
 #include "http/url.h"
+#include "storage/log.h"
+#include "storage/posix_file_system.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -26,6 +30,11 @@ admin::Call ToCall(const HttpRequest& request) {
   call.request_id = std::string(request.Header("idempotency-key"));
   call.origin = request.peer;
   call.deadline = request.deadline;
+  if (request.hosted != nullptr) {
+    call.cancellation = request.hosted->cancellation;
+    call.context = request.hosted->context;
+    call.hidden_refs = request.hosted->hidden_refs;
+  }
   return call;
 }
 
@@ -37,6 +46,12 @@ HttpRequest OwnerUploadRequest(const HttpRequest& cause, const admin::Call& uplo
   request.raw_target = request.path + http::EncodeQuery(upload.query);
   for (const char* const name : {"authorization", "host"}) {
     if (cause.headers.contains(name)) request.headers[name] = cause.headers.at(name);
+  }
+  request.hosted = cause.hosted;
+  if (cause.hosted != nullptr) {
+    // A host may take its credentials from any header.
+    request.headers = cause.headers;
+    for (const char* const name : {"accept", "accept-encoding", "idempotency-key"}) request.headers.erase(name);
   }
   request.headers["content-type"] = "application/octet-stream";
   request.peer = cause.peer;
@@ -66,6 +81,22 @@ admin::Reply UploadToOwner(ClusterRole& cluster, const admin::AdminApi& api,
 }
 
 }  // namespace
+
+void MakeBackupDirectory(const std::string& directory, const std::string& store) {
+  if (const absl::Status made = storage::MakeRootDirectoryLike(directory, store); !made.ok()) {
+    storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
+                                   absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
+  }
+}
+
+admin::BackupHost BackupHostOf(const std::string& directory, const std::string& store, ClusterRole* cluster) {
+  admin::BackupHost host;
+  if (directory.empty()) return host;
+  host.paths = admin::BackupPaths::Below(directory, store).value_or(admin::BackupPaths());
+  host.scratch_directory = absl::StrCat(store, "/", txn::layout::Staging().text());
+  if (cluster != nullptr) host.catch_up = [cluster] { return cluster->CatchUp(); };
+  return host;
+}
 
 void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const HttpRequest& request,
                      const BodyReader& body, ResponseWriter& out) {

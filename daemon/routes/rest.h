@@ -10,6 +10,7 @@
 #ifndef REPOTXN_DAEMON_REST_H_
 #define REPOTXN_DAEMON_REST_H_
 
+#include <string>
 #include <utility>
 
 #include "admin/routes/admin_api.h"
@@ -22,6 +23,11 @@
 #include "txn/store.h"
 
 namespace repotxn::daemon {
+
+// Only logs a failure, because a backup disk that fails must not keep a server from starting.
+void MakeBackupDirectory(const std::string& directory, const std::string& store);
+// Without a `directory`, or with one inside the store, the backup routes refuse every call.
+admin::BackupHost BackupHostOf(const std::string& directory, const std::string& store, ClusterRole* cluster);
 
 class RestApi {
  public:

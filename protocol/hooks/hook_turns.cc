@@ -24,11 +24,13 @@ void HookTurns::Leave(const Turn* turn, Line* line) {
   std::erase(line->turns, turn);
 }
 
-HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline, const storage::CancellationToken& cancellation)
+HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline,
+                      const storage::CancellationToken& cancellation)
     : turns_(turns), id_(id), phase_(phase) {
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration end = clock->Monotonic() + std::min(kTurnWaitMax, deadline - absl::Now());
-  const storage::CancellationWaker waker({.cancellation = cancellation}, &turns_->mutex_, &turns_->changed_);
+  const storage::CancellationWaker waker({.cancellation = cancellation}, &turns_->mutex_,
+                                         &turns_->changed_);
   const storage::MutexLock lock(&turns_->mutex_);
   if (turns_->lines_.size() > kHookLinesMax) {
     std::erase_if(turns_->lines_, [](const auto& entry) { return entry.second.turns.empty(); });

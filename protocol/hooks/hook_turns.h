@@ -29,7 +29,8 @@ class HookTurns {
   class Turn {
    public:
     // Waits for the turn, at most until `deadline` or `cancellation`. `turns` must outlive it.
-    Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline, const storage::CancellationToken& cancellation = {});
+    Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline,
+         const storage::CancellationToken& cancellation = {});
     ~Turn();
     Turn(const Turn&) = delete;
     Turn& operator=(const Turn&) = delete;

@@ -14,7 +14,8 @@ namespace repotxn::protocol {
 namespace {
 
 absl::Status CheckStillWanted(const Request& request) {
-  if (request.cancellation.stop_requested()) return absl::CancelledError("the request was cancelled");
+  if (request.cancellation.stop_requested())
+    return absl::CancelledError("the request was cancelled");
   if (absl::Now() < request.deadline) return absl::OkStatus();
   return absl::DeadlineExceededError("the request did not finish before its deadline");
 }

@@ -27,6 +27,7 @@ static_assert(offsetof(repotxn_store_options, reserve_bytes) == 48);
 static_assert(offsetof(repotxn_tx_options, at_least_lsn) == 96);
 static_assert(offsetof(repotxn_server_options, before_commit) == 56);
 static_assert(offsetof(repotxn_request, context) == 144);
+static_assert(offsetof(repotxn_request, http) == 160 && offsetof(repotxn_http, send) == 80);
 static_assert(sizeof(repotxn_outcome) == 32 && sizeof(repotxn_ref) == 104);
 static_assert(sizeof(repotxn_edit) == 104 && sizeof(repotxn_pushed_ref) == 168);
 

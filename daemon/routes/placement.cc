@@ -1,0 +1,65 @@
+#include "daemon/routes/placement.h"
+
+#include "daemon/base/error_reply.h"
+#include "daemon/http/read_ahead.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::daemon {
+namespace {
+
+// Nothing has been written to `out` after an error.
+absl::Status PlaceRead(const Placement& place, const HttpRequest& request, const BodyReader& body,
+                       ResponseWriter& out, ClusterRole::LocalRead local) {
+  const Route& route = *request.route;
+  REPOTXN_ASSIGN_OR_RETURN(const ReadDemand demand, ReadDemandOf(request, *place.store));
+  if (place.cluster != nullptr && !route.is_node_local) {
+    return place.cluster->Read(route, request, demand, body, out, local);
+  }
+  const absl::Duration lease =
+      place.cluster != nullptr ? place.cluster->lease() : absl::ZeroDuration();
+  REPOTXN_RETURN_IF_ERROR(
+      AwaitCommitted(*place.store, demand.at_least, ReadDeadline(request, lease)));
+  local(body, out);
+  return absl::OkStatus();
+}
+
+// Answers a request that need not go to the owner, or has reached it.
+void ServeArrived(const Placement& place, const HttpRequest& request, const BodyReader& body,
+                  ResponseWriter& out, ClusterRole::LocalRead local) {
+  const Route& route = *request.route;
+  if (!route.is_read) return local(body, out);
+  if (route.kind == RequestKind::kFetch || route.is_content) {
+    // A response in the spool has copies of objects, even if another node made it. An expunge must
+    // see it as a reader.
+    const auto path = txn::RepositoryPath::Parse(RepositoryPathOf(route));
+    if (path.ok()) out.KeepUntilSent(place.store->PinObjectsOf(*path).value_or(nullptr));
+  }
+  if (const absl::Status read = PlaceRead(place, request, body, out, local); !read.ok()) {
+    route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
+  }
+}
+
+}  // namespace
+
+void Placement::Serve(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                      ClusterRole::LocalRead local) const {
+  REPOTXN_DCHECK(request.route != nullptr);
+  const Route& route = *request.route;
+  if (cluster != nullptr && route.cluster != nullptr)
+    return cluster->Handle(*route.cluster, request, body, out);
+  if (cluster == nullptr || !route.runs_on_owner)
+    return ServeArrived(*this, request, body, out, local);
+  // New slow uploads would keep a planned hand-over waiting for ever.
+  const BodyReader whole =
+      ReadAhead(body, store_directory, [this] { return cluster->is_handing_over(); });
+  cluster->Write(request, whole, out, [&] { ServeArrived(*this, request, whole, out, local); });
+}
+
+std::string RepositoryPathOf(const Route& route) {
+  if (!route.is_git()) return route.repository;
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  return path.ok() ? path->text() : "";
+}
+
+}  // namespace repotxn::daemon
