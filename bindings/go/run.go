@@ -52,8 +52,9 @@ func (s *Store) firstAttempt(ctx context.Context, options *TxOptions, body func(
 	return tx.await(tx.submit())
 }
 
-// A goroutine inside C holds a thread, and Go ends a process that has 10,000 of those.
-const runThreadsMax = 128
+// A goroutine inside C holds a thread, and Go ends a process that has 10,000 of those. A longer
+// line for one key would also outlast the patience of its last writers.
+const runThreadsMax = 64
 
 // runOnThread calls repotxn_run, after the given number of attempts.
 func (s *Store) runOnThread(ctx context.Context, o TxOptions, body func(*Tx) error, attempts int) (Outcome, error) {

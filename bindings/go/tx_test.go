@@ -94,7 +94,7 @@ func TestFirstAttemptYieldsToAWriterInLine(t *testing.T) {
 }
 
 func TestConcurrentWritersLoseNoUpdateAndHoldFewThreads(t *testing.T) {
-	const count = 4 * runThreadsMax
+	const count = 8 * runThreadsMax
 	store, threads := newStore(t), pprof.Lookup("threadcreate")
 	before := threads.Count()
 	var begun, writers sync.WaitGroup
@@ -112,7 +112,7 @@ func TestConcurrentWritersLoseNoUpdateAndHoldFewThreads(t *testing.T) {
 	}
 	writers.Wait()
 	equal(t, get(store, "k"), strings.Repeat("x", count))
-	if created := threads.Count() - before; created > 3*runThreadsMax {
+	if created := threads.Count() - before; created > 6*runThreadsMax {
 		t.Errorf("%d writers took %d threads", count, created)
 	}
 }

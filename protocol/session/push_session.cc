@@ -18,6 +18,7 @@
 #include "protocol/wire/served_format.h"
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
@@ -325,7 +326,8 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
   const std::stop_callback on_cancel(context_.client->cancellation, [this] {
-    IgnoreBecause(context_.store->activity()->Cancel(transaction_id_), "an admitted commit is completed");
+    const absl::Status late = context_.store->activity()->Cancel(transaction_id_);
+    if (!late.ok()) storage::LogInfo(absl::StrCat("a cancelled push goes on: ", late.message()));
   });
   push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
                                          context_.hook_jobs, context_.client, &request_, &hooks_,
