@@ -84,7 +84,7 @@ std::string PathTemplateOf(absl::string_view resource, Json& parameters) {
   const auto placeholder = [&parameters](const std::string& name) {
     parameters.emplace_back(ApiParameter(name, "path"))
         .update({{"required", true},
-                 {"description", "Slashes in it must not be percent-encoded"},
+                 {"description", "Slashes in it may be percent-encoded"},
                  {"x-multi-segment", true}});
     return "{" + name + "}";
   };

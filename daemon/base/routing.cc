@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "http/url.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -78,6 +79,15 @@ Route RestRouteOf(absl::string_view method, absl::string_view path,
   return route;
 }
 
+// Whether `raw_path` names the same route and repository before and after it is decoded. Otherwise
+// the value of a parameter could turn a client's call into another one.
+bool EncodesOnlyParameters(const HttpRequest& request, absl::string_view raw_path) {
+  if (!absl::ConsumePrefix(&raw_path, kRestPrefix)) return false;
+  const admin::RouteMatch raw = admin::MatchRoute(request.method, raw_path);
+  const admin::RouteMatch& decoded = request.route->match;
+  return raw.rule == decoded.rule && http::DecodeTarget(raw.owner).path == decoded.owner;
+}
+
 }  // namespace
 
 Route RouteOf(const HttpRequest& request, absl::Span<const ClusterRoute> cluster_routes) {
@@ -115,12 +125,11 @@ Route RouteOf(const HttpRequest& request, absl::Span<const ClusterRoute> cluster
 }
 
 absl::Status CheckNoEncodedSeparator(const HttpRequest& request) {
-  const std::string path =
-      absl::AsciiStrToLower(request.raw_target.substr(0, request.raw_target.find('?')));
-  for (const char* const separator : {"%2f", "%5c", "%00"}) {
-    if (absl::StrContains(path, separator)) {
-      return absl::InvalidArgumentError("invalid URL: the path contains an encoded separator");
-    }
+  const std::string raw_path = request.raw_target.substr(0, request.raw_target.find('?'));
+  const std::string path = absl::AsciiStrToLower(raw_path);
+  if (absl::StrContains(path, "%5c") || absl::StrContains(path, "%00") ||
+      (absl::StrContains(path, "%2f") && !EncodesOnlyParameters(request, raw_path))) {
+    return absl::InvalidArgumentError("invalid URL: the path contains an encoded separator");
   }
   return absl::OkStatus();
 }

@@ -83,7 +83,8 @@ struct Route {
 Route RouteOf(const HttpRequest& request, absl::Span<const ClusterRoute> cluster_routes);
 
 // Returns kInvalidArgument if the path has an encoded slash, backslash or NUL. A proxy would split
-// such a path into other components than the server does.
+// such a path into other components than the server does. Only a parameter in an API path may have
+// encoded slashes, which is how OpenAPI clients send it. Requires HttpRequest::route.
 absl::Status CheckNoEncodedSeparator(const HttpRequest& request);
 
 // Returns whether an advertisement is requested for a service of the smart HTTP protocol.

@@ -365,6 +365,7 @@ TEST_F(RouteRightsTest, EveryRouteWithEveryRightInsideAndOutsideThePrefix) {
 
 TEST_F(RouteRightsTest, UnknownAndDisguisedPathsAreRefused) {
   CreateAll({"team/a", "other"});
+  Must("team-lead", "GET /api/repositories/team%2Fa");
   for (const char* request : {"GET /nothing", "POST /api/nothing", "PATCH /api/repositories/team/a",
                               "POST /api/cluster/nothing", "PUT /team/a.git/hooks/update"}) {
     EXPECT_EQ(Send("pusher", request).status, 403) << request;
@@ -372,8 +373,10 @@ TEST_F(RouteRightsTest, UnknownAndDisguisedPathsAreRefused) {
   }
   for (const char* request :
        {"GET /api/repositories/team/../other", "GET /api/repositories/team%2f..%2fother",
-        "GET /api/repositories//-/refs", "GET /api/groups/team/..",
-        "GET /api/repositories/team/a/-/files/../../other.git/config",
+        "GET /api/repositories/team2%2Fa", "GET /api/repositories/team%2Fa%2F-%2Frefs",
+        "GET /api/repositories/team%2Fa%2F-%2Ffiles%2Fx/-/files/y",
+        "GET /api%2Frepositories/team/a", "GET /api/repositories//-/refs",
+        "GET /api/groups/team/..", "GET /api/repositories/team/a/-/files/../../other.git/config",
         "GET /team/../other.git/info/refs?service=git-upload-pack",
         "GET //other.git/info/refs?service=git-upload-pack", "POST /api/scrub"}) {
     EXPECT_THAT(Send("team-lead", request).status, ::testing::AnyOf(400, 403)) << request;
