@@ -1,5 +1,9 @@
 // Reading what is in commits: files, directories, history, differences and archives.
+#include <iconv.h>
+
 #include <algorithm>
+#include <cerrno>
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
@@ -130,6 +134,41 @@ Json IdentityJson(const objects::Identity& identity) {
   return item;
 }
 
+// Returns false, and leaves `*text` unspecified, if it is not valid in `encoding`. Stops once it
+// has more than is shown.
+bool ConvertToUtf8(const std::string& encoding, std::string* text) {
+  // Git knows this spelling, and the C library does not.
+  const bool is_latin1 = absl::EqualsIgnoreCase(encoding, "latin-1");
+  iconv_t converter = iconv_open("UTF-8", is_latin1 ? "ISO-8859-1" : encoding.c_str());
+  if (reinterpret_cast<intptr_t>(converter) == -1) return false;
+  constexpr size_t kGrowthMax = 16;
+  std::string converted(std::min(kGrowthMax * text->size(), 2 * kShownMessageBytesMax), '\0');
+  char* from = text->data();
+  char* to = converted.data();
+  size_t left = text->size();
+  size_t room = converted.size();
+  const bool is_valid = iconv(converter, &from, &left, &to, &room) != SIZE_MAX || errno == E2BIG;
+  // Some encodings hold back the last letter, in case an accent follows.
+  iconv(converter, nullptr, nullptr, &to, &room);
+  iconv_close(converter);
+  text->assign(converted.data(), to);
+  return is_valid;
+}
+
+// As in `git log`, a commit that cannot be converted is shown as it is stored.
+objects::Commit InUtf8(objects::Commit commit) {
+  const auto header =
+      std::ranges::find(commit.extra_headers, "encoding", &objects::ExtraHeader::name);
+  if (header == commit.extra_headers.end()) return commit;
+  objects::Commit converted = commit;
+  for (std::string* const text :
+       {&converted.author.name, &converted.author.email, &converted.committer.name,
+        &converted.committer.email, &converted.message}) {
+    if (!ConvertToUtf8(header->value, text)) return commit;
+  }
+  return converted;
+}
+
 Json CommitJson(const ObjectId& oid, const objects::Commit& commit) {
   Json item = {{"id", oid.ToHex()}, {"tree", commit.tree.ToHex()}, {"parents", Json::array()}};
   for (const ObjectId& parent : commit.parents) item["parents"].push_back(parent.ToHex());
@@ -159,10 +198,10 @@ absl::StatusOr<Json> ListCommits(const Call& call, const ShownContent& shown,
     }
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromHex(hex));
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, shown.git().Read(oid));
-    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit,
+    REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
                              objects::ParseCommit(object.content, oid.format()));
     bytes += std::ssize(object.content);
-    listed.push_back(CommitJson(oid, commit));
+    listed.push_back(CommitJson(oid, InUtf8(std::move(commit))));
   }
   body["commits"] = std::move(listed);
   return body;
