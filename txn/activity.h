@@ -172,6 +172,12 @@ class Activity {
   // Who keeps files on this node: at most 20, those with the most replaced packs first, and then
   // the oldest.
   virtual std::vector<HeldFiles> Holds() { return {}; }
+  // Track() for an unused id that the caller has drawn. A store never returns null.
+  virtual std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& /*id*/,
+                                                      absl::string_view /*actor*/,
+                                                      absl::string_view /*origin*/) {
+    return nullptr;
+  }
 };
 
 struct HealthReason {

@@ -51,10 +51,12 @@ struct HookWrites {
 // destroyed, its calls fail with kUnavailable.
 class HookDirectory {
  public:
-  // Copies the newest state of the repository that `staging` was made for, or an empty repository
-  // if there is none, together with the staged pack. `shallow` is added to the copy's shallow file.
+  // Copies the newest state of the repository that `staging` was made for, together with the
+  // staged pack. If there is no repository yet, the copy has only `first_refs`. `shallow` is added
+  // to the copy's shallow file.
   static absl::StatusOr<std::unique_ptr<HookDirectory>> Make(
-      const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow = {});
+      const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow = {},
+      const RefValues& first_refs = {});
   virtual ~HookDirectory() = default;
 
   // A bare repository whose objects/ borrows from the live one.

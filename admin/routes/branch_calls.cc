@@ -101,13 +101,8 @@ absl::Status ReadBranchWrite(JsonFields& fields, BranchWrite* write) {
   return fields.Finish();
 }
 
-// The new tip of a branch, and the commits that it was made from.
-struct NewTip {
-  ObjectId commit;
-  std::vector<ObjectId> bases;
-};
-// Gets the present tip, which is the zero id for a new branch.
-using TipMaker = absl::FunctionRef<absl::StatusOr<NewTip>(
+// Gets the present tip, which is the zero id for a new branch, and returns the new one.
+using TipMaker = absl::FunctionRef<absl::StatusOr<ObjectId>(
     const ShownContent& shown, const ObjectId& tip, absl::Time now, Json& details)>;
 
 // A repeated request runs nothing, but the ref history knows what the first one has committed.
@@ -136,14 +131,14 @@ Reply MoveBranch(const Matched& matched, const BranchWrite& write, int64_t bytes
       return refs::RefMismatchError(
           {write.branch.text(), write.expected->ToString(), old.ToString()});
     }
-    const absl::StatusOr<NewTip> made = make(shown, tip, joint.time, details);
+    const absl::StatusOr<ObjectId> made = make(shown, tip, joint.time, details);
     REPOTXN_RETURN_IF_ERROR(WithSizeCode(made.status()));
-    if (made->commit != tip) {
+    if (*made != tip) {
       joint.with_changed_refs.insert(shown.id());
-      REPOTXN_RETURN_IF_ERROR(joint.pushes->Move(
-          transaction, shown.id(), {tip, made->commit, write.branch.text()}, made->bases));
+      REPOTXN_RETURN_IF_ERROR(
+          joint.pushes->Move(transaction, shown.id(), {tip, *made, write.branch.text()}));
     }
-    details.update({{"commit", made->commit.ToHex()}, {"old", old.ToString()}});
+    details.update({{"commit", made->ToHex()}, {"old", old.ToString()}});
     return absl::OkStatus();
   };
   Reply reply = CommitWithPushes(matched, body, committed_status);
@@ -233,7 +228,7 @@ absl::StatusOr<Reply> CommitFiles(const Matched& matched) {
     bytes += std::ssize(edits.back().path) + std::ssize(edits.back().content);
   }
   const auto make = [&](const ShownContent& shown, const ObjectId& tip, absl::Time now,
-                        Json&) -> absl::StatusOr<NewTip> {
+                        Json&) -> absl::StatusOr<ObjectId> {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId parent,
                              tip.IsZero() ? StartOfBranch(shown, write, start) : tip);
     objects::Commit commit = {.author = write.author.At(now),
@@ -242,8 +237,7 @@ absl::StatusOr<Reply> CommitFiles(const Matched& matched) {
     if (!parent.empty()) commit.parents = {parent};
     REPOTXN_ASSIGN_OR_RETURN(commit.tree, shown.git().EditTree(parent, edits));
     if (!parent.empty()) REPOTXN_RETURN_IF_ERROR(CheckKindsAreKept(shown.git(), parent, edits));
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId written, shown.git().WriteCommit(commit));
-    return NewTip{written, commit.parents};
+    return shown.git().WriteCommit(commit);
   };
   return MoveBranch(matched, write, bytes, make, 201);
 }
@@ -277,7 +271,7 @@ absl::StatusOr<Reply> MergeBranches(const Matched& matched) {
                        .author = {{actor.empty() ? "repotxn" : actor, "noreply@repotxn.invalid"}}};
   REPOTXN_RETURN_IF_ERROR(ReadBranchWrite(fields, &write));
   const auto make = [&](const ShownContent& shown, const ObjectId& tip, absl::Time now,
-                        Json& details) -> absl::StatusOr<NewTip> {
+                        Json& details) -> absl::StatusOr<ObjectId> {
     if (tip.IsZero()) return absl::NotFoundError(absl::StrCat(into.text(), " does not exist"));
     // Merge() would peel a tag, and the result would then replace it.
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo ours, shown.git().Info(tip));
@@ -288,7 +282,7 @@ absl::StatusOr<Reply> MergeBranches(const Matched& matched) {
                                         {methods.at(method), write.message, write.author.At(now),
                                          write.committer.At(now)}));
     REPOTXN_RETURN_IF_ERROR(CheckMerged(merge, details));
-    return NewTip{merge.commit, {tip, theirs}};
+    return merge.commit;
   };
   return MoveBranch(matched, write, /*bytes=*/0, make, 200);
 }

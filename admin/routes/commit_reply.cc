@@ -46,12 +46,15 @@ std::string CanonicalRequest(const Call& call) {
   return text;
 }
 
+TransactionId DrawTransactionId(txn::Store& store, const Call& call) {
+  const TransactionId drawn = store.NewTransactionId();
+  return call.request_id.empty() ? drawn : txn::StampRequest(drawn, call.request_id, CanonicalRequest(call));
+}
+
 // Store::Run under the call's request id. Nothing if a different call has committed under that id.
 std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
                                          absl::FunctionRef<absl::Status(txn::Transaction&)> body,
-                                         int retries_max = txn::RunOptions().retries_max) {
-  txn::RunOptions options;
-  options.retries_max = retries_max;
+                                         txn::RunOptions options = {}) {
   options.begin.request_id = StoredRequestId(call.prefix, call.request_id);
   options.begin.deadline = call.deadline;
   const auto attempt = [&](txn::Transaction& transaction) {
@@ -59,10 +62,11 @@ std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
     return WithConflict(body(transaction), transaction.previous_conflict());
   };
   if (call.request_id.empty()) return store.Run(options, attempt);
-  const std::string request = CanonicalRequest(call);
-  options.begin.transaction_id = txn::StampRequest(store.NewTransactionId(), call.request_id, request);
+  TransactionId& id = options.begin.transaction_id;
+  if (id.IsZero()) id = DrawTransactionId(store, call);
   txn::CommitResult result = store.Run(options, attempt);
-  if (result.committed() && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, request)) return std::nullopt;
+  const bool is_repeat = result.committed() && result.transaction_id != id;
+  if (is_repeat && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, CanonicalRequest(call))) return std::nullopt;
   return result;
 }
 
@@ -139,23 +143,25 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
   }
   const Call& call = matched.call;
   std::optional<protocol::Server> own_server;
+  txn::RunOptions options;
+  options.begin.transaction_id = DrawTransactionId(matched.store, call);
   protocol::StagedPushes pushes(
       matched.git != nullptr ? matched.git : &own_server.emplace(&matched.store),
-      {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline});
+      {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline},
+      options.begin.transaction_id);
+  options.retries_max = pushes.retries_max();
   const absl::Time now = absl::Now();
-  TransactionId own_id;
   absl::Status staged;
   const auto attempt = [&](txn::Transaction& transaction) {
-    own_id = transaction.id();
     details = Json::object();
     pushes.BeginAttempt();
     JointWrite joint{&transaction, &pushes, now};
     staged = body(joint, details);
     return staged.ok() ? pushes.Conclude(transaction) : staged;
   };
-  const std::optional<txn::CommitResult> ran = RunCall(matched.store, call, attempt, pushes.retries_max());
+  const std::optional<txn::CommitResult> ran = RunCall(matched.store, call, attempt, options);
   // Otherwise another call with the same request id has won, and the commits that this one has made are not stored.
-  const bool is_own = ran && ran->transaction_id == own_id;
+  const bool is_own = ran && ran->transaction_id == options.begin.transaction_id;
   pushes.Finish(is_own ? *ran : txn::CommitResult());
   if (own_server) own_server->Shutdown();
   Reply reply = RunReply(matched.store, ran, committed_status);

@@ -89,6 +89,7 @@ absl::StatusOr<ObjectId> ObjectBatch::Insert(ObjectType type, absl::string_view 
                                               kBatchBytesMax, " bytes"));
   }
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, HashObject(format(), type, content));
+  if (watch_) REPOTXN_RETURN_IF_ERROR(watch_(oid, type));
   objects_.Add(oid, {type, std::string(content)});
   return oid;
 }

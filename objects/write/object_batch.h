@@ -3,6 +3,7 @@
 #ifndef REPOTXN_OBJECTS_OBJECT_BATCH_H_
 #define REPOTXN_OBJECTS_OBJECT_BATCH_H_
 
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -18,8 +19,12 @@ inline constexpr int64_t kBatchBytesMax = 512 << 20;
 
 class ObjectBatch final : public ObjectSource {
  public:
+  // Sees each object before it is added, and may refuse it.
+  using Watch = std::function<absl::Status(const ObjectId&, ObjectType)>;
+
   // `repository` must outlive the batch.
-  explicit ObjectBatch(ObjectSource* repository) : repository_(repository) {}
+  explicit ObjectBatch(ObjectSource* repository, Watch watch = nullptr)
+      : repository_(repository), watch_(std::move(watch)) {}
 
   ObjectFormat format() const override { return repository_->format(); }
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid) override;
@@ -50,6 +55,7 @@ class ObjectBatch final : public ObjectSource {
   absl::StatusOr<ObjectId> Insert(ObjectType type, absl::string_view content);
 
   ObjectSource* const repository_;
+  const Watch watch_;
   PendingObjects objects_;
 };
 

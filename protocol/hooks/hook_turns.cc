@@ -24,10 +24,13 @@ void HookTurns::Leave(const Turn* turn, Line* line) {
   std::erase(line->turns, turn);
 }
 
-HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline)
+HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline,
+                      const storage::CancellationToken& cancellation)
     : turns_(turns), id_(id), phase_(phase) {
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration end = clock->Monotonic() + std::min(kTurnWaitMax, deadline - absl::Now());
+  const storage::CancellationWaker waker({.cancellation = cancellation}, &turns_->mutex_,
+                                         &turns_->changed_);
   const storage::MutexLock lock(&turns_->mutex_);
   if (turns_->lines_.size() > kHookLinesMax) {
     std::erase_if(turns_->lines_, [](const auto& entry) { return entry.second.turns.empty(); });
@@ -41,7 +44,8 @@ HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, abs
     if (place == line.turns.end()) return;
     const Habit habit = line.habits[static_cast<size_t>(phase)];
     const absl::Duration now = clock->Monotonic();
-    if (habit == Habit::kReads || now >= end) {
+    was_needed_ = habit != Habit::kReads;
+    if (!was_needed_ || now >= end || cancellation.stop_requested()) {
       Leave(this, &line);
       turns_->changed_.SignalAll();
       return;

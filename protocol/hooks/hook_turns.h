@@ -17,6 +17,7 @@
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::protocol {
 
@@ -27,19 +28,22 @@ class HookTurns {
   // Lasts from before the copy is made until its writes are committed.
   class Turn {
    public:
-    // Waits for the turn, at most until `deadline`. `turns` must outlive it.
-    Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline);
+    // Waits for the turn, at most until `deadline` or `cancellation`. `turns` must outlive it.
+    Turn(HookTurns* turns, const RepositoryId& id, Phase phase, absl::Time deadline,
+         const storage::CancellationToken& cancellation = {});
     ~Turn();
     Turn(const Turn&) = delete;
     Turn& operator=(const Turn&) = delete;
 
     // Hooks that have run without ever writing take no turns.
     void NoteRun(bool has_written);
+    bool was_needed() const { return was_needed_; }
 
    private:
     HookTurns* const turns_;
     const RepositoryId id_;
     const Phase phase_;
+    bool was_needed_ = true;
   };
 
  private:

@@ -34,15 +34,11 @@ void RefuseDelegated(absl::string_view why, PushReport* report) {
 
 }  // namespace
 
-absl::Status PushHooks::Open(const std::optional<RepositoryId>& repository,
-                             const std::shared_ptr<txn::ObjectStaging>& staging,
-                             const std::vector<ObjectId>& shallow_roots, PushReport* report) {
-  if (repository) {
-    turn_.emplace(context_.turns, *repository, HookTurns::Phase::kBeforeCommit,
-                  context_.client->deadline);
-  }
+absl::Status PushHooks::Open(const PushedObjects& objects, std::shared_ptr<HookTurns::Turn> turn,
+                             PushReport* report) {
+  turn_ = std::move(turn);
   path_ = context_.client->path.text();
-  REPOTXN_RETURN_IF_ERROR(MakeWorkspace(repository, staging, shallow_roots));
+  REPOTXN_RETURN_IF_ERROR(MakeWorkspace(objects));
   for (size_t i = 0; i < report->refs.size(); ++i) {
     const PushCommand& command = context_.request->commands[i];
     if (!report->refs[i].ok() || command.is_delete()) continue;
@@ -53,12 +49,12 @@ absl::Status PushHooks::Open(const std::optional<RepositoryId>& repository,
   return absl::OkStatus();
 }
 
-absl::Status PushHooks::MakeWorkspace(const std::optional<RepositoryId>& repository,
-                                      const std::shared_ptr<txn::ObjectStaging>& staging,
-                                      const std::vector<ObjectId>& shallow_roots) {
-  REPOTXN_ASSIGN_OR_RETURN(auto directory, txn::HookDirectory::Make(staging, shallow_roots));
+absl::Status PushHooks::MakeWorkspace(const PushedObjects& objects) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto directory,
+      txn::HookDirectory::Make(objects.staging, objects.shallow_roots, objects.first_refs));
   // The staging was found by path, and hooks must not see this push in another repository.
-  if (repository && directory->repository() != repository) {
+  if (objects.repository && directory->repository() != objects.repository) {
     return absl::FailedPreconditionError("the repository was deleted or moved during the push");
   }
   // The workspace may outlive the session, so it must not keep the host's context.
@@ -250,8 +246,8 @@ void PushHooks::CloseWorkspace() {
 }
 
 absl::Status PushHooks::OpenAfterCommit(const RepositoryId& repository) {
-  turn_.emplace(context_.turns, repository, HookTurns::Phase::kAfterCommit,
-                context_.client->deadline);
+  turn_ = std::make_shared<HookTurns::Turn>(
+      context_.turns, repository, HookTurns::Phase::kAfterCommit, context_.client->deadline);
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, context_.store->Begin(begin));
@@ -260,7 +256,7 @@ absl::Status PushHooks::OpenAfterCommit(const RepositoryId& repository) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(path_));
   REPOTXN_ASSIGN_OR_RETURN(
       const auto staging, context_.store->StageObjects(context_.transaction_id, path, info.format));
-  REPOTXN_RETURN_IF_ERROR(MakeWorkspace(repository, staging, {}));
+  REPOTXN_RETURN_IF_ERROR(MakeWorkspace({repository, {}, staging, {}}));
   workspace_->KeepWritesIn(repository);
   return absl::OkStatus();
 }

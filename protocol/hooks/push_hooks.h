@@ -23,6 +23,7 @@
 #include "protocol/options.h"
 #include "protocol/push/push_report.h"
 #include "protocol/push/push_request.h"
+#include "protocol/push/pushed_objects.h"
 #include "protocol/request.h"
 #include "txn/hook_directory.h"
 #include "txn/store.h"
@@ -50,11 +51,10 @@ class PushHooks {
 
   explicit PushHooks(const Context& context) : context_(context), hooks_(*context.hooks) {}
 
-  // Makes the copy for the next four calls and for Prepare(). `repository` has no value if the push
-  // creates it. Refuses in `*report` the commands whose new object is missing.
-  absl::Status Open(const std::optional<RepositoryId>& repository,
-                    const std::shared_ptr<txn::ObjectStaging>& staging,
-                    const std::vector<ObjectId>& shallow_roots, PushReport* report);
+  // Makes the copy for the next four calls and for Prepare(). Keeps `turn`, which may be null, as
+  // long as the copy. Refuses in `*report` the commands whose new object is missing.
+  absl::Status Open(const PushedObjects& objects, std::shared_ptr<HookTurns::Turn> turn,
+                    PushReport* report);
   void RunPreReceive(PushReport* report);
   void RunProcReceive(PushReport* report);
   void RunUpdate(PushReport* report);
@@ -71,9 +71,7 @@ class PushHooks {
               const PushReport& report);
 
  private:
-  absl::Status MakeWorkspace(const std::optional<RepositoryId>& repository,
-                             const std::shared_ptr<txn::ObjectStaging>& staging,
-                             const std::vector<ObjectId>& shallow_roots);
+  absl::Status MakeWorkspace(const PushedObjects& objects);
   // Hands the copy to HookJobs if it is still in use, and commits its writes if it may.
   void CloseWorkspace();
   absl::Status OpenAfterCommit(const RepositoryId& repository);
@@ -105,7 +103,7 @@ class PushHooks {
 
   const Context context_;
   const HookSet& hooks_;
-  std::optional<HookTurns::Turn> turn_;
+  std::shared_ptr<HookTurns::Turn> turn_;
   std::unique_ptr<HookWorkspace> workspace_;
   std::string path_;  // The repository's, when the copy was made.
   bool is_finishing_ = false;

@@ -27,10 +27,12 @@ absl::Status MissingFromPush(const absl::Status& status) {
 
 absl::StatusOr<std::unique_ptr<PushedHistory>> PushedHistory::Open(Context context) {
   std::unique_ptr<PushedHistory> history(new PushedHistory(std::move(context)));
-  const Context& given = history->context_;
+  const PushedObjects& given = *history->context_.pushed;
   history->shallow_.insert(given.shallow_roots.begin(), given.shallow_roots.end());
   if (given.repository) REPOTXN_RETURN_IF_ERROR(history->OpenRepository());
   REPOTXN_ASSIGN_OR_RETURN(history->objects_, txn::LookupWithStagedPack(*given.staging));
+  // Any commit of a new fork may be an old one, so only its refs can tell.
+  if (!given.first_refs.empty()) history->stored_ = history->objects_;
   return history;
 }
 
@@ -39,9 +41,10 @@ absl::Status PushedHistory::OpenRepository() {
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(reader_, context_.store->Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored,
-                           txn::StoredObjects::Of(*reader_, *context_.repository));
+                           txn::StoredObjects::Of(*reader_, *context_.pushed->repository));
   REPOTXN_ASSIGN_OR_RETURN(stored_, stored->Lookup());
-  const absl::StatusOr<txn::FileValue> file = reader_->ReadFile(*context_.repository, "shallow");
+  const absl::StatusOr<txn::FileValue> file =
+      reader_->ReadFile(*context_.pushed->repository, "shallow");
   if (absl::IsNotFound(file.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(file.status());
   for (const absl::string_view line : absl::StrSplit(file->content, '\n')) {
@@ -77,9 +80,13 @@ absl::StatusOr<bool> PushedHistory::Has(const ObjectId& commit) {
 }
 
 absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(NewCommitWalk::Refs which) {
-  const RepositoryId& id = *context_.repository;
+  const RepositoryId id = context_.pushed->repository.value_or(RepositoryId());
   std::vector<ObjectId> values;
-  if (which == NewCommitWalk::Refs::kLikely) {
+  if (reader_ == nullptr) {
+    for (const auto& [name, value] : context_.pushed->first_refs) {
+      if (value.is_object()) values.push_back(value.oid());
+    }
+  } else if (which == NewCommitWalk::Refs::kLikely) {
     // The old values in the commands are only the client's claim.
     std::vector<refs::RefName> names = {refs::RefName::Head()};
     for (const PushCommand& command : context_.request->commands) {

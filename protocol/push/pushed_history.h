@@ -9,7 +9,6 @@
 
 #include <functional>
 #include <memory>
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -20,7 +19,7 @@
 #include "objects/read/object_lookup.h"
 #include "protocol/push/new_commit_walk.h"
 #include "protocol/push/push_request.h"
-#include "txn/object_staging.h"
+#include "protocol/push/pushed_objects.h"
 #include "txn/store.h"
 
 namespace repotxn::protocol {
@@ -29,11 +28,8 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
  public:
   struct Context {
     txn::Store* store = nullptr;
-    std::optional<RepositoryId> repository;  // No value if the push creates it.
     const PushRequest* request = nullptr;
-    txn::ObjectStaging* staging = nullptr;  // Its pack is indexed.
-    // The commits that the push adds to the repository's shallow file.
-    absl::Span<const ObjectId> shallow_roots;
+    const PushedObjects* pushed = nullptr;
     // Asked before each read. An error ends the call with that error.
     std::function<absl::Status()> check;
   };
@@ -64,9 +60,8 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   absl::StatusOr<std::vector<ObjectId>> Tips(NewCommitWalk::Refs which) override;
 
   const Context context_;
-  // Both are null if the push creates the repository.
-  std::unique_ptr<txn::Transaction> reader_;
-  std::shared_ptr<objects::ObjectLookup> stored_;
+  std::unique_ptr<txn::Transaction> reader_;        // Null for a new repository.
+  std::shared_ptr<objects::ObjectLookup> stored_;   // Null for a new one without refs.
   std::shared_ptr<objects::ObjectLookup> objects_;  // The pushed ones, then the stored ones.
   objects::ShallowCommits shallow_;
   bool has_listed_packs_ = false;

@@ -3,21 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
-#include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
 #include "objects/format/pack_file.h"
-#include "protocol/push/server_info.h"
-#include "protocol/wire/host_calls.h"
-#include "protocol/wire/served_format.h"
 #include "refs/ref_name.h"
-#include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/read_only.h"
 #include "txn/ref_selection.h"
 #include "txn/shallow_push.h"
 #include "txn/staged_pack.h"
@@ -29,12 +20,7 @@ using refs::RefName;
 using refs::RefValue;
 
 constexpr absl::string_view kBranches = "refs/heads/";
-constexpr absl::Duration kAncestryTimeout = absl::Minutes(2);
 constexpr size_t kDroppedPieceBytes = 64 << 10;
-
-absl::Status RepositoryReplaced() {
-  return absl::FailedPreconditionError("the repository was deleted or moved during the push");
-}
 
 std::shared_ptr<txn::TrackedTransaction> TrackPush(txn::Store& store, const Request& client) {
   if (client.transaction != nullptr && !client.transaction->has_ended()) return client.transaction;
@@ -43,80 +29,15 @@ std::shared_ptr<txn::TrackedTransaction> TrackPush(txn::Store& store, const Requ
 
 }  // namespace
 
-// What a callback sees of one attempt.
-class PushSession::Pending final : public PendingPush {
- public:
-  Pending(PushSession& session, txn::Transaction& txn, BandWriter& out)
-      : session_(session), txn_(txn), out_(out) {
-    for (PushedRef& ref : session.PushedRefs(session.attempt_)) {
-      indexes_.emplace(ref.name, indexes_.size());
-      if (ref.ok()) refs_.push_back(std::move(ref));
-    }
-  }
-
-  const Request& request() const override { return *session_.context_.client; }
-  const std::vector<PushedRef>& refs() const override { return refs_; }
-  const std::vector<std::string>& push_options() const override {
-    return session_.request_.options;
-  }
-  txn::Transaction& transaction() override { return txn_; }
-  const RepositoryId& repository() const override { return session_.repository_; }
-  void Print(absl::string_view text) override { out_.Progress(CleanText(text)); }
-
-  absl::StatusOr<bool> IsFastForward(const PushedRef& ref) override {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t index, IndexOf(ref));
-    const PushCommand& command = session_.request_.commands[index];
-    if (command.is_delete()) return false;
-    if (command.is_create()) return true;
-    return session_.IsFastForward(index, &history_);
-  }
-
-  int64_t pack_bytes() const override { return session_.pack_bytes_; }
-
-  absl::StatusOr<std::vector<ObjectId>> NewCommits(absl::Span<const PushedRef> updates) override {
-    std::vector<ObjectId> tips;
-    for (const PushedRef& ref : updates) {
-      REPOTXN_ASSIGN_OR_RETURN(const size_t index, IndexOf(ref));
-      const PushCommand& command = session_.request_.commands[index];
-      if (!command.is_delete()) tips.push_back(command.new_value);
-    }
-    if (tips.empty()) return tips;
-    REPOTXN_RETURN_IF_ERROR(session_.BeginSearch(&history_));
-    return history_->NewCommits(tips);
-  }
-
-  void Refuse(const PushedRef& ref, absl::string_view why) override {
-    const absl::StatusOr<size_t> index = IndexOf(ref);
-    // A policy that names the wrong ref must not let the intended one through.
-    if (!index.ok()) return session_.attempt_.RefuseAll(index.status().message());
-    RefReport& refused = session_.attempt_.refs[*index];
-    refused.refusal = CleanLine(absl::StripTrailingAsciiWhitespace(why));
-    // What proc-receive wrote for one command cannot be told from the rest.
-    if (refused.is_delegated) session_.attempt_.RefuseAll(reason::kAtomicFailed);
-  }
-
- private:
-  absl::StatusOr<size_t> IndexOf(const PushedRef& ref) const {
-    const auto found = indexes_.find(ref.name);
-    if (found != indexes_.end()) return found->second;
-    return absl::InvalidArgumentError("unknown ref in a push callback: expected one of refs()");
-  }
-
-  PushSession& session_;
-  txn::Transaction& txn_;
-  BandWriter& out_;
-  std::vector<PushedRef> refs_;
-  absl::flat_hash_map<std::string, size_t> indexes_;  // Of the commands, by name.
-  std::unique_ptr<PushedHistory> history_;  // Null until the callback needs it.
-};
-
-PushSession::PushSession(Context context, const PushRequest& request)
-    : context_(std::move(context)),
+PushSession::PushSession(const PushContext& context, const PushRequest& request,
+                         std::optional<RepositoryId> advertised)
+    : context_(context),
       request_(request),
+      advertised_(advertised),
       judge_(request, context_.changes),
       tracked_(TrackPush(*context_.store, *context_.client)),
       transaction_id_(tracked_->id()),
-      fast_forwards_(request.commands.size()) {
+      guards_(context, request, objects_, *tracked_, [this](absl::string_view text) { out_->Progress(text); }) {
   for (const PushCommand& command : request.commands) {
     settled_.refs.push_back(RefReport{command.name, "", ""});
   }
@@ -128,21 +49,20 @@ absl::Status PushSession::Prepare() {
   begin.deadline = context_.client->deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, context_.store->Begin(begin));
   absl::StatusOr<RepositoryId> id = txn->OpenRepository(context_.client->path);
-  if (id.ok()) existing_ = *id;
-  if (context_.advertised && context_.advertised != existing_ &&
+  if (id.ok()) objects_.repository = *id;
+  if (advertised_ && advertised_ != objects_.repository &&
       (id.ok() || absl::IsNotFound(id.status()))) {
     return RepositoryReplaced();
   }
   if (!id.ok() && !(absl::IsNotFound(id.status()) && context_.options->create_on_push)) {
     return id.status();
   }
-  REPOTXN_ASSIGN_OR_RETURN(server_hooks_, ReadServerHooks(context_.options->hooks_directory));
-  index_options_.pack_bytes_max = context_.options->pack_bytes_max;
   if (id.ok()) return PrepareExisting(*txn, *id);
-  hooks_ = server_hooks_;
-  policy_.Override(context_.client->settings);
-  REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(*txn, RepositoryId(), &index_options_));
-  judge_.Route(policy_, &settled_);
+  REPOTXN_RETURN_IF_ERROR(guards_.FindHooks(*txn, std::nullopt, terms_.policy));
+  terms_.object_rules.pack_bytes_max = context_.options->pack_bytes_max;
+  terms_.policy.Override(context_.client->settings);
+  REPOTXN_RETURN_IF_ERROR(terms_.policy.ApplyTo(*txn, RepositoryId(), &terms_.object_rules));
+  judge_.Route(terms_.policy, &settled_);
   judge_.JudgeWithoutRepository(&settled_);
   if (request_.capabilities.object_format != context_.options->create_format &&
       !context_.client->chooses_object_format) {
@@ -151,39 +71,26 @@ absl::Status PushSession::Prepare() {
                                     " (see the server's option --create-object-format)"));
     return absl::OkStatus();
   }
-  runs_hooks_before_ = hooks_.has_any_before();
+  runs_hooks_before_ = guards_.hooks().has_any_before();
   return absl::OkStatus();
 }
 
 absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const RepositoryId& id) {
-  // The push itself may need no Git, but the hooks that follow its commit do.
-  REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(txn, id));
-  REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(txn, id, context_.client->settings));
-  if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy_));
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));
-  if (info.format != request_.capabilities.object_format) {
+  REPOTXN_ASSIGN_OR_RETURN(terms_, AdmitPush(context_, txn, id));
+  if (terms_.format != request_.capabilities.object_format) {
     settled_.RefuseAll(absl::StrCat("wrong object format: the repository uses ",
-                                    ObjectFormatName(info.format)));
+                                    ObjectFormatName(terms_.format)));
     return absl::OkStatus();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, txn::IsReadOnly(txn, id));
-  if (is_read_only) {
-    settled_.RefuseAll(absl::StrCat("repository ", info.path, " is read-only"));
+  if (!terms_.writable.ok()) {
+    RefuseAll(terms_.writable);
     return absl::OkStatus();
   }
-  if (!policy_.advertise_push_options && !request_.options.empty()) {
+  if (!terms_.policy.advertise_push_options && !request_.options.empty()) {
     settled_.RefuseAll("push options are disabled by receive.advertisePushOptions");
     return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(txn, id, &index_options_));
-  if (request_.has_pack()) {
-    // An invalid quota is reported before the commit, and only if the push adds objects.
-    const absl::StatusOr<std::optional<int64_t>> quota = txn::ReadQuota(txn, id);
-    if (!absl::IsFailedPrecondition(quota.status())) REPOTXN_RETURN_IF_ERROR(quota.status());
-    quota_ = quota.value_or(std::nullopt);
-  }
-  REPOTXN_ASSIGN_OR_RETURN(hooks_, ReadHookSet(txn, id, policy_, server_hooks_));
-  REPOTXN_RETURN_IF_ERROR(HintAtMissingHooksPath(txn, id, policy_, &hooks_));
+  REPOTXN_RETURN_IF_ERROR(guards_.FindHooks(txn, id, terms_.policy));
 
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(txn, id, RefName::Head()));
   may_be_empty_ = head.is_absent();
@@ -192,24 +99,21 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
     may_be_empty_ = branches.refs.empty();
   }
 
-  judge_.Route(policy_, &settled_);
-  runs_hooks_before_ = hooks_.has_any_before() ||
+  judge_.Route(terms_.policy, &settled_);
+  runs_hooks_before_ = guards_.hooks().has_any_before() ||
                        std::any_of(settled_.refs.begin(), settled_.refs.end(),
                                    [](const RefReport& ref) { return ref.is_delegated; });
   // Hooks come before the other checks, as in Git.
   if (runs_hooks_before_) return absl::OkStatus();
-  return judge_.Judge(txn, id, policy_, &settled_, PushJudge::Pass::kEarly);
+  return judge_.Judge(txn, id, terms_.policy, &settled_, PushJudge::Pass::kEarly);
 }
 
-absl::Status PushSession::FailUnpack(const absl::Status& status, BandWriter& out) {
+absl::Status PushSession::FailUnpack(const absl::Status& status) {
   const std::string oid = objects::ErrorDetail(status, "oid");
   const bool is_missing = absl::IsFailedPrecondition(status);
   settled_.unpack_error = absl::StrCat(status.message(), oid.empty() ? "" : " ", oid);
   settled_.RefuseAll(is_missing ? reason::kMissingObjects : reason::kUnpackerError);
-  std::string errors;
-  if (absl::CUnescape(objects::ErrorDetail(status, "stderr"), &errors) && !errors.empty()) {
-    out.Progress(absl::StrCat(CleanText(absl::StripTrailingAsciiWhitespace(errors)), "\n"));
-  }
+  guards_.PrintPackErrors(status);
   return status;
 }
 
@@ -217,8 +121,8 @@ absl::Status PushSession::ReceivePackWithinQuota(const txn::ByteSource& pack) {
   const size_t empty_pack_bytes =
       static_cast<size_t>(objects::kPackHeaderBytes) + ObjectIdBytes(request_.capabilities.object_format);
   const auto reserve = [this](int64_t bytes) {
-    if (!quota_) return absl::OkStatus();
-    absl::Status reserved = reservation_.Reserve(*existing_, *quota_, bytes);
+    if (!terms_.quota) return absl::OkStatus();
+    absl::Status reserved = guards_.reservation().Reserve(*objects_.repository, *terms_.quota, bytes);
     if (txn::IsOverQuota(reserved)) over_quota_ = reserved;
     return reserved;
   };
@@ -234,8 +138,8 @@ absl::Status PushSession::ReceivePackWithinQuota(const txn::ByteSource& pack) {
   if (!over_quota_.ok()) return DropPack(pack);
   REPOTXN_RETURN_IF_ERROR(status);
   // Indexing adds the delta bases that the client has left out.
-  REPOTXN_ASSIGN_OR_RETURN(pack_bytes_, txn::StagedPackBytes(*staging_));
-  if (pack_bytes_ > 0) status = reserve(pack_bytes_);
+  REPOTXN_ASSIGN_OR_RETURN(objects_.pack_bytes, txn::StagedPackBytes(*objects_.staging));
+  if (objects_.pack_bytes > 0) status = reserve(objects_.pack_bytes);
   if (over_quota_.ok()) return status;
   return DropPack([](absl::Span<char>) { return size_t{0}; });
 }
@@ -247,9 +151,9 @@ absl::Status PushSession::DropPack(const txn::ByteSource& rest) {
     if (ref.ok()) ref.refusal = CleanLine(over_quota_.message());
     ref.is_left_out = true;
   }
-  staging_ = nullptr;
-  shallow_roots_.clear();
-  pack_bytes_ = 0;
+  objects_.staging = nullptr;
+  objects_.shallow_roots.clear();
+  objects_.pack_bytes = 0;
   if (!Narrow(&settled_)) {
     runs_hooks_before_ = false;
     return absl::OkStatus();
@@ -265,20 +169,8 @@ absl::Status PushSession::DropPack(const txn::ByteSource& rest) {
       absl::StrCat("invalid pack: expected at most ", context_.options->pack_bytes_max, " bytes"));
 }
 
-absl::Status PushSession::ReserveStaged(txn::Transaction& txn) {
-  // The whole pack is stored even if only a deletion is left of the push.
-  bool only_deletes = pack_bytes_ == 0;
-  for (size_t i = 0; i < request_.commands.size(); ++i) {
-    if (attempt_.refs[i].ok() && !request_.commands[i].is_delete()) only_deletes = false;
-  }
-  if (only_deletes) return absl::OkStatus();
-  absl::Status reserved = reservation_.ReserveStaged(txn, repository_);
-  if (!reserved.ok()) attempt_.RefuseAll(CleanLine(reserved.message()));
-  return reserved;
-}
-
 absl::Status PushSession::MakeStaging() {
-  REPOTXN_ASSIGN_OR_RETURN(staging_,
+  REPOTXN_ASSIGN_OR_RETURN(objects_.staging,
                            context_.store->StageObjects(transaction_id_, context_.client->path,
                                                         request_.capabilities.object_format));
   return absl::OkStatus();
@@ -287,11 +179,11 @@ absl::Status PushSession::MakeStaging() {
 absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   REPOTXN_RETURN_IF_ERROR(MakeStaging());
   if (!request_.has_pack()) return absl::OkStatus();
-  index_options_.timeout = context_.client->deadline - absl::Now();
-  if (!policy_.shallow_update || request_.shallow.empty()) {
+  terms_.object_rules.timeout = context_.client->deadline - absl::Now();
+  if (!terms_.policy.shallow_update || request_.shallow.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(
         const std::vector<ObjectId> cut,
-        txn::IndexWholeHistories(*staging_, pack, index_options_, request_.shallow));
+        txn::IndexWholeHistories(*objects_.staging, pack, terms_.object_rules, request_.shallow));
     for (size_t i = 0; i < request_.commands.size(); ++i) {
       if (!std::binary_search(cut.begin(), cut.end(), request_.commands[i].new_value)) continue;
       settled_.refs[i].refusal = std::string(reason::kShallowNotAllowed);
@@ -299,41 +191,26 @@ absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
     }
     return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*staging_, request_.shallow));
-  REPOTXN_RETURN_IF_ERROR(staging_->IndexPack(pack, index_options_));
-  REPOTXN_ASSIGN_OR_RETURN(shallow_roots_, txn::FindShallowRoots(*staging_, request_.shallow));
+  REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*objects_.staging, request_.shallow));
+  REPOTXN_RETURN_IF_ERROR(objects_.staging->IndexPack(pack, terms_.object_rules));
+  REPOTXN_ASSIGN_OR_RETURN(objects_.shallow_roots, txn::FindShallowRoots(*objects_.staging, request_.shallow));
   return absl::OkStatus();
 }
 
-std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
-  REPOTXN_DCHECK(report.refs.size() == request_.commands.size());
-  std::vector<PushedRef> pushed;
-  pushed.reserve(report.refs.size());
-  for (size_t i = 0; i < report.refs.size(); ++i) {
-    const PushCommand& command = request_.commands[i];
-    pushed.push_back({command.name, command.old_value, command.new_value, report.refs[i].refusal});
-  }
-  return pushed;
-}
-
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
-  push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
-                                         context_.hook_jobs, context_.client, &request_, &hooks_,
-                                         &server_hooks_, [&out](absl::string_view text) { out.Progress(text); },
-                                         transaction_id_, tracked_->cancellation()});
+  out_ = &out;
   const txn::ByteSource abortable = [&](absl::Span<char> buffer) -> absl::StatusOr<size_t> {
     REPOTXN_RETURN_IF_ERROR(tracked_->Check());
     return pack(buffer);
   };
-  if (const absl::Status status = Receive(abortable, out); !status.ok()) {
+  if (const absl::Status status = Receive(abortable); !status.ok()) {
     RefuseAll(status);
     result->status.Update(status);
   }
   const bool has_commands = Narrow(&settled_);
   attempt_ = settled_;
   tracked_->SetStage("waiting");
-  if (has_commands) Commit(out, result);
-  reservation_.Release();
+  if (has_commands) Commit(result);
   result->status.Update(over_quota_);
   if (const absl::Status aborted = tracked_->Check(); !aborted.ok()) {
     // A hook that was killed has not declined the push.
@@ -342,69 +219,53 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
   if (result->committed() && is_created_) {
     out.Progress(absl::StrCat("Created repository ", context_.client->path.text(), "\n"));
   }
-  tracked_->SetStage("finishing");
-  push_hooks_->Finish(result->commit ? &*result->commit : nullptr, repository_, attempt_);
-  push_hooks_.reset();
+  guards_.Finish(result->commit ? &*result->commit : nullptr, terms_.policy, attempt_);
   if (const absl::Status aborted = tracked_->End(); !aborted.ok()) result->status = aborted;
-  if (result->committed() && policy_.update_server_info) {
-    out.Progress(UpdateServerInfo(*context_.store, repository_, *context_.client, context_.options->retries_max));
-  }
-  result->refs = PushedRefs(attempt_);
+  result->refs = PushedRefs(request_, attempt_);
   return std::move(attempt_);
 }
 
-absl::Status PushSession::Receive(const txn::ByteSource& pack, BandWriter& out) {
+absl::Status PushSession::Receive(const txn::ByteSource& pack) {
   if (!runs_hooks_before_ && !Narrow(&settled_)) return absl::OkStatus();
   if (request_.has_pack() || runs_hooks_before_) {
-    if (const absl::Status status = ReceivePackWithinQuota(pack); !status.ok()) return FailUnpack(status, out);
+    if (const absl::Status status = ReceivePackWithinQuota(pack); !status.ok()) return FailUnpack(status);
   }
-  out.StartTicking();
-  for (const std::string& hint : hooks_.hints) {
-    out.Progress(absl::StrCat("hint: ", CleanLine(hint), "\n"));
-  }
+  out_->StartTicking();
+  guards_.PrintHints();
   if (runs_hooks_before_) {
-    REPOTXN_RETURN_IF_ERROR(RunHooksBefore());
-  } else if (policy_.deny_non_fast_forwards) {
-    REPOTXN_RETURN_IF_ERROR(CheckFastForwards(&settled_));
+    REPOTXN_RETURN_IF_ERROR(
+        guards_.AskHooks(guards_.AwaitTurn(), &settled_, [this] { return JudgeForUpdateHook(); }));
+    if (guards_.hook_writes().objects != nullptr) objects_.staging = guards_.hook_writes().objects;
+  } else if (terms_.policy.deny_non_fast_forwards) {
+    REPOTXN_RETURN_IF_ERROR(guards_.CheckFastForwards(&settled_));
   }
-  if (staging_ == nullptr || !Narrow(&settled_)) return absl::OkStatus();
-  const absl::Status sealed = staging_->Seal();
-  return sealed.ok() ? sealed : FailUnpack(sealed, out);
-}
-
-absl::Status PushSession::RunHooksBefore() {
-  tracked_->SetStage("running hooks");
-  REPOTXN_RETURN_IF_ERROR(push_hooks_->Open(existing_, staging_, shallow_roots_, &settled_));
-  push_hooks_->RunPreReceive(&settled_);
-  push_hooks_->RunProcReceive(&settled_);
-  if (existing_) REPOTXN_RETURN_IF_ERROR(JudgeForUpdateHook());
-  push_hooks_->RunUpdate(&settled_);
-  REPOTXN_ASSIGN_OR_RETURN(hook_writes_, push_hooks_->Collect(&settled_));
-  if (hook_writes_.objects != nullptr) staging_ = hook_writes_.objects;
-  return absl::OkStatus();
+  if (objects_.staging == nullptr || !Narrow(&settled_)) return absl::OkStatus();
+  const absl::Status sealed = objects_.staging->Seal();
+  return sealed.ok() ? sealed : FailUnpack(sealed);
 }
 
 absl::Status PushSession::JudgeForUpdateHook() {
+  if (!objects_.repository) return absl::OkStatus();
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(const auto txn, context_.store->Begin(begin));
   const absl::Status judged =
-      judge_.Judge(*txn, *existing_, policy_, &settled_, PushJudge::Pass::kBeforeUpdateHook);
+      judge_.Judge(*txn, *objects_.repository, terms_.policy, &settled_, PushJudge::Pass::kBeforeUpdateHook);
   if (absl::IsNotFound(judged)) return RepositoryReplaced();
   REPOTXN_RETURN_IF_ERROR(judged);
-  if (!policy_.deny_non_fast_forwards) return absl::OkStatus();
+  if (!terms_.policy.deny_non_fast_forwards) return absl::OkStatus();
   // Ancestry cannot be read for an old value that the repository has never had.
-  REPOTXN_RETURN_IF_ERROR(judge_.Judge(*txn, *existing_, policy_, &settled_));
-  return CheckFastForwards(&settled_);
+  REPOTXN_RETURN_IF_ERROR(judge_.Judge(*txn, *objects_.repository, terms_.policy, &settled_));
+  return guards_.CheckFastForwards(&settled_);
 }
 
-void PushSession::Commit(BandWriter& out, Result* result) {
+void PushSession::Commit(Result* result) {
   txn::RunOptions run;
   run.begin.deadline = context_.client->deadline;
   run.begin.transaction_id = transaction_id_;
   run.retries_max = context_.options->retries_max;
   const txn::CommitResult commit =
-      context_.store->Run(run, [this, &out](txn::Transaction& txn) { return Body(txn, out); });
+      context_.store->Run(run, [this](txn::Transaction& txn) { return Body(txn); });
   ReportOutcome(commit);
   if (has_nothing_left_) return;
   result->commit = commit;
@@ -413,7 +274,7 @@ void PushSession::Commit(BandWriter& out, Result* result) {
 
 absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
   absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.client->path);
-  if (existing_ && (id.ok() ? *id != *existing_ : absl::IsNotFound(id.status()))) {
+  if (objects_.repository && (id.ok() ? *id != *objects_.repository : absl::IsNotFound(id.status()))) {
     return RepositoryReplaced();
   }
   is_created_ = absl::IsNotFound(id.status()) && context_.options->create_on_push;
@@ -423,16 +284,7 @@ absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
   return txn.CreateRepository(context_.client->path, create);
 }
 
-absl::Status PushSession::RunCallback(const PushCallback& callback, txn::Transaction& txn,
-                                      BandWriter& out) {
-  if (!callback) return absl::OkStatus();
-  Pending pending(*this, txn, out);
-  absl::Status status = CallHost("a push callback", [&] { return callback(pending); });
-  if (!status.ok()) attempt_.RefuseAll(CleanLine(status.message()));
-  return status;
-}
-
-absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
+absl::Status PushSession::Body(txn::Transaction& txn) {
   attempt_ = settled_;
   has_nothing_left_ = false;
   txn.SetActor(context_.client->actor, context_.client->origin);
@@ -446,72 +298,35 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
   }
   REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadCurrentPolicy(txn));
   REPOTXN_RETURN_IF_ERROR(judge_.Judge(txn, repository_, policy, &attempt_));
-  if (policy.deny_non_fast_forwards) REPOTXN_RETURN_IF_ERROR(CheckFastForwards(&attempt_));
+  if (policy.deny_non_fast_forwards) REPOTXN_RETURN_IF_ERROR(guards_.CheckFastForwards(&attempt_));
   if (Narrow(&attempt_)) {
-    REPOTXN_RETURN_IF_ERROR(StageContent(txn));
-    REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->policy, txn, out));
+    REPOTXN_RETURN_IF_ERROR(txn::AddShallowRoots(txn, repository_, objects_.shallow_roots));
+    // The pack comes before all refs: their new tips are looked for in it.
+    if (objects_.staging != nullptr && objects_.staging->has_pack()) {
+      REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, objects_.staging));
+    }
+    REPOTXN_RETURN_IF_ERROR(guards_.Stage(txn, repository_, &attempt_, [&]() -> absl::Status {
+      if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(judge_.StageHead(txn, repository_, attempt_));
+      return judge_.Stage(txn, repository_, &attempt_);
+    }));
   }
-  if (Narrow(&attempt_)) {
-    if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(judge_.StageHead(txn, repository_, attempt_));
-    REPOTXN_RETURN_IF_ERROR(judge_.Stage(txn, repository_, &attempt_));
-  }
-  if (context_.options->before_commit && Narrow(&attempt_)) {
-    const auto accepted = [this] {
-      return std::count_if(attempt_.refs.begin(), attempt_.refs.end(),
-                           [](const RefReport& ref) { return ref.ok(); });
-    };
-    const auto staged = accepted();
-    REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->before_commit, txn, out));
-    // A staged update cannot be taken back alone.
-    if (accepted() != staged) attempt_.RefuseAll(reason::kAtomicFailed);
-  }
-  if (Narrow(&attempt_)) REPOTXN_RETURN_IF_ERROR(ReserveStaged(txn));
-  if (Narrow(&attempt_) && !push_hooks_->Prepare(attempt_)) {
-    attempt_.RefuseAll(reason::kAbortedByHook);
-  }
-  if (!Narrow(&attempt_)) {
-    has_nothing_left_ = true;
-    return absl::CancelledError("every command of the push was refused");
-  }
-  // Before the commit, so that whoever sees the new values also finds who made them.
-  NoteChanges(repository_, wal::Lsn::Zero());
-  return absl::OkStatus();
+  if (Narrow(&attempt_)) return absl::OkStatus();
+  has_nothing_left_ = true;
+  return absl::CancelledError("every command of the push was refused");
 }
 
 absl::StatusOr<PushPolicy> PushSession::ReadCurrentPolicy(txn::Transaction& txn) const {
   REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, ReadPushPolicy(txn, repository_, context_.client->settings));
   if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy));
-  REPOTXN_ASSIGN_OR_RETURN(const HookSet hooks,
-                           ReadHookSet(txn, repository_, policy, server_hooks_));
-  if (hooks != hooks_ || policy.proc_receive_refs != policy_.proc_receive_refs) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_same_hooks, guards_.HasSameHooks(txn, repository_, policy));
+  if (!has_same_hooks || policy.proc_receive_refs != terms_.policy.proc_receive_refs) {
     return absl::FailedPreconditionError("the hooks changed during the push, push again");
   }
   return policy;
 }
 
-absl::Status PushSession::StageContent(txn::Transaction& txn) const {
-  REPOTXN_RETURN_IF_ERROR(txn::AddShallowRoots(txn, repository_, shallow_roots_));
-  // The pack comes before all refs: their new tips are looked for in it.
-  if (staging_ != nullptr && staging_->has_pack()) {
-    REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, staging_));
-  }
-  return txn::StageHookWrites(txn, repository_, hook_writes_);
-}
-
-void PushSession::NoteChanges(const RepositoryId& id, wal::Lsn lsn) const {
-  for (size_t i = 0; i < request_.commands.size(); ++i) {
-    if (!attempt_.refs[i].ok() || attempt_.refs[i].is_delegated) continue;
-    context_.changes->Note(id, request_.commands[i].name, request_.commands[i].new_value,
-                           {transaction_id_, lsn});
-  }
-}
-
 void PushSession::ReportOutcome(const txn::CommitResult& result) {
-  if (result.committed()) {
-    NoteChanges(repository_, result.lsn);
-    return;
-  }
-  if (has_nothing_left_) return;
+  if (result.committed() || has_nothing_left_) return;
   if (result.outcome == txn::CommitOutcome::kUnknown) {
     attempt_.RefuseAll(
         absl::StrCat("outcome unknown, transaction ", transaction_id_.ToHex()));
@@ -520,49 +335,6 @@ void PushSession::ReportOutcome(const txn::CommitResult& result) {
   for (RefReport& ref : attempt_.refs) {
     if (ref.ok()) ref.refusal = RefusalOf(result.status, ref.name, &ref.detail);
   }
-}
-
-// Ancestry.
-
-absl::Status PushSession::CheckFastForwards(PushReport* report) {
-  std::unique_ptr<PushedHistory> history;
-  for (size_t i = 0; i < request_.commands.size(); ++i) {
-    const PushCommand& command = request_.commands[i];
-    const bool is_update = !command.is_create() && !command.is_delete();
-    RefReport& ref = report->refs[i];
-    const bool is_branch =
-        absl::StartsWith(command.name, kBranches) || absl::StartsWith(ref.target, kBranches);
-    if (!ref.is_applied() || !is_update || !is_branch) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, IsFastForward(i, &history));
-    if (is_fast_forward) continue;
-    ref.refusal = std::string(reason::kNonFastForward);
-    ref.detail = absl::StrCat("error: denying non-fast-forward ", command.name,
-                              " (you should pull first)");
-  }
-  return absl::OkStatus();
-}
-
-absl::StatusOr<bool> PushSession::IsFastForward(size_t index, std::unique_ptr<PushedHistory>* history) {
-  if (fast_forwards_[index].has_value()) return *fast_forwards_[index];
-  const PushCommand& command = request_.commands[index];
-  REPOTXN_RETURN_IF_ERROR(BeginSearch(history));
-  REPOTXN_ASSIGN_OR_RETURN(fast_forwards_[index], (*history)->IsAncestor(command.old_value, command.new_value));
-  return *fast_forwards_[index];
-}
-
-absl::Status PushSession::BeginSearch(std::unique_ptr<PushedHistory>* history) {
-  // Only deletions are left, and a callback has asked about a refused ref.
-  if (staging_ == nullptr) return absl::InvalidArgumentError("refused ref in a push callback: expected one of refs()");
-  search_deadline_ = std::min(context_.client->deadline, absl::Now() + kAncestryTimeout);
-  if (*history != nullptr) return absl::OkStatus();
-  const auto check = [this] {
-    if (absl::Now() < search_deadline_) return tracked_->Check();
-    return absl::DeadlineExceededError("searching the history of the push took too long");
-  };
-  auto opened = PushedHistory::Open({context_.store, existing_, &request_, staging_.get(), shallow_roots_, check});
-  if (absl::IsNotFound(opened.status())) return RepositoryReplaced();
-  REPOTXN_ASSIGN_OR_RETURN(*history, std::move(opened));
-  return absl::OkStatus();
 }
 
 }  // namespace repotxn::protocol

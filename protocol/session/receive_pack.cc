@@ -164,9 +164,7 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
   }
   if (!result.status.ok() || parser.request().is_probe()) return result;
 
-  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
-                       /*is_stateless=*/true, std::nullopt},
-                      parser.request());
+  PushSession session(ContextOf(request, /*is_stateless=*/true), parser.request());
   result.status = session.Prepare();
   if (!result.status.ok()) return result;
   const auto packs = AwaitPacksOfPush(*store_, request, parser.request(), stream);
@@ -198,9 +196,7 @@ Result ReceivePack::Serve(const Request& request, Stream& stream) {
   }
   if (push.commands.empty()) return result;
 
-  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
-                       /*is_stateless=*/false, shown->repository},
-                      push);
+  PushSession session(ContextOf(request, /*is_stateless=*/false), push, shown->repository);
   result.status = session.Prepare();
   const auto packs = result.status.ok() ? AwaitPacksOfPush(*store_, request, push, stream) : nullptr;
   result.status.Update(packs.status());

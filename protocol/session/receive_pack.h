@@ -37,6 +37,7 @@
 #include "protocol/push/recent_changes.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
+#include "protocol/session/push_guards.h"
 #include "protocol/stream.h"
 #include "txn/store.h"
 
@@ -55,9 +56,12 @@ class ReceivePack {
   // As Server::Shutdown().
   void Shutdown() { hook_jobs_.Shutdown(); }
 
- private:
-  friend class StagedPushes;
+  // What all pushes of this server share, for a push of `client`.
+  PushContext ContextOf(const Request& client, bool is_stateless) {
+    return {store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &client, is_stateless};
+  }
 
+ private:
   txn::Store* const store_;
   const ReceivePackOptions options_;
   RecentChanges recent_changes_;

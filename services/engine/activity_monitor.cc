@@ -200,6 +200,15 @@ std::shared_ptr<TrackedTransaction> ActivityMonitor::Track(absl::string_view act
   return tracked;
 }
 
+std::shared_ptr<TrackedTransaction> ActivityMonitor::TrackAs(const TransactionId& id,
+                                                             absl::string_view actor,
+                                                             absl::string_view origin) {
+  auto tracked = std::make_shared<TrackedRecord>(id, root_->clock());
+  tracked->record()->SetActor(actor, origin);
+  outcomes_->live()->Announce(id, {tracked, tracked->record()});
+  return tracked;
+}
+
 ConflictKey ActivityMonitor::Describe(const locks::LockKey& key) {
   using enum locks::KeyKind;
   ConflictKey described = {ConflictKindName(key.kind), "", key.bytes};

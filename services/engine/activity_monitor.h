@@ -35,6 +35,8 @@ class ActivityMonitor final : public Activity {
   bool is_owner() const override { return !pipeline_->is_follower(); }
   std::vector<OpenTransaction> OpenTransactions() override;
   absl::Status Abort(const TransactionId& id, absl::string_view by) override;
+  std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& id, absl::string_view actor,
+                                              absl::string_view origin) override;
   std::shared_ptr<TrackedTransaction> Track(absl::string_view actor, absl::string_view origin,
                                             const RepositoryPath& repository) override;
   std::vector<Conflict> RecentConflicts(int limit) override;

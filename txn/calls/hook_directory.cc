@@ -9,7 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
+#include "objects/write/quarantine.h"
 #include "objects/write/repository_skeleton.h"
+#include "refs/ref_copy.h"
 #include "refs/ref_reader.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -69,10 +71,11 @@ class HookCopy final : public HookDirectory {
     }
   }
 
-  absl::Status Fill(const std::vector<ObjectId>& shallow) {
+  absl::Status Fill(const std::vector<ObjectId>& shallow, const RefValues& first_refs) {
     REPOTXN_ASSIGN_OR_RETURN(absolute_path_, fs_.AbsolutePath(copy_));
     if (live_ == nullptr) {
       REPOTXN_RETURN_IF_ERROR(objects::WriteSkeleton(fs_, original_, format_));
+      REPOTXN_RETURN_IF_ERROR(WriteFirstRefs(first_refs));
     } else {
       REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(original_));
       const ScopedSnapshot snapshot(context_.registry.get());
@@ -84,6 +87,8 @@ class HookCopy final : public HookDirectory {
     }
     REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, copy_ / "objects/pack"));
+    if (!context_.options.borrowed.empty())
+      REPOTXN_RETURN_IF_ERROR(objects::BorrowFrom(fs_, copy_, context_.options.borrowed));
     REPOTXN_RETURN_IF_ERROR(pushed_->WritePack());
     // The staged pack becomes a live file by hard link, so hooks must not reach it.
     REPOTXN_RETURN_IF_ERROR(
@@ -121,6 +126,17 @@ class HookCopy final : public HookDirectory {
  private:
   absl::Status CheckStoreIsOpen() const {
     return context_.check_open ? context_.check_open() : absl::OkStatus();
+  }
+
+  absl::Status WriteFirstRefs(const RefValues& values) {
+    std::map<std::string, refs::RefState> states;
+    for (const auto& [name, value] : values)
+      states[name] = {.value = value, .is_packed = value.is_object() && name != "HEAD"};
+    REPOTXN_ASSIGN_OR_RETURN(const auto image, refs::LoadRefImage(fs_, original_, format_));
+    // Only a change of the format peels tags.
+    const auto peel = [](const ObjectId&) -> absl::StatusOr<ObjectId> { return ObjectId(); };
+    return refs::WriteCopiedRefs(fs_, original_, image, states, image->backend().format(), peel)
+        .status();
   }
 
   absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
@@ -331,6 +347,9 @@ class HookCopy final : public HookDirectory {
     const absl::StatusOr<FileValue> shallow = ReadValue(copy_, "shallow");
     if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
     context.options.shallow = shallow.ok() ? shallow->content : "";
+    context.options.borrowed = context_.options.borrowed;
+    // No repository has this id, so the commit checks again what was found in those directories.
+    if (!context.options.borrowed.empty()) context.links_from = {RepositoryId()};
     REPOTXN_ASSIGN_OR_RETURN(const auto staged, StagedObjects::Create(context, id, live_, format_));
     objects::GitCommand git;
     git.repository = gathered->absolute_path();
@@ -360,13 +379,14 @@ class HookCopy final : public HookDirectory {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<HookDirectory>> HookDirectory::Make(
-    const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow) {
+    const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow,
+    const RefValues& first_refs) {
   auto staged = std::dynamic_pointer_cast<StagedObjects>(staging);
   if (staged == nullptr)
     return absl::InvalidArgumentError("staged objects belong to another store");
   REPOTXN_RETURN_IF_ERROR(staged->CheckStoreIsOpen());
   auto copy = std::make_unique<HookCopy>(std::move(staged));
-  REPOTXN_RETURN_IF_ERROR(copy->Fill(shallow));
+  REPOTXN_RETURN_IF_ERROR(copy->Fill(shallow, first_refs));
   return std::unique_ptr<HookDirectory>(std::move(copy));
 }
 

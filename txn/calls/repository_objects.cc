@@ -21,6 +21,7 @@
 #include "txn/staging/visible_objects.h"
 #include "txn/stored_objects.h"
 #include "txn/transaction.h"
+#include "txn/written_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -48,6 +49,7 @@ class TransactionObjects final : public StoredObjects {
       : parts_(parts), id_(repository.id), format_(repository.format()) {}
 
   const TransactionParts& parts() const { return parts_; }
+  void set_watch(objects::ObjectBatch::Watch watch) { watch_ = std::move(watch); }
   WriteSnapshot* Own(std::unique_ptr<WriteSnapshot> handle) {
     return write_snapshots_.emplace_back(std::move(handle)).get();
   }
@@ -207,7 +209,7 @@ class TransactionObjects final : public StoredObjects {
       absl::FunctionRef<absl::StatusOr<ObjectId>(objects::ObjectBatch&)> body) {
     REPOTXN_RETURN_IF_ERROR(parts_.PrepareToWrite(id_));
     return WithView([&](ObjectView& view) -> absl::StatusOr<ObjectId> {
-      objects::ObjectBatch batch(&view);
+      objects::ObjectBatch batch(&view, watch_);
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, body(batch));
       parts_.Keep(id_, std::move(batch));
       return oid;
@@ -225,6 +227,7 @@ class TransactionObjects final : public StoredObjects {
   const RepositoryId id_;
   const ObjectFormat format_;
   std::vector<std::unique_ptr<WriteSnapshot>> write_snapshots_;
+  objects::ObjectBatch::Watch watch_;
 };
 
 }  // namespace
@@ -250,6 +253,13 @@ absl::StatusOr<TransactionParts> TransactionParts::Of(Transaction& transaction,
                                                       const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
   return static_cast<TransactionObjects*>(handle)->parts();
+}
+
+absl::Status WatchWrittenObjects(Transaction& transaction, const RepositoryId& id,
+                                 objects::ObjectBatch::Watch watch) {
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
+  static_cast<TransactionObjects*>(handle)->set_watch(std::move(watch));
+  return absl::OkStatus();
 }
 
 absl::StatusOr<WriteSnapshot*> KeepWithTransaction(Transaction& transaction, const RepositoryId& id,

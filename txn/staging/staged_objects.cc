@@ -317,8 +317,15 @@ std::shared_ptr<objects::ObjectLookup> StagedObjects::Lookup(
 }
 
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StagedObjects::AllObjects() {
-  if (live_ == nullptr) return Lookup(nullptr);
-  REPOTXN_ASSIGN_OR_RETURN(auto known, live_->Objects());
+  std::shared_ptr<objects::ObjectLookup> known;
+  if (live_ != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(known, live_->Objects());
+  }
+  objects::ObjectLookup::Options options;
+  options.format = format_;
+  for (const storage::StorePath& borrowed : context_.options.borrowed) {
+    known = objects::ObjectLookup::WithQuarantine(std::move(known), context_.fs, borrowed, options);
+  }
   return Lookup(std::move(known));
 }
 
