@@ -64,6 +64,7 @@ repotxn_e2e(SmallAndCachedFetchesAgreeWithGit git/fetches)
 repotxn_e2e(RandomHistoriesAgreeWithGit git/histories --seed 2 --seeds 2 --steps 6)
 repotxn_e2e(OddObjectsAreJudgedAsByGit git/pushes --seed 1 --seeds 1 --sample 20)
 repotxn_e2e(GitIsToldWhyAPushIsRefused git/clients)
+repotxn_e2e(EveryWayInHasTheSameGuards git/guards)
 repotxn_e2e(ContentRoutesAgreeWithGit git/content)
 repotxn_e2e(ReftablesAreServedAndMigrated git/reftable --clients 3 --rounds 6 --kills 2)
 
