@@ -12,6 +12,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/object_lookup.h"
 #include "refs/ref_storage.h"
+#include "services/repair/directory_vote.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/disputes.h"
 #include "services/scan/ref_content.h"
@@ -68,11 +69,25 @@ absl::Status InstallRepairedFile(storage::FileSystem& fs, const storage::StorePa
   return SyncAncestors(fs, to);
 }
 
+// kUnimplemented from an earlier release, which then has no vote on directories.
+absl::StatusOr<DirectoryNames> AskForDirectories(wal::PeerLink* link, const wal::NodeName& node,
+                                                 const RepositoryId& id) {
+  DirectoryNames names;
+  const auto add = [&names](absl::string_view name, absl::string_view) {
+    names.emplace(name);
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(CallForStream(link, node, kScrubDirectoriesMethod, id.bytes(), "",
+                                        CopyStreamReader::OfRows(add), kScrubDigestTimeout));
+  return names;
+}
+
 }  // namespace
 
 struct PeerRepair::PeerListing {
   wal::NodeName node;
   Inventory files;
+  absl::StatusOr<DirectoryNames> directories;
   bool is_undamaged = false;
 };
 
@@ -158,10 +173,14 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   REPOTXN_ASSIGN_OR_RETURN(attempt.is_disputed, Disputes(fs_).Contains(id));
   if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
 
-  // The usual case ends here, after one small call and without a lock on any node.
+  // The usual case ends here, after two small calls and without a lock on any node.
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, source_.QuickDigest(id, attempt.refs));
   const absl::string_view method =
       attempt.refs == Refs::kByFile ? kScrubDigestMethod : kScrubContentDigestMethod;
+  const auto has_same_directories = [&](const wal::NodeName& node) {
+    const absl::StatusOr<DirectoryNames> theirs = AskForDirectories(link_, node, id);
+    return !theirs.ok() || theirs == ListOrdinaryDirectories(*fs_, id);
+  };
   int64_t agreeing = attempt.own_vote;
   std::vector<wal::NodeName> reachable;
   for (const wal::NodeName& node : record->replicas) {
@@ -169,7 +188,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
       REPOTXN_RETURN_IF_ERROR(pacer(0));
       const auto theirs = link_->Call(node, method, id.bytes(), {}, {}, kScrubDigestTimeout);
       if (theirs.ok()) reachable.push_back(node);
-      if (theirs.ok() && *theirs == digest) ++agreeing;
+      if (theirs.ok() && *theirs == digest && has_same_directories(node)) ++agreeing;
     }
     if (damage.empty() && agreeing >= attempt.majority) return Disputes(fs_).Remove(id);
   }
@@ -212,7 +231,26 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
     return absl::AbortedError("objects were repaired after the refs had been compared");
   }
   status.Update(RepairPlainFiles(attempt, result));
+  status.Update(RepairDirectories(attempt, !damage.empty() || !result->repaired.empty()));
   return status;
+}
+
+absl::Status PeerRepair::RepairDirectories(const Attempt& attempt, bool is_damaged) {
+  std::vector<DirectoryNames> peers;
+  for (const PeerListing& peer : attempt.peers) {
+    if (peer.is_undamaged && peer.directories.ok()) peers.push_back(*peer.directories);
+  }
+  const RepositoryId& id = attempt.state->id();
+  {
+    const storage::MutexLock latch(attempt.state->latch());
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryNames own, ListOrdinaryDirectories(*fs_, id));
+    const DirectoryNames wanted = VoteOnDirectories(own, peers, attempt.majority, is_damaged);
+    if (wanted == own) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(CheckUnchanged(attempt));
+    REPOTXN_RETURN_IF_ERROR(ChangeDirectories(*fs_, id, own, wanted));
+  }
+  snapshots_->Invalidate(id);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::NodeName& node,
@@ -234,6 +272,7 @@ absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::Nod
   if (attempt.refs == Refs::kByContent && !listing.files.contains(kRefsItem)) {
     return absl::DataLossError("invalid response: expected a digest of the refs");
   }
+  listing.directories = AskForDirectories(link_, node, attempt.state->id());
   listing.is_undamaged = absl::StartsWith(answer, "1");
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition theirs,
                            wal::DecodeReplicaPosition(absl::ClippedSubstr(answer, 1)));

@@ -18,6 +18,7 @@
 //   scrub.digest   id                                                SHA-256 of the inventory
 //   scrub.list     id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
 //   scrub.read     id, file name    content                          mode (4 bytes)
+//   scrub.dirs     id               names (directory_vote.h)
 //
 // From format level 3 on, equal refs can lie in different files. All refs are then one item of the
 // inventory, and are replaced together. The level of the node that asks decides:
@@ -93,6 +94,7 @@ class PeerRepair {
   absl::StatusOr<bool> InstallRefs(const Attempt& attempt, absl::string_view content,
                                    bool must_match);
   absl::Status RepairPlainFiles(const Attempt& attempt, Result* result);
+  absl::Status RepairDirectories(const Attempt& attempt, bool is_damaged);
   absl::Status ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
                                  std::vector<std::string> names);
   // Links the named files of the repository into lost-found/, durably.

@@ -3,6 +3,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
+#include "services/repair/directory_vote.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/disputes.h"
 #include "services/scan/ref_content.h"
@@ -16,9 +17,9 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::string_view kScrubMethods[] = {kScrubDigestMethod,      kScrubListMethod,
-                                               kScrubReadMethod,        kScrubContentDigestMethod,
-                                               kScrubContentListMethod, kScrubRefsMethod};
+constexpr absl::string_view kScrubMethods[] = {
+    kScrubDigestMethod,      kScrubListMethod, kScrubReadMethod,       kScrubContentDigestMethod,
+    kScrubContentListMethod, kScrubRefsMethod, kScrubDirectoriesMethod};
 constexpr size_t kScrubRefsPieceBytes = 1 << 20;
 constexpr absl::Duration kScrubCatchUpTimeout = absl::Seconds(2);
 
@@ -62,6 +63,13 @@ absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request
           : Refs::kByFile;
   if (request.method == kScrubRefsMethod) {
     REPOTXN_RETURN_IF_ERROR(AnswerRefs(id, reply));
+    return std::string();
+  }
+  if (request.method == kScrubDirectoriesMethod) {
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryNames names, ListOrdinaryDirectories(*fs_, id));
+    std::string rows;
+    for (const std::string& name : names) AppendCopiedRow(name, "", &rows);
+    if (!rows.empty()) REPOTXN_RETURN_IF_ERROR(reply(rows));
     return std::string();
   }
   if (request.method == kScrubDigestMethod || request.method == kScrubContentDigestMethod) {

@@ -22,6 +22,7 @@ inline constexpr absl::string_view kScrubReadMethod = "scrub.read";
 inline constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
 inline constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
 inline constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
+inline constexpr absl::string_view kScrubDirectoriesMethod = "scrub.dirs";
 
 class RepairSource {
  public:

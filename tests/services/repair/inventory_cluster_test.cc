@@ -60,6 +60,23 @@ TEST_F(ClusterInventoryTest, AnOwnerThatLostARefWritesNothingBeforeItsRepair) {
   EXPECT_OK(Set("main", 5));
 }
 
+TEST_F(ClusterInventoryTest, AScrubMakesEmptyDirectoriesAgree) {
+  const auto make = [&](txn::Transaction& txn) { return txn.MakeDirectory(id_, "branches/deep"); };
+  ASSERT_OK(store(0).Run({}, make).status);
+  Settle();
+  const storage::StorePath repository = txn::layout::RepositoryDirectory(id_);
+  for (const storage::StorePath& lost : {repository / "branches", repository}) {
+    ASSERT_OK(storage::RemoveTree(nodes_.world(2).fs(), lost));
+    ASSERT_OK(storage::MakeDirectories(nodes_.world(1).fs(), repository / "stray/deep"));
+    Restart(2);
+
+    for (const size_t node : {2U, 1U}) EXPECT_EQ(ScrubFindings(store(node)), "");
+
+    EXPECT_FALSE(nodes_.replica(0).Compare(nodes_.names()).value().difference);
+    EXPECT_OK(nodes_.world(2).fs().Stat(repository / "branches/deep"));
+  }
+}
+
 TEST_F(ClusterInventoryTest, OneNodeThatAgreesWithItOutweighsTwo) {
   for (const size_t node : {0u, 1u}) {
     disk(node).Write("config", "[core]\n\tbare = true\n");
