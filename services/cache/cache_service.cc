@@ -15,6 +15,9 @@
 namespace repotxn::txn::cache {
 namespace {
 
+// Each attempt lists the packs of all repositories.
+constexpr int kRoundsPerDetachmentRetry = 10;
+
 // Makes the next hold look at the disk.
 void DoubtIsWhole(CacheTable& table, const RepositoryId& id) {
   table.Hold({id}, std::nullopt);
@@ -134,6 +137,7 @@ void CacheService::NoteEntry(const EntryEffects& effects, wal::Lsn lsn) {
 absl::Status CacheService::TendDisk(bool is_paced, const storage::CancellationToken& cancel) {
   unmeasured_bytes_ = 0;
   absl::Status status = meter_.Advance();
+  status.Update(FinishDetachment(is_paced, cancel));
   REPOTXN_RETURN_IF_ERROR(probe_.RunRound(is_paced, cancel));
   // A change of the ref format peels tags. The materializer must not wait for the bucket, so it has
   // set the repository aside.
@@ -197,6 +201,10 @@ CacheStatus CacheService::Status() {
     status.problems.push_back(absl::StrCat("the store has no record of the bucket that holds ",
                                            totals.stranded,
                                            " of its packs: name it with --bucket"));
+  }
+  if (status.state == State::kDetached && totals.stranded > 0) {
+    status.problems.push_back(absl::StrCat("the bucket is detached, and ", totals.stranded,
+                                           " packs have yet to come from other nodes"));
   }
   status.is_measured = meter_.has_passed();
   status.cache_bytes_max = records_.options().cache_bytes;
@@ -345,6 +353,30 @@ absl::Status CacheService::BringAllBack(const CacheControl& control) {
       return BringBack(id, cancel).status();
     });
   });
+}
+
+absl::Status CacheService::FinishDetachment(bool is_paced,
+                                            const storage::CancellationToken& cancel) {
+  const bool is_detached = peers_.is_cluster() && bucket_.IsDetached();
+  storage::Clock* const clock = records_.root().clock();
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!is_detached) finish_detachment_at_ = absl::ZeroDuration();
+    if (!is_detached || (is_paced && clock->Monotonic() < finish_detachment_at_))
+      return absl::OkStatus();
+  }
+  // One repository that no node can provide must not hold up the others.
+  absl::Status status;
+  const absl::Status visited = records_.VisitRepositories([&](const RepositoryId& id) {
+    if (bucket_.IsDetached()) status.Update(BringBack(id, cancel).status());
+    return storage::WaitLimit{.cancellation = cancel}.Check();
+  });
+  status.Update(visited);
+  const storage::MutexLock lock(&mutex_);
+  finish_detachment_at_ =
+      status.ok() ? absl::InfiniteDuration()
+                  : clock->Monotonic() + kRoundsPerDetachmentRetry * records_.options().interval;
+  return status;
 }
 
 absl::StatusOr<PackHold> CacheService::HoldForRelease(const RepositoryId& id) {

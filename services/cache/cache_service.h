@@ -74,6 +74,9 @@ class CacheService final : public BucketCache, public PackGate {
   absl::StatusOr<PackHold> BringBack(const RepositoryId& id,
                                      const storage::CancellationToken& cancel);
   absl::Status BringAllBack(const CacheControl& control);
+  // Brings back what this node lacks because it was away during a detachment.
+  absl::Status FinishDetachment(bool is_paced, const storage::CancellationToken& cancel)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckAllWouldFit(const storage::CancellationToken& cancel);
   void RunLoop(storage::Worker& worker, absl::FunctionRef<absl::Status()> round);
 
@@ -98,6 +101,7 @@ class CacheService final : public BucketCache, public PackGate {
   storage::CondVar call_ended_;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Status eviction_failure_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration finish_detachment_at_ ABSL_GUARDED_BY(mutex_);  // Infinite once it is done.
   storage::Worker disk_worker_, bucket_worker_, grant_worker_;
 };
 

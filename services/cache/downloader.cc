@@ -44,6 +44,17 @@ absl::Status Downloader::WriteAnyCopy(const RepositoryId& id, const std::vector<
                                       std::atomic<int64_t>* done,
                                       const storage::CancellationToken& cancel) {
   absl::Status loss;
+  // This node has missed a detachment, which has brought every pack to the members. The bucket is
+  // only a last resort, and its errors mean nothing.
+  if (peers_->is_cluster() && bucket_->IsDetached()) {
+    const Bundle& bundle = copies.front();
+    loss = absl::DataLossError(absl::StrCat("the bucket with ", bundle.stem(), " is detached"));
+    loss = WriteFromPeers(id, bundle, loss, directory, done, cancel);
+    if (loss.ok() ||
+        WriteBundle(records_->files(), directory, bundle, FromBucket(bucket_, cancel), done).ok())
+      return absl::OkStatus();
+    return loss;
+  }
   for (const Bundle& copy : copies) {
     bool is_damaged = false;
     // The damage may have happened on the way.
@@ -65,9 +76,16 @@ absl::Status Downloader::WriteAnyCopy(const RepositoryId& id, const std::vector<
     if (is_damaged) evictor_->Doubt(copy.object);
     peers_->Suspect(id);
   }
+  return WriteFromPeers(id, copies.front(), loss, directory, done, cancel);
+}
+
+absl::Status Downloader::WriteFromPeers(const RepositoryId& id, const Bundle& bundle,
+                                        absl::Status loss, const storage::StorePath& directory,
+                                        std::atomic<int64_t>* done,
+                                        const storage::CancellationToken& cancel) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Source> disks, peers_->Disks(id, cancel));
   for (const Source& disk : disks) {
-    absl::Status status = WriteBundle(records_->files(), directory, copies.front(), disk, done);
+    absl::Status status = WriteBundle(records_->files(), directory, bundle, disk, done);
     if (status.ok()) return status;
     if (!absl::IsDataLoss(status))
       loss = absl::UnavailableError(absl::StrCat(loss.message(), "; ", status.message()));

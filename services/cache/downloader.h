@@ -1,6 +1,6 @@
 // Brings the evicted files of one repository back to this node: as links to a fork's, from the
-// bucket, or from another node if the bucket's copy is bad. Thread-safe; callers hold no mutex. The
-// arguments must outlive it.
+// bucket, or from another node if the bucket's copy is bad or detached. Thread-safe; callers hold
+// no mutex. The arguments must outlive it.
 #ifndef REPOTXN_SERVICES_CACHE_DOWNLOADER_H_
 #define REPOTXN_SERVICES_CACHE_DOWNLOADER_H_
 
@@ -58,6 +58,10 @@ class Downloader {
   absl::Status WriteAnyCopy(const RepositoryId& id, const std::vector<Bundle>& copies,
                             const storage::StorePath& directory, std::atomic<int64_t>* done,
                             const storage::CancellationToken& cancel);
+  // Tries the other nodes. Fails with `loss` if all of them answer that they lack the files.
+  absl::Status WriteFromPeers(const RepositoryId& id, const Bundle& bundle, absl::Status loss,
+                              const storage::StorePath& directory, std::atomic<int64_t>* done,
+                              const storage::CancellationToken& cancel);
   // Returns `loss` unless the repository can do without the bundle.
   absl::Status DoWithout(RepositoryState* state, const std::string& stem, const absl::Status& loss);
 

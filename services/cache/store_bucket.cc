@@ -69,9 +69,18 @@ absl::Status StoreBucket::NoteRead(absl::Status status, const std::string& objec
   return status;
 }
 
+bool StoreBucket::IsDetached() const {
+  const auto attachment = records_->ReadAttachment().value_or(std::nullopt);
+  return attachment && attachment->state == Attachment::State::kDetached;
+}
+
 absl::Status StoreBucket::outage() const {
-  const storage::MutexLock lock(&mutex_);
-  return outage_;
+  absl::Status failure;
+  {
+    const storage::MutexLock lock(&mutex_);
+    failure = outage_;
+  }
+  return failure.ok() || IsDetached() ? absl::OkStatus() : failure;
 }
 
 std::string StoreBucket::object_of_outage() const {

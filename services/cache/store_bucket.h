@@ -29,7 +29,9 @@ class StoreBucket final : public storage::Bucket {
   explicit StoreBucket(BucketRecords* records) : records_(records) {}
 
   bool is_configured() const;
-  // The failure of the last read, if that says that no read works.
+  // Whether the store has given the bucket up, so that it may be gone.
+  bool IsDetached() const;
+  // The failure of the last read, if that says that no read works and the store needs the bucket.
   absl::Status outage() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The same if the background will notice its end, so that callers need not retry. Otherwise OK.
   absl::Status probed_outage() const {

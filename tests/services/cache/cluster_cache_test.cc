@@ -235,6 +235,24 @@ TEST_F(ClusterCacheTest, DetachesOnlyWhenEveryNodeHasEverything) {
   for (size_t node = 0; node < 3; ++node) EXPECT_OK(ReadTaggedBlob(store(node), "a", "one"));
 }
 
+TEST_F(ClusterCacheTest, AReaderThatMissedTheDetachmentGetsItsPacksFromTheMembers) {
+  const size_t reader = nodes_.Grow();
+  ASSERT_OK(nodes_.Copy(reader, 0));
+  ASSERT_OK(nodes_.replica(0).log()->HoldLogFor(Node(reader), std::nullopt));
+  ASSERT_OK(cache(0).Detach({}));
+  bucket_->SetHook(BucketIsDown);
+  ASSERT_OK(nodes_.Open(reader, options_));
+  EXPECT_FALSE(ReadTaggedBlob(store(reader), "a", "one").ok());
+  ASSERT_OK(nodes_.Follow(reader));
+  EXPECT_THAT(cache(reader).Status().problems, SizeIs(1));
+
+  ASSERT_OK(cache(reader).RunRound());
+
+  EXPECT_THAT(cache(reader).Status().problems, IsEmpty());
+  for (size_t node = 0; node < 3; ++node) nodes_.Crash(node);
+  EXPECT_OK(ReadTaggedBlob(store(reader), "a", "one"));
+}
+
 }  // namespace
 
 }  // namespace repotxn::testing
