@@ -21,11 +21,19 @@ enum class CertificateUse : uint8_t {
   kHttps,  // A server only, so that it cannot call as a node. The name is a host or an address.
 };
 
+// Every kHttps certificate has this name too, because a proxy checks one name for all its servers.
+inline constexpr const char* kSharedHttpsName = "repotxn.internal";
+
 // Both are valid from a day before `now`, for clocks that are behind, and for ten years. They fail
 // with kInvalidArgument if a name or the authority cannot be used.
 absl::StatusOr<KeyPair> MakeAuthority(const std::string& name, absl::Time now);
 absl::StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, CertificateUse use,
                                          const std::string& name, absl::Time now);
+
+// Returns the authority's certificate, extended to last as long as one that is issued `now`. Its
+// name and key stay, so the old and the new one accept the same certificates. One that lacks less
+// than a day, or that another authority has signed, is returned as it is. kInvalidArgument.
+absl::StatusOr<std::string> ExtendAuthority(const KeyPair& authority, absl::Time now);
 
 // Whether `host` is an IPv4 or IPv6 address, without brackets.
 bool IsIpAddress(const std::string& host);

@@ -179,6 +179,16 @@ absl::StatusOr<FileTexts> ReadOrMakeAuthority(storage::FileSystem& root, std::st
   return files;
 }
 
+// A certificate is valid only as long as its authority, so that is extended before it signs.
+absl::Status RenewAuthority(storage::FileSystem& root, absl::Time now, KeyPair* authority) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string extended, ExtendAuthority(*authority, now));
+  if (std::exchange(authority->certificate, extended) == extended) return absl::OkStatus();
+  const storage::StorePath directory = storage::StorePath::Literal(kAuthorityDirectory);
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(root, directory / "ca.new", extended, 0644));
+  REPOTXN_RETURN_IF_ERROR(root.Rename(directory / "ca.new", directory / "ca.pem"));
+  return root.SyncDirectory(directory);
+}
+
 // A node whose file lacks the others would found a second cluster if etcd lost the store's record.
 absl::Status CheckNamesOldNodes(storage::FileSystem& root, const ClusterPlan& plan) {
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, root.List(storage::StorePath()));
@@ -218,6 +228,7 @@ absl::StatusOr<FileTexts> PlanNode(const PlannedNode& node, admin::Json cluster,
   cluster["listen"] = ListenAddress(node, node.peer_port);
   cluster["certificates"] = {
       {"ca", "ca.pem"}, {"certificate", own + ".pem"}, {"key", own + ".key"}};
+  files["ca.pem"] = authority.certificate;
   files[own + ".pem"] = peer.certificate;
   files[own + ".key"] = peer.key;
   files[https + ".pem"] = server.certificate;
@@ -312,19 +323,20 @@ absl::StatusOr<std::vector<std::string>> WriteClusterFiles(const ClusterPlan& pl
   REPOTXN_ASSIGN_OR_RETURN(FileTexts authority, ReadOrMakeAuthority(*root, plan.store_id, now));
   const std::string store(absl::StripAsciiWhitespace(authority["store-id"]));
   if (!plan.store_id.empty() && !absl::EqualsIgnoreCase(store, plan.store_id))
-    return absl::AlreadyExistsError(absl::StrCat("the directory is for the store ", store));
+    return absl::AlreadyExistsError(
+        absl::StrCat("the directory is for the store ", store,
+                     ": another store, also a restored one, needs a new directory"));
   REPOTXN_RETURN_IF_ERROR(CheckNamesOldNodes(*root, plan));
   cluster["store"] = store;
-  shared["ca.pem"] = authority["ca.pem"];
+  KeyPair signer = {authority["ca.pem"], authority["ca.key"]};
   shared["tokens"] = authority["tokens"];
   std::vector<std::string> written;
   for (const PlannedNode& node : plan.nodes) {
     REPOTXN_ASSIGN_OR_RETURN(const bool exists,
                              storage::Exists(*root, storage::StorePath() / node.name));
     if (exists) continue;
-    REPOTXN_ASSIGN_OR_RETURN(
-        const FileTexts files,
-        PlanNode(node, cluster, shared, {authority["ca.pem"], authority["ca.key"]}, now));
+    REPOTXN_RETURN_IF_ERROR(RenewAuthority(*root, now, &signer));
+    REPOTXN_ASSIGN_OR_RETURN(const FileTexts files, PlanNode(node, cluster, shared, signer, now));
     REPOTXN_RETURN_IF_ERROR(PlaceDirectory(*root, node.name, files));
     written.push_back(node.name);
   }

@@ -45,8 +45,8 @@ absl::StatusOr<PlannedNode> ParsePlannedNode(absl::string_view text);
 absl::StatusOr<ClusterPlan> ReadClusterPlan(const AdminArguments& arguments);
 
 // Writes a directory for each node that has none yet, and returns their names. The authority, the
-// store's id and the token of an earlier call are used again. What it has written is durable, and
-// a directory appears whole or not at all.
+// store's id and the token of an earlier call are used again, and the authority is extended. What
+// it has written is durable, and a directory appears whole or not at all.
 //
 // Errors: kInvalidArgument if an input file cannot be used; kAlreadyExists if the directory holds
 // something else or a node that is not in the plan, or if every node has its directory; those of

@@ -1,7 +1,9 @@
 #include "cli/verbs/cluster_files.h"
 
+#include <filesystem>
 #include <string>
 
+#include "cluster/base/node_certificate.h"
 #include "cluster/node_options.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -48,6 +50,33 @@ TEST(ClusterFilesTest, AddsANodeToTheSameStoreAndOverwritesNothing) {
   EXPECT_EQ(b.nodes.at(a.self).peer, "a.example.org:7400");
   plan.directory = scratch.path();
   EXPECT_TRUE(absl::IsAlreadyExists(WriteClusterFiles(plan, now).status()));
+}
+
+TEST(ClusterFilesTest, ARenewalExtendsTheAuthorityAndWorksBesideOldFiles) {
+  const testing::TempDirectory scratch;
+  ClusterPlan plan;
+  plan.directory = scratch.path() + "/files";
+  plan.nodes = {{"a", "10.0.0.1"}, {"b", "10.0.0.2"}};
+  const absl::Duration year = absl::Hours(365 * 24);
+  const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
+  ASSERT_OK(WriteClusterFiles(plan, now - 9 * year));
+  std::filesystem::remove_all(plan.directory + "/a");
+
+  ASSERT_OK(WriteClusterFiles(plan, now));
+
+  const auto life = [&](const std::string& node, const std::string& judge) {
+    const std::string own = plan.directory + "/" + node + "/node-" + node;
+    return cluster::CheckNodeCertificate(
+               wal::NodeName::Parse(node).value(),
+               testing::BytesOfFile(plan.directory + "/" + judge + "/ca.pem"),
+               testing::BytesOfFile(own + ".pem"), testing::BytesOfFile(own + ".key"), now)
+               .value() -
+           now;
+  };
+  EXPECT_EQ(life("a", "a"), 10 * year);
+  EXPECT_EQ(life("a", "_authority"), 10 * year);
+  EXPECT_EQ(life("a", "b"), year);
+  EXPECT_EQ(life("b", "a"), year);
 }
 
 TEST(ClusterFilesTest, NamesAReaderOnlyInItsOwnFileAndBesideSevenMembers) {
