@@ -46,6 +46,7 @@ class CommitPipeline;
 class CommittedState;
 class CopySource;
 class EntryApplier;
+class KeptPayload;
 class Membership;
 class OutcomeTable;
 class PayloadManager;
@@ -134,7 +135,7 @@ class Replica {
   wal::ReplicaView View() const;
   // The same once nothing is under way here, and this node commits nothing until it takes the log over again.
   wal::ReplicaView Hold() ABSL_LOCKS_EXCLUDED(role_mutex_);
-  // SequencedReplicator::Restore(), on a node that is held.
+  // SequencedReplicator::Restore(), on a node that is held. The format level is restored too.
   absl::Status Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) ABSL_LOCKS_EXCLUDED(role_mutex_);
 
   // Before the log is cut after `last`, whose successors' LSNs will be used again. Errors of the sequencer.
@@ -152,6 +153,8 @@ class Replica {
   ReplicaStatus Status() const;
   ReplicaMetrics Metrics() const;
   wal::SequencedReplicator* log() { return log_; }
+  // For cluster::Node. Its header is not installed.
+  KeptPayload* kept_payload() { return kept_payload_.get(); }
 
  private:
   // After ownership was lost: what was under way has its outcome, and the place behind the committed LSN is free.
@@ -171,6 +174,7 @@ class Replica {
   Checkpointer* const checkpointer_;
   ReplicaRole* const role_;
   wal::SequencedReplicator* const log_;
+  const std::unique_ptr<KeptPayload> kept_payload_;
 
   std::atomic<int64_t> taken_over_{0}, lost_{0};
   std::atomic<int64_t> complete_at_ns_;  // monotonic: when there was nothing more to follow

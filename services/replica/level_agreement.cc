@@ -1,6 +1,7 @@
 #include "services/replica/level_agreement.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -103,7 +104,31 @@ absl::Status LevelAgreement::RaiseMembers(wal::FormatLevel level) {
         return absl::AbortedError("the members changed while the format level was raised");
       });
   REPOTXN_RETURN_IF_ERROR(fenced);
+  return Note(level);
+}
+
+absl::Status LevelAgreement::Found(const std::vector<wal::NodeName>& members) {
+  const wal::FormatLevel level = root_->format_level();
+  if (level == wal::kBaseFormatLevel) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(RaiseNodes(members, level));
+  // A store that is founded already may have other members.
+  return Note(level, {{log_->keys().record(), std::nullopt}});
+}
+
+absl::Status LevelAgreement::Restore(const std::vector<wal::NodeName>& members) {
+  for (wal::FormatLevel level = root_->format_level(); level > wal::kBaseFormatLevel; --level) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+    if (is_noted) break;
+    const absl::Status raised = RaiseNodes(members, level);
+    // An agreement that was interrupted may have raised this node alone.
+    if (!absl::IsFailedPrecondition(raised)) return raised.ok() ? Note(level) : raised;
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LevelAgreement::Note(wal::FormatLevel level, std::vector<wal::Expectation> expected) {
   wal::Proposal note;
+  note.expectations = std::move(expected);
   note.changes = {{key_, absl::StrCat(level), ""}};
   return sequencer_->Propose(note, kLevelQueryTimeout).status();
 }

@@ -44,8 +44,14 @@ class LevelAgreement {
   absl::Status CheckMembers(wal::FormatLevel level);
   // Steps 1 and 2 for `nodes` and this node. The same errors.
   absl::Status RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level);
+  // Steps 1, 2 and 4 for this node's level, before a store gets `members`. The same errors.
+  absl::Status Found(const std::vector<wal::NodeName>& members);
+  // The same after the sequencer has lost rows, for the highest level up to this node's that all of
+  // `members` read. They are those that are not given up, and none of them owns the log.
+  absl::Status Restore(const std::vector<wal::NodeName>& members);
 
  private:
+  absl::Status Note(wal::FormatLevel level, std::vector<wal::Expectation> expected = {});
   absl::Status CheckReads(const wal::NodeName& node, wal::FormatLevel level);
   absl::StatusOr<bool> IsNoted(wal::FormatLevel level);
   absl::Status RaiseMembers(wal::FormatLevel level);

@@ -173,11 +173,11 @@ absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
   return CheckCount(std::move(others), record->majority(), {}, {log->head().position, trim}, /*is_final=*/false, &absent);
 }
 
-absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next) {
+absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next, uint64_t rows_ignored) {
   wal::SequencedReplicator* const log = replica_->log();
   REPOTXN_ASSIGN_OR_RETURN(wal::LogPosition trim, log->ReadTrim());
   wal::LogPosition target = state_->publisher()->committed_position();
-  if (target.lsn.value() <= trim.lsn.value() + kRowsFetchedAgainMax) return absl::OkStatus();
+  if (target.lsn.value() <= trim.lsn.value() + rows_ignored) return absl::OkStatus();
   std::vector<wal::ReplicaPosition> positions;
   for (const wal::NodeName& node : next.replicas) {
     if (node == log->self()) continue;
@@ -210,15 +210,19 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
     const wal::FormatLevel level = root_->format_level();
     if (!change.joins.IsNone()) {
       REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
-      if (const absl::Status shortened = i == 0 ? ShortenLog(*record, next) : absl::OkStatus(); !shortened.ok()) {
+      if (const absl::Status shortened = i == 0 ? ShortenLog(*record, next, kRowsFetchedAgainMax) : absl::OkStatus();
+          !shortened.ok()) {
         storage::LogInfo(absl::StrCat("cannot shorten the log for node ", change.joins.plain().text(),
                                       ", which has to fetch all its payload: ", shortened.message()));
       }
     }
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim_before, log->ReadTrim());
     std::vector<wal::NodeName> absent;
-    REPOTXN_RETURN_IF_ERROR(CheckCount(next.replicas, next.majority(), change.joins, {log->head().position, trim_before},
-                                       /*is_final=*/false, &absent));
+    absl::Status counted =
+        CheckCount(next.replicas, next.majority(), change.joins, {log->head().position, trim_before}, /*is_final=*/false, &absent);
+    // Payload that no node has any more would block the change for as long as an absent member holds the trim back.
+    if (!counted.ok() && i == 0 && ShortenLog(*record, next, /*rows_ignored=*/0).ok()) continue;
+    if (!counted.ok()) return counted;
     changed = log->ChangeRecord([&](const wal::ReplicaRecord& own, const wal::LogHead& head,
                                     const wal::LogPosition& trim) -> absl::StatusOr<wal::ReplicaRecord> {
       if (root_->format_level() != level) return absl::AbortedError("the format level was raised concurrently");

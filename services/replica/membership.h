@@ -76,7 +76,8 @@ class Membership {
   absl::Status CatchUp(const Needs& needs) ABSL_LOCKS_EXCLUDED(payload_mutex_);
   // Points 2 and 3 without doing anything for it.
   // Trims the rows that no member of `next` needs after a checkpoint, so that a new one need not fetch their payload.
-  absl::Status ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next);
+  // Does nothing for up to `rows_ignored`.
+  absl::Status ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next, uint64_t rows_ignored);
   absl::Status CheckHasState(const Needs& needs) const ABSL_LOCKS_EXCLUDED(payload_mutex_);
   absl::StatusOr<std::string> Answer(const wal::PeerRequest& request);
   absl::Status Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout);

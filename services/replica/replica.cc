@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "services/replica/kept_payload.h"
 #include "services/replica/membership.h"
 #include "services/replica/replica_role.h"
 #include "services/replica/store_copy.h"
@@ -32,6 +33,7 @@ Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payload
       checkpointer_(checkpointer),
       role_(role),
       log_(role->log()),
+      kept_payload_(std::make_unique<KeptPayload>(root->file_system(), payloads, log_, checkpointer->applied_lsn())),
       complete_at_ns_(absl::ToInt64Nanoseconds(root->clock()->Monotonic())) {
   copy_source_ = std::make_unique<CopySource>(root, state, applier->materializer()->copy_views(), checkpointer, this, link);
   comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
@@ -49,7 +51,7 @@ void Replica::EndSilentSessions() {
 }
 
 absl::Status Replica::Found(std::vector<wal::NodeName> replicas) {
-  REPOTXN_RETURN_IF_ERROR(role_->levels()->RaiseNodes(replicas, root_->format_level()));
+  REPOTXN_RETURN_IF_ERROR(role_->levels()->Found(replicas));
   // Where it stands durably: the others begin with a copy of that.
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   return log_->Found(std::move(replicas), state_->publisher()->committed_position());
@@ -225,6 +227,7 @@ absl::Status Replica::HandOver(const wal::NodeName& to) {
 }
 
 absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
+  REPOTXN_RETURN_IF_ERROR(kept_payload_->FindOldEntries().status());
   const wal::LogPosition applied = checkpointer_->AppliedPosition();
   {
     const storage::MutexLock role(&role_mutex_);
@@ -254,6 +257,8 @@ absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
 
 absl::Status Replica::RemoveDeadPayload() {
   log_->RepeatDiscards();
+  REPOTXN_ASSIGN_OR_RETURN(const bool knows_old_entries, kept_payload_->FindOldEntries());
+  if (!knows_old_entries) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, payloads_->store()->List());
   const absl::flat_hash_set<TransactionId> logged = payloads_->retention()->ids();
   const storage::MutexLock role(&role_mutex_);
@@ -293,6 +298,10 @@ wal::ReplicaView Replica::Hold() {
 }
 
 absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) {
+  // This comes first, because a restore that has put the log back cannot be repeated.
+  std::vector<wal::NodeName> present;
+  for (const wal::ReplicaPosition& told : plan.positions) present.push_back(told.node);
+  REPOTXN_RETURN_IF_ERROR(role_->levels()->Restore(present));
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner()) return absl::AbortedError("this node owns the store again");
   return log_->Restore(seen, plan);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/container/flat_hash_map.h"
 #include "txn/state/hold_rules.h"
 #include "wal/format/manifest_codec.h"
 
@@ -19,8 +20,11 @@ int64_t LargeFileBytes(const wal::Manifest& manifest) {
 
 void PayloadRetention::Note(const wal::DecodedEntry& entry) {
   const int64_t file_bytes = LargeFileBytes(entry.manifest);
-  Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes, file_bytes);
-  Count(wal::PayloadFilesOf(entry.manifest), entry.body_payload_bytes + file_bytes);
+  const std::vector<wal::PayloadFile> files = wal::PayloadFilesOf(entry.manifest);
+  int64_t bytes = entry.body_payload_bytes;
+  for (const wal::PayloadFile& file : files) bytes += file.size;
+  Add({entry.lsn, entry.transaction_id, entry.body_payload_bytes, file_bytes, bytes});
+  Count(files, entry.body_payload_bytes + file_bytes);
 }
 
 void PayloadRetention::Count(const std::vector<wal::PayloadFile>& files, int64_t replayed_bytes) {
@@ -37,9 +41,13 @@ PayloadRetention::Totals PayloadRetention::totals() const {
 }
 
 void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes, int64_t file_bytes) {
+  Add({lsn, id, manifest_bytes, file_bytes});
+}
+
+void PayloadRetention::Add(const Payload& payload) {
   const storage::MutexLock lock(&mutex_);
-  payloads_.push_back({lsn, id, manifest_bytes, file_bytes});
-  LowerFirst(payloads_.back());
+  payloads_.push_back(payload);
+  LowerFirst(payload);
 }
 
 bool PayloadRetention::Payload::IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const {
@@ -91,6 +99,28 @@ int64_t PayloadRetention::BytesAbove(wal::Lsn lsn, bool with_files) const {
     if (payload.lsn > lsn) bytes += payload.manifest_bytes + (with_files ? payload.file_bytes : 0);
   }
   return bytes;
+}
+
+PayloadRetention::Sizes PayloadRetention::SizesAbove(wal::Lsn lsn, absl::FunctionRef<int64_t(const TransactionId&)> measure) {
+  constexpr size_t kMeasuredMax = 20'000;
+  absl::flat_hash_map<TransactionId, int64_t> measured;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const Payload& payload : payloads_) {
+      if (payload.lsn > lsn && !payload.bytes && measured.size() < kMeasuredMax) measured.emplace(payload.id, 0);
+    }
+  }
+  for (auto& [id, bytes] : measured) bytes = measure(id);
+  Sizes sizes;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (Payload& payload : payloads_) {
+      if (!payload.bytes && measured.contains(payload.id)) payload.bytes = measured.at(payload.id);
+      if (payload.lsn > lsn && payload.bytes.value_or(0) > 0) sizes.emplace_back(payload.lsn, payload.bytes.value_or(0));
+    }
+  }
+  std::sort(sizes.begin(), sizes.end());
+  return sizes;
 }
 
 bool PayloadRetention::Has(const TransactionId& id) const {

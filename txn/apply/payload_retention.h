@@ -10,10 +10,13 @@
 #define REPOTXN_TXN_PAYLOAD_RETENTION_H_
 
 #include <cstdint>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
+#include "absl/functional/function_ref.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "wal/format/entry_codec.h"
@@ -49,6 +52,10 @@ class PayloadRetention {
   bool Has(const TransactionId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Bytes of manifests, and optionally of large files, above `lsn` that are kept for readers of the log.
   int64_t BytesAbove(wal::Lsn lsn, bool with_files = false) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The entries above `lsn` that have payload, in order, with its bytes. `measure` is called without the mutex, once for
+  // each directory whose size is not known. Of very many such directories, some are left for the next call.
+  using Sizes = std::vector<std::pair<wal::Lsn, int64_t>>;
+  Sizes SizesAbove(wal::Lsn lsn, absl::FunctionRef<int64_t(const TransactionId&)> measure) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Payload {
@@ -56,10 +63,12 @@ class PayloadRetention {
     TransactionId id;
     int64_t manifest_bytes = 0;
     int64_t file_bytes = 0;
+    std::optional<int64_t> bytes = std::nullopt;  // Of the whole directory.
 
     bool IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const;
   };
 
+  void Add(const Payload& payload) ABSL_LOCKS_EXCLUDED(mutex_);
   void LowerFirst(const Payload& payload) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};

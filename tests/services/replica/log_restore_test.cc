@@ -55,6 +55,20 @@ class LogRestoreTest : public ::testing::Test {
   std::vector<std::unique_ptr<txn::LogRestore>> restores_;
 };
 
+TEST_F(LogRestoreTest, PutsTheFormatLevelBackAlsoWithoutALostNode) {
+  Set(0, "new", 2);
+  GoBack();
+  const wal::SequencerChange loss{nodes_.replica(0).log()->keys().format_level(), std::nullopt, ""};
+  ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {loss}, {}}, absl::Seconds(1)));
+  nodes_.network().SetDown(Node(2), true);
+
+  ASSERT_OK(Run(0, {Node(2)}));
+
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  const auto create = [](txn::Transaction& txn) { return txn.CreateRepository(Path("org/.github"), {}).status(); };
+  EXPECT_OK(nodes_.world(1).store().Run({}, create).status);
+}
+
 // One push reached the owner alone: it was acknowledged all the same.
 TEST_F(LogRestoreTest, GivesTheSequencerWhatAnyNodeKnows) {
   Set(0, "new", 2);
