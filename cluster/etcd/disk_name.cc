@@ -80,7 +80,8 @@ absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId&
   if (names_other) {
     return absl::FailedPreconditionError(
         "the store id in this directory does not match the cluster's; to form a cluster from this "
-        "store, set \"store\" in every node's cluster file to the id line of its file STORE");
+        "store, set \"store\" in every node's cluster file to the id line of its file STORE, as `cluster init "
+        "NEW-DIRECTORY --store-id ID` does");
   }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
   const auto repositories = file_system->List(txn::layout::RepositoryDirectories());

@@ -82,17 +82,21 @@ void EtcdUpkeep::Run() {
   LogRetention retention(store_, &link);
   absl::Duration due_at = clock->Monotonic();
   int64_t due_at_bytes = 0;
+  int64_t due_at_payload = 0;
   bool was_owner = false;
   do {
     // An owner whose commit is refused for lack of space loses ownership.
     const bool is_owner = log_->is_owner();
     const bool has_changed_role = std::exchange(was_owner, is_owner) != is_owner;
     const int64_t appended = log_->sizes().bytes_appended();
-    if (has_changed_role || appended >= due_at_bytes || clock->Monotonic() >= due_at) {
+    const int64_t payload = store_->replica()->kept_payload()->bytes_committed();
+    if (has_changed_role || appended >= due_at_bytes || payload >= due_at_payload ||
+        clock->Monotonic() >= due_at) {
       const bool is_done = RunRound(&retention);
       due_at = clock->Monotonic() +
                (is_done ? std::min(lease_ * 2.5, kUpkeepPeriodMax) : kUpkeepRetryPeriod);
       due_at_bytes = appended + LastUsage().retention_bytes / (is_owner ? 8 : 2);
+      due_at_payload = payload + retention.payload_step();
     }
   } while (worker_.Sleep(kGrowthCheckPeriod));
 }

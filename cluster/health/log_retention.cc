@@ -15,11 +15,23 @@ constexpr int kMeasuredBatchesPerRound = 32;
 constexpr uint64_t kMeasuredRowsPerBatchMax = 128;
 // A later round picks up slower answers.
 constexpr std::chrono::milliseconds kCheckpointWait(100);
+constexpr int64_t kAbsentPayloadMax = int64_t{1} << 30;
+// Freeing less is not worth a copy of the store.
+constexpr int64_t kPayloadLimitMin = 8 << 20;
 
 }  // namespace
 
+int64_t PayloadLimit(int64_t free_bytes, bool is_member_absent) {
+  return std::clamp(free_bytes / 2, kPayloadLimitMin,
+                    is_member_absent ? kAbsentPayloadMax : INT64_MAX);
+}
+
 absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
                                            const storage::CancellationToken& stop) {
+  txn::Replica* const replica = store_->replica();
+  const txn::PayloadUsage payload = replica->kept_payload()->MeasureAbove(replica->trimmed_lsn());
+  payload_limit_ = PayloadLimit(payload.free_bytes, /*is_member_absent=*/true);
+  if (payload.BytesAbove(wal::Lsn::Zero()) > payload_limit_) settled_at_.reset();
   // An idle store needs no requests.
   const int64_t appended = log_->sizes().bytes_appended();
   if (settled_at_ == appended && !is_full && log_->sizes().bytes() <= limit / 2) return true;
@@ -38,17 +50,23 @@ absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
   // A follower stands in for an owner that is absent, or of a release without a limit in bytes.
   const int64_t threshold = log_->is_owner() || is_full ? limit / 2 : limit + limit / 2;
   // Rows that could not be measured may be of any size.
-  const bool is_due = !measured.ok() || log_->sizes().bytes() > threshold;
-  if (!is_due || !record || !record->HasReplica(log_->self())) {
+  const bool are_rows_due = record && record->HasReplica(log_->self()) &&
+                            (!measured.ok() || log_->sizes().bytes() > threshold);
+  // Only this node knows its disk, so it does not leave that to the owner.
+  const bool is_payload_due = payload.BytesAbove(trim->lsn) > payload_limit_;
+  if (!record || (!are_rows_due && !is_payload_due)) {
     REPOTXN_RETURN_IF_ERROR(measured.status());
     if (*measured && !is_full) settled_at_ = appended;
     return settled_at_.has_value();
   }
-  CollectCheckpoints(*record, limit / 4);
+  wal::Lsn wanted = payload.OldestWithin(payload_limit_ / 2);
+  if (log_->sizes().bytes() > limit / 4)
+    wanted = std::max(wanted, log_->sizes().OldestWithin(limit / 4).lsn);
+  CollectCheckpoints(*record, wanted);
   if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
-  REPOTXN_RETURN_IF_ERROR(Trim(limit));
+  REPOTXN_RETURN_IF_ERROR(Trim(limit, payload));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_measured, measured);
-  return is_measured && !is_full && log_->sizes().bytes() <= limit;
+  return is_measured && !is_full && !is_payload_due && log_->sizes().bytes() <= limit;
 }
 
 absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
@@ -62,21 +80,21 @@ absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
 }
 
 std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& node,
-                                                           int64_t bytes_max) const {
+                                                           wal::Lsn wanted) const {
   const bool is_self = node == log_->self();
   const auto look = [&] { return is_self ? store_->replica()->View() : AskForView(link_, node); };
   std::optional<wal::ReplicaView> view = look();
-  if (!view || log_->sizes().BytesAbove(view->applied.lsn) <= bytes_max) return view;
+  if (!view || view->applied.lsn >= wanted) return view;
   const absl::Status taken =
       is_self ? store_->Checkpoint() : txn::AskForCheckpoint(link_, node, log_->head().position);
   return taken.ok() ? look() : view;
 }
 
-void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, int64_t bytes_max) {
+void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, wal::Lsn wanted) {
   for (const wal::NodeName& node : record.replicas) {
     if (running_.contains(node)) continue;
     running_[node] =
-        std::async(calls_, [this, node, bytes_max] { return CheckpointOn(node, bytes_max); });
+        std::async(calls_, [this, node, wanted] { return CheckpointOn(node, wanted); });
   }
   const auto deadline = std::chrono::steady_clock::now() + kCheckpointWait;
   for (auto call = running_.begin(); call != running_.end();) {
@@ -90,7 +108,7 @@ void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, int64_t 
   }
 }
 
-absl::Status LogRetention::Trim(int64_t limit) {
+absl::Status LogRetention::Trim(int64_t limit, const txn::PayloadUsage& payload) {
   // Read after the views, so that a node that is ahead of the rows proves a restore from a backup.
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log_->ReadRows());
   if (!rows.record || !rows.trim) return absl::OkStatus();
@@ -106,12 +124,23 @@ absl::Status LogRetention::Trim(int64_t limit) {
 
   const wal::LogSizes& sizes = log_->sizes();
   wal::LogPosition target = wal::TrimTarget(*rows.record, positions, /*force=*/false);
-  if (sizes.BytesAbove(target.lsn) > limit) {
-    // The newest rows stay, so that a node that lags a little does not have to copy the store.
-    wal::LogPosition forced = sizes.OldestWithin(limit - limit / 4);
-    const wal::LogPosition majority = wal::TrimTarget(*rows.record, positions, /*force=*/true);
-    if (majority.lsn < forced.lsn) forced = majority;
-    if (forced.lsn > target.lsn) target = forced;
+  const auto is_absent = [this](const wal::NodeName& node) {
+    return !views_.contains(node) && !running_.contains(node);
+  };
+  const int64_t payload_limit =
+      PayloadLimit(payload.free_bytes, std::ranges::any_of(rows.record->replicas, is_absent));
+  // The newest rows stay, so that a node that lags a little does not have to copy the store.
+  wal::Lsn forced;
+  if (sizes.BytesAbove(target.lsn) > limit) forced = sizes.OldestWithin(limit - limit / 4).lsn;
+  if (payload.BytesAbove(std::max(target.lsn, rows.trim->lsn)) > payload_limit)
+    forced = std::max(forced, payload.OldestWithin(payload_limit / 2));
+  forced = std::min(forced, wal::TrimTarget(*rows.record, positions, /*force=*/true).lsn);
+  if (forced > std::max(target.lsn, rows.trim->lsn)) {
+    const absl::StatusOr<wal::ChainChecksum> chain = log_->RowsAsLog(rows).chain_at(forced);
+    // Another node has just trimmed that row.
+    if (absl::IsDataLoss(chain.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(chain.status());
+    target = {forced, *chain};
   }
   const absl::Status trimmed = log_->TrimTo(*rows.record, *rows.trim, target);
   return absl::IsAborted(trimmed) ? absl::OkStatus() : trimmed;

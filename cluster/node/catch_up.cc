@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/node_report.h"
 #include "cluster/etcd/spooled_watch.h"
+#include "cluster/health/local_condition.h"
 #include "cluster/health/recovery.h"
 #include "cluster/node/ownership.h"
 #include "cluster/node/surveyor.h"
@@ -83,6 +84,13 @@ absl::Status CatchUp::PauseAfter(const absl::Status& failure) {
   return CheckNotCancelled();
 }
 
+absl::StatusOr<std::optional<wal::LogPosition>> CatchUp::ReadTrim() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows,
+                           sequencer_->Read({keys_.trim(), "", 0}, kFirstAnswerTimeout));
+  if (rows.empty()) return std::nullopt;
+  return wal::DecodeReplicaPosition(rows.front().value);
+}
+
 absl::Status CatchUp::CopyIfNeeded() {
   REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, txn::WantsCopy(file_system_));
   REPOTXN_ASSIGN_OR_RETURN(const bool has_store,
@@ -91,12 +99,9 @@ absl::Status CatchUp::CopyIfNeeded() {
   bool may_replay = false;
   if (!is_wanted) {
     // A new directory: is the log still there from its first entry on?
-    REPOTXN_ASSIGN_OR_RETURN(const auto trim,
-                             sequencer_->Read({keys_.trim(), "", 0}, kFirstAnswerTimeout));
-    if (trim.empty()) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position,
-                             wal::DecodeReplicaPosition(trim.front().value));
-    may_replay = position.lsn == wal::Lsn::Zero();
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<wal::LogPosition> trim, ReadTrim());
+    if (!trim) return absl::OkStatus();
+    may_replay = trim->lsn == wal::Lsn::Zero();
   }
   if (may_replay) {
     REPOTXN_ASSIGN_OR_RETURN(const auto late_entry,
@@ -108,7 +113,7 @@ absl::Status CatchUp::CopyIfNeeded() {
     absl::Status copied = CopyFromAnyNode();
     REPOTXN_RETURN_IF_ERROR(CheckNotCancelled());
     // A node that has never reached a source is more likely to have a wrong configuration.
-    if (!txn::WantsCopy(file_system_).value_or(false))
+    if (!txn::WantsCopy(file_system_).value_or(false) && (may_replay || !is_source_starting_))
       return may_replay ? absl::OkStatus() : copied;
     if (!IsWorthWaitingFor(copied)) return copied;
     REPOTXN_RETURN_IF_ERROR(PauseAfter(copied));
@@ -164,16 +169,31 @@ absl::Status CatchUp::CopyFromAnyNode() {
     if (rows.empty()) node = AskForDisk(&link_, node);
   }
   REPOTXN_ASSIGN_OR_RETURN(others, CopySources(file_system_, &link_, others));
-  absl::Status last = absl::UnavailableError("there is no other node to copy the store from");
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<wal::LogPosition> trim, ReadTrim());
+  absl::Status failure;
+  is_source_starting_ = false;
   for (const wal::NodeName& name : others) {
+    // Such a node needs a copy itself, and may lack entries that were trimmed because this one has
+    // them.
+    const auto view = AskForView(&link_, name);
+    if (view && trim && view->committed.lsn < trim->lsn) continue;
     std::vector<wal::NodeName> witnesses = others;
     std::erase_if(witnesses, [&](const wal::NodeName& other) {
       return other == name || !AskForView(&link_, other);
     });
-    last = CopyFrom(name, std::move(witnesses));
-    if (last.ok()) break;
+    absl::Status copied = CopyFrom(name, std::move(witnesses));
+    if (copied.ok()) return copied;
+    // A node answers calls before its store is open, and after that is closed.
+    if (absl::IsUnimplemented(copied)) {
+      is_source_starting_ = true;
+      failure = absl::UnavailableError(absl::StrCat(
+          "node ", name.plain().text(), " is starting or stopping: ", copied.message()));
+    }
+    // A source that may come back is worth waiting for, whatever is wrong with the others.
+    if (!absl::IsUnavailable(failure) || LocalErrnoOf(copied) != 0) failure = copied;
   }
-  return last;
+  failure.Update(absl::UnavailableError("there is no other node to copy the store from"));
+  return failure;
 }
 
 void CatchUp::HoldLogOn(const wal::NodeName& source) {

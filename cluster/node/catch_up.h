@@ -51,6 +51,7 @@ class CatchUp {
   absl::Status Follow(txn::Store* store, LogSubscription* subscription);
 
  private:
+  absl::StatusOr<std::optional<wal::LogPosition>> ReadTrim();
   absl::Status CopyFromAnyNode();
   absl::Status CopyFrom(const wal::NodeName& source, std::vector<wal::NodeName> witnesses);
   // Has `source` keep its log until the next call, or the end of this object.
@@ -76,6 +77,7 @@ class CatchUp {
   std::optional<wal::Lsn> complete_at_;  // Set once a copy was made.
   std::unique_ptr<RowWatch> spool_;
   std::optional<txn::HeldLog> held_;
+  bool is_source_starting_ = false;  // As the last CopyFromAnyNode() has found.
   std::string logged_;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};

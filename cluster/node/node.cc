@@ -112,9 +112,9 @@ class Node::Impl {
                                          [this] { return positions_->Newest(); });
     hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
-    rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), subscription_.get(), members_.get(), damage_.get(),
-                                           condition_.get(), faults_.get(), hearsay_.get(), ownership_.get(), recovery_.get(),
-                                           binding_.get(), &signal_, restart);
+    rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), link_.get(), subscription_.get(),
+                                           members_.get(), damage_.get(), condition_.get(), faults_.get(), hearsay_.get(),
+                                           ownership_.get(), recovery_.get(), binding_.get(), &signal_, restart);
     failover_ = std::make_unique<FailoverWatch>(store_.get(), sequencer_.get(), link_.get(), condition_.get(), ownership_.get(), &signal_);
     member_upkeep_ = std::make_unique<MemberUpkeep>(store_.get(), file_system_.get(), members_.get(), options_.lease);
     signal_.Attach(Workers());

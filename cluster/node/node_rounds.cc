@@ -15,17 +15,18 @@ namespace {
 
 // Rounds between two looks at payload that nobody may want any more.
 constexpr int kPayloadRounds = 200;
+constexpr int kAnnouncementRounds = 40;
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
 constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 
 }  // namespace
 
 NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
-                       storage::FileSystem* file_system, LogSubscription* subscription,
-                       Members* members, DamageReports* damage, LocalCondition* condition,
-                       FaultWatch* faults, PeerHearsay* hearsay, Ownership* ownership,
-                       Recovery* recovery, EtcdBinding* binding, const NodeSignal* signal,
-                       std::function<void()> restart)
+                       storage::FileSystem* file_system, wal::PeerLink* link,
+                       LogSubscription* subscription, Members* members, DamageReports* damage,
+                       LocalCondition* condition, FaultWatch* faults, PeerHearsay* hearsay,
+                       Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
+                       const NodeSignal* signal, std::function<void()> restart)
     : options_(options),
       store_(store),
       file_system_(file_system),
@@ -39,7 +40,8 @@ NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
       binding_(binding),
       signal_(signal),
       restart_(std::move(restart)),
-      subscription_(subscription) {}
+      subscription_(subscription),
+      stall_(store, link, options.lease) {}
 
 absl::Status NodeRounds::health() const {
   const storage::MutexLock lock(&mutex_);
@@ -61,10 +63,10 @@ void NodeRounds::Work() {
     absl::Status done = WorkOnce(round);
     binding_->BindIfUnbound();
     if (absl::IsOutOfRange(done)) {
-      done = recovery_->AskToCatchUp();
+      const absl::Status cause = std::exchange(done, recovery_->AskToCatchUp());
       if (done.ok()) {
-        storage::LogWarning(
-            "node is behind the retained log; restarting with a copy of another node's store");
+        storage::LogWarning(absl::StrCat(
+            "node is behind; restarting with a copy of another node's store: ", cause.message()));
         return restart_();
       }
     }
@@ -150,6 +152,11 @@ absl::Status NodeRounds::WorkOnce(int round) {
   if (!is_stuck && !condition_->IsDiskHung()) ownership_->Announce();
   REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
   REPOTXN_RETURN_IF_ERROR(FollowAndCheckOwner());
+  // A change of owner may be the result of deleted rows, and would then repeat itself.
+  const uint64_t epoch = replica->log()->newest_epoch();
+  if (epoch != announced_in_epoch_ || round % kAnnouncementRounds == 0) {
+    if (ownership_->RestoreAnnouncement().ok()) announced_in_epoch_ = epoch;
+  }
   if (round % kPayloadRounds == kPayloadRounds - 1) {
     REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
   }
@@ -166,6 +173,8 @@ absl::Status NodeRounds::FollowAndCheckOwner() {
   while (true) {
     const absl::StatusOr<int> applied = subscription_->Follow(nullptr);
     condition_->NoteApplied(applied.status());
+    if (stall_.NeedsCopy(applied.status(), storage::MonotonicNow()))
+      return absl::OutOfRangeError(applied.status().message());
     REPOTXN_RETURN_IF_ERROR(applied.status());
     if (*applied == 0) break;
   }

@@ -15,6 +15,7 @@
 #include "cluster/health/etcd_binding.h"
 #include "cluster/health/local_condition.h"
 #include "cluster/health/peer_hearsay.h"
+#include "cluster/health/stall_watch.h"
 #include "cluster/node/node_signal.h"
 #include "cluster/node/ownership.h"
 #include "storage/base/sync.h"
@@ -27,9 +28,9 @@ class NodeRounds {
  public:
   // `restart` is called at most once, on the thread. No round follows it.
   NodeRounds(const NodeOptions& options, txn::Store* store, storage::FileSystem* file_system,
-             LogSubscription* subscription, Members* members, DamageReports* damage,
-             LocalCondition* condition, FaultWatch* faults, PeerHearsay* hearsay,
-             Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
+             wal::PeerLink* link, LogSubscription* subscription, Members* members,
+             DamageReports* damage, LocalCondition* condition, FaultWatch* faults,
+             PeerHearsay* hearsay, Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
              const NodeSignal* signal, std::function<void()> restart);
 
   void Start() {
@@ -66,6 +67,8 @@ class NodeRounds {
 
   // Only the thread uses these.
   LogSubscription* const subscription_;
+  StallWatch stall_;
+  uint64_t announced_in_epoch_ = 0;
   absl::Duration next_metadata_look_;
   bool has_followed_ = false;       // Whether the last round succeeded.
   bool has_stood_aside_ = true;     // Whether StandAside() succeeded last time.

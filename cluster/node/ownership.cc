@@ -48,6 +48,16 @@ absl::Status Ownership::Withdraw() {
   return is_announced_.exchange(false) ? members_->Withdraw() : absl::OkStatus();
 }
 
+absl::Status Ownership::RestoreAnnouncement() {
+  if (!is_announced_.load()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows,
+                           sequencer_->Read({keys_.node(self_), "", 0}, kAnswerTimeout));
+  if (!rows.empty()) return absl::OkStatus();
+  const absl::Status announced = members_->Announce();
+  // Another thread may have withdrawn the row meanwhile.
+  return is_announced_.load() ? announced : members_->Withdraw();
+}
+
 bool Ownership::is_owner() const {
   // The store learns of a lost ownership only in the next round of NodeRounds.
   const txn::ReplicaStatus status = store_->replica()->Status();
@@ -207,7 +217,8 @@ absl::Status Ownership::FoundWithAll() {
     const absl::Status answer = link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).status();
     if (answer.ok()) continue;
     return absl::UnavailableError(absl::StrCat("cluster is not initialized yet: node ", name.text(),
-                                               " has not been started (", answer.message(), ")"));
+                                               " has not been started (", answer.message(),
+                                               "); all nodes of the cluster file are needed"));
   }
   REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayFound());
   const absl::Status founded = store_->replica()->Found(options_.names());
@@ -226,7 +237,11 @@ absl::Status Ownership::ClaimWhatNobodyHas() {
   txn::Replica* const replica = store_->replica();
   REPOTXN_ASSIGN_OR_RETURN(const auto record, replica->log()->ReadRecord());
   if (!record || record->owner != self_) stands_back_.store(false);
-  if (!record) return FoundWithAll();
+  if (!record) {
+    // Otherwise the node that restores the log would look dead as soon as it owns it.
+    REPOTXN_RETURN_IF_ERROR(RestoreAnnouncement());
+    return FoundWithAll();
+  }
   if (!record->HasReplica(self_) || record->IsDrained(self_)) return absl::OkStatus();
   if (record->epoch == 0) REPOTXN_RETURN_IF_ERROR(CheckMayBegin());
   if (record->owner != self_ && !record->owner.IsNone()) {

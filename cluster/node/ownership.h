@@ -55,6 +55,9 @@ class Ownership {
   // other nodes wait for an owner that has a row.
   void Announce();
   absl::Status Withdraw();
+  // Puts the row again if it was deleted. Its lease lives on then, so no renewal notices.
+  // kUnavailable.
+  absl::Status RestoreAnnouncement();
 
   // These two have the contracts of Node's methods.
   absl::Status Transfer(const wal::NodeName& to);

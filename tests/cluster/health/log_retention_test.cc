@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "cluster/health/stall_watch.h"
 #include "services/log_restore.h"
 #include "tests/txn/replicas.h"
 
@@ -23,10 +24,10 @@ class LogRetentionTest : public ::testing::Test {
     for (size_t node = 0; node < nodes_.size(); ++node) ServeView(node);
   }
 
-  void Commit(int count, size_t owner = 0) {
+  void Commit(int count, size_t owner = 0, size_t bytes = kEntryBytes) {
     for (int i = 0; i < count; ++i) {
       std::string content = absl::StrCat(++commits_);
-      content.resize(kEntryBytes, 'x');
+      content.resize(bytes, 'x');
       ASSERT_OK(nodes_.world(owner)
                     .store()
                     .Run({},
@@ -61,6 +62,23 @@ class LogRetentionTest : public ::testing::Test {
       if (absl::StrContains(key, "/log/")) bytes += value.size();
     }
     return static_cast<int64_t>(bytes);
+  }
+  size_t CountPayloads(size_t node) {
+    return nodes_.world(node).fs().List(txn::layout::Payload())->size();
+  }
+  // Node 2 returns after an entry whose payload the others have lost.
+  void MissLostPayload() {
+    TakeDown(2);
+    Commit(1, 0, 200'000);
+    ASSERT_OK(nodes_.Follow(1));
+    for (const size_t node : {0U, 1U}) {
+      ASSERT_OK(nodes_.world(node).store().Checkpoint());
+      ASSERT_OK(storage::RemoveTree(nodes_.world(node).fs(), txn::layout::Payload()));
+    }
+    BringUp(2);
+  }
+  cluster::StallWatch WatchOf(size_t node) {
+    return {&nodes_.world(node).store(), nodes_.link(node), absl::Seconds(3)};
   }
   wal::Lsn Trim() { return nodes_.replica(1).log()->ReadTrim()->lsn; }
 
@@ -98,6 +116,94 @@ TEST_F(LogRetentionTest, KeepsTheLogForANodeThatIsDownUntilTheLimit) {
 
   BringUp(2);
   EXPECT_THAT(nodes_.Follow(2), StatusIs(absl::StatusCode::kOutOfRange));
+}
+
+TEST(PayloadLimitTest, FollowsTheFreeSpaceAndIsCappedForAnAbsentMember) {
+  constexpr int64_t kGiB = 1 << 30;
+  EXPECT_EQ(cluster::PayloadLimit(100 * kGiB, /*is_member_absent=*/true), kGiB);
+  EXPECT_EQ(cluster::PayloadLimit(100 * kGiB, /*is_member_absent=*/false), 50 * kGiB);
+  EXPECT_EQ(cluster::PayloadLimit(kGiB, /*is_member_absent=*/true), kGiB / 2);
+}
+
+TEST_F(LogRetentionTest, ShortSpaceDropsThePayloadThatAMajorityHasCheckpointed) {
+  TakeDown(2);
+  Commit(3, 0, 3 << 20);
+  Enforce(0);
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
+  nodes_.world(0).fs().SetFreeBytes(16 << 20);
+  TakeDown(1);
+  Enforce(0);
+  BringUp(1);
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
+
+  Enforce(0);
+
+  EXPECT_EQ(Trim().Next(), nodes_.replica(1).Status().applied_lsn);
+  ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
+  ASSERT_OK(nodes_.world(0).store().Checkpoint());
+  EXPECT_EQ(CountPayloads(0), 1U);
+}
+
+TEST_F(LogRetentionTest, PayloadOutlastsItsOutcomeARestartAndAChangeOfOwner) {
+  TakeDown(2);
+  Commit(1, 0, 200'000);
+  ASSERT_OK(nodes_.Follow(1));
+  for (const size_t node : {0U, 1U}) {
+    nodes_.world(node).clock().Advance(absl::Hours(48));
+    ASSERT_OK(nodes_.world(node).store().Checkpoint());
+    TakeDown(node);
+    BringUp(node);
+  }
+  for (const size_t owner : {0U, 1U, 0U, 1U}) {
+    ASSERT_OK(nodes_.replica(owner).TakeOver());
+    Commit(1, owner);
+    ASSERT_OK(nodes_.Follow(1 - owner));
+    ASSERT_OK(nodes_.replica(1 - owner).RemoveDeadPayload());
+  }
+
+  EXPECT_EQ(nodes_.replica(1).kept_payload()->MeasureAbove({}).BytesAbove({}), 200'000);
+  BringUp(2);
+  EXPECT_OK(nodes_.Follow(2));
+}
+
+TEST_F(LogRetentionTest, ANodeCopiesAtOnceIfNobodyHasThePayload) {
+  MissLostPayload();
+  EXPECT_TRUE(WatchOf(2).NeedsCopy(nodes_.Follow(2), {}));
+  EXPECT_FALSE(WatchOf(1).NeedsCopy(absl::DataLossError("nobody is further"), {}));
+}
+
+TEST_F(LogRetentionTest, ANodeCopiesOnlyAfterTwoLooksIfAHolderMayComeBack) {
+  MissLostPayload();
+  TakeDown(0);
+  TakeDown(1);
+  cluster::StallWatch watch = WatchOf(2);
+  for (const int second : {0, 5, 10})
+    EXPECT_FALSE(watch.NeedsCopy(nodes_.Follow(2), absl::Seconds(second)));
+  BringUp(1);
+  ASSERT_OK(storage::RemoveTree(nodes_.world(1).fs(), txn::layout::Payload()));
+
+  EXPECT_FALSE(watch.NeedsCopy(nodes_.Follow(2), absl::Seconds(15)));
+  EXPECT_TRUE(watch.NeedsCopy(nodes_.Follow(2), absl::Seconds(20)));
+}
+
+TEST_F(LogRetentionTest, ANodeWithEntriesThatTheSequencerLacksDoesNotCopy) {
+  const auto backup = nodes_.engine().TakeBackup();
+  Commit(1);
+  nodes_.engine().Restore(*backup);
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  Commit(3, /*owner=*/1);
+
+  const absl::Status followed = nodes_.Follow(0);
+  ASSERT_THAT(followed, StatusIs(absl::StatusCode::kDataLoss));
+  EXPECT_FALSE(WatchOf(0).NeedsCopy(followed, {}));
+}
+
+TEST_F(LogRetentionTest, LostPayloadDoesNotBlockTheReplacementOfAnAbsentMember) {
+  MissLostPayload();
+  TakeDown(2);
+  ASSERT_OK(nodes_.Copy(nodes_.Grow(), 0));
+  ASSERT_OK(nodes_.Open(3));
+  EXPECT_OK(nodes_.replica(0).ChangeMembers({Node(3), Node(2)}));
 }
 
 TEST_F(LogRetentionTest, NeverTrimsWithoutAMajority) {

@@ -1,0 +1,54 @@
+#include "cluster/health/stall_watch.h"
+
+#include <utility>
+
+#include "cluster/health/local_condition.h"
+#include "cluster/health/recovery.h"
+#include "services/replica.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+
+bool StallWatch::NeedsCopy(const absl::Status& followed, absl::Duration now) {
+  const bool is_final = absl::IsDataLoss(followed);
+  const bool may_pass = absl::IsUnavailable(followed) && !store_->replica()->is_stalled();
+  if ((!is_final && !may_pass) || LocalErrnoOf(followed) != 0) {
+    stalled_at_ = wal::Lsn::Max();
+    return false;
+  }
+  if (const wal::Lsn committed = store_->committed_lsn(); committed != stalled_at_) {
+    stalled_at_ = committed;
+    look_at_ = is_final ? now : now + period_;
+    had_source_ = false;
+  }
+  if (now < look_at_) return false;
+  look_at_ = now + period_;
+  const bool has_source = HasSource().value_or(false) && store_->Readiness().ok();
+  // An outage may have ended just before the look, so it takes two looks with a failure between.
+  const bool had_source = std::exchange(had_source_, has_source);
+  return has_source && (is_final || had_source);
+}
+
+absl::StatusOr<bool> StallWatch::HasSource() {
+  wal::SequencedReplicator* const log = store_->replica()->log();
+  const wal::ReplicaView own = log->View();
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log->ReadRows());
+  if (!rows.record || wal::IsAheadOf(rows, own)) return false;
+  const wal::ComparedLog sequencer = log->RowsAsLog(rows);
+  const auto is_in_sequencer = [&sequencer](const wal::LogPosition& position) {
+    if (position.lsn <= sequencer.behind.lsn) return position == sequencer.behind;
+    const absl::StatusOr<wal::ChainChecksum> chain = sequencer.chain_at(position.lsn);
+    return chain.ok() && *chain == position.chain;
+  };
+  if (!is_in_sequencer(own.committed)) return false;
+  return std::ranges::any_of(rows.record->replicas, [&](const wal::NodeName& node) {
+    const auto view = node == log->self() ? std::nullopt : AskForView(link_, node);
+    // An equal log may end with entries that its node cannot apply either.
+    const bool is_ahead =
+        view && (view->committed.lsn > own.committed.lsn ||
+                 (view->committed == own.committed && view->applied.lsn > stalled_at_));
+    return is_ahead && is_in_sequencer(view->committed);
+  });
+}
+
+}  // namespace repotxn::cluster
