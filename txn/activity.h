@@ -174,6 +174,12 @@ class Activity {
   virtual std::vector<HeldFiles> Holds() { return {}; }
   // Like Abort(), for work that its own caller has called off. It logs nothing.
   virtual absl::Status Cancel(const TransactionId& id) { return Abort(id, ""); }
+  // Track() for an unused id that the caller has drawn. A store never returns null.
+  virtual std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& /*id*/,
+                                                      absl::string_view /*actor*/,
+                                                      absl::string_view /*origin*/) {
+    return nullptr;
+  }
 };
 
 struct HealthReason {

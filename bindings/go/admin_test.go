@@ -1,6 +1,7 @@
 package repotxn
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -29,7 +30,10 @@ func post(url, body string, headers ...string) string {
 func TestAdminAPIServesOnlyWhomTheHostAccepts(t *testing.T) {
 	store := newStore(t)
 	is(t, errorOf(store.NewServer(&ServerOptions{BackupDirectory: "relative"})), ErrInvalidArgument)
-	server := must(store.NewServer(&ServerOptions{BackupDirectory: t.TempDir() + "/new"}))
+	server := must(store.NewServer(&ServerOptions{
+		BackupDirectory: t.TempDir() + "/new",
+		Policy:          func(context.Context, *Push) error { return errMine },
+	}))
 	web, shut := httptest.NewServer(server.Admin(byKey)), httptest.NewServer(server.Admin(nil))
 	defer web.Close()
 	defer shut.Close()
@@ -39,6 +43,8 @@ func TestAdminAPIServesOnlyWhomTheHostAccepts(t *testing.T) {
 	contains(t, post(web.URL+create, app, "Authorization", "Basic eDp5", "Sec-Fetch-Site", "cross-site"), "403 ")
 	contains(t, post(web.URL+"/app/git-receive-pack", "0000"), "404 ")
 	contains(t, post(web.URL+create, app), "201 ")
+	contains(t, post(web.URL+create+"/app/-/commits", `{"branch": "main", "message": "m",
+		"author": {"name": "Ann", "email": "ann@example.org"}, "changes": [{"path": "f", "content": ""}]}`), errMine.Error())
 	contains(t, post(web.URL+"/api/backups", `{"directory": "../outside"}`), "400 ")
 	contains(t, post(web.URL+"/api/backups", "{}"), "201 ")
 	ok(t, store.Close())

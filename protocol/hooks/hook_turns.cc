@@ -44,7 +44,8 @@ HookTurns::Turn::Turn(HookTurns* turns, const RepositoryId& id, Phase phase, abs
     if (place == line.turns.end()) return;
     const Habit habit = line.habits[static_cast<size_t>(phase)];
     const absl::Duration now = clock->Monotonic();
-    if (habit == Habit::kReads || now >= end || cancellation.stop_requested()) {
+    was_needed_ = habit != Habit::kReads;
+    if (!was_needed_ || now >= end || cancellation.stop_requested()) {
       Leave(this, &line);
       turns_->changed_.SignalAll();
       return;

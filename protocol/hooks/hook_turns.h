@@ -37,11 +37,13 @@ class HookTurns {
 
     // Hooks that have run without ever writing take no turns.
     void NoteRun(bool has_written);
+    bool was_needed() const { return was_needed_; }
 
    private:
     HookTurns* const turns_;
     const RepositoryId id_;
     const Phase phase_;
+    bool was_needed_ = true;
   };
 
  private:

@@ -339,6 +339,28 @@ class ThrowingStream final : public Stream {
   int calls_left_;
 };
 
+TEST_F(HostRequestTest, CancellationEndsAPushOrAFetchThatHasBegun) {
+  Succeeds("work", {"push", "host:app", "HEAD:refs/heads/main"});
+  storage::CancellationSource source;
+  complete_request_ = [&](Request& request) {
+    source = {};
+    request.cancellation = source.get_token();
+  };
+  const auto cancel = [&](const auto&) {
+    source.request_stop();
+    return absl::OkStatus();
+  };
+  options_.push.before_commit = cancel;
+  EXPECT_THAT(Fails({"push", "host:app", "HEAD:refs/heads/late"}), HasSubstr("was cancelled"));
+  EXPECT_FALSE(result_.committed());
+  options_.authorize = cancel;
+  for (const int version : {0, 2}) {
+    version_ = version;
+    Fails({"clone", "host:app", "copy"});
+    EXPECT_EQ(result_.status.code(), StatusCode::kCancelled);
+  }
+}
+
 TEST_F(HostRequestTest, AnExceptionOfAnyStreamCallEndsTheSession) {
   Server server(store_.get(), options_);
   Request fetch = fetch_;
