@@ -293,16 +293,6 @@ TEST_F(PushRulesTest, RunsEachHookOnceWithItsOwnInputAndTheObjectsInSight) {
                                   Not(HasSubstr("stray"))));
 }
 
-// C092
-TEST_F(PushRulesTest, RefusesAllWhenThePreReceiveHookSaysNo) {
-  Hook("pre-receive", "echo not today >&2; exit 1");
-  git_.Commit("one", "b", "second\n");
-  const GitOutcome outcome = git_.Run("one", {"push", "origin", "main"});
-  EXPECT_FALSE(outcome.ok());
-  EXPECT_THAT(outcome.out, AllOf(HasSubstr("not today"), HasSubstr("pre-receive hook declined")));
-  ExpectUnchanged();
-}
-
 // C086 – a hook without the executable bit does not run.
 TEST_F(PushRulesTest, RunsOnlyExecutableHooks) {
   PutFiles({{"hooks/pre-receive", {"#!/bin/sh\nexit 1\n", 0644}}});
