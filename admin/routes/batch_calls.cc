@@ -116,6 +116,7 @@ class BatchOperation {
     call_.deadline = batch.deadline;
     call_.prefix = batch.prefix;
     call_.right = batch.right;
+    call_.hidden_refs = batch.hidden_refs;
     REPOTXN_ASSIGN_OR_RETURN(call_.method, fields.String("method"));
     absl::AsciiStrToUpper(&call_.method);
     REPOTXN_ASSIGN_OR_RETURN(const std::string path, fields.Bytes("path"));

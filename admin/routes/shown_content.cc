@@ -89,8 +89,9 @@ absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(transaction, shown.id_));
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(const protocol::FetchPolicy policy,
-                           protocol::FetchPolicy::Parse(config));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const protocol::FetchPolicy policy,
+      protocol::FetchPolicy::Parse(config, {.hidden_refs = matched.call.hidden_refs}));
   shown.hidden_ = policy.hidden();
   shown.fetchable_ = policy.AdmitStateless(0);
   return shown;

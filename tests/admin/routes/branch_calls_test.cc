@@ -1,4 +1,4 @@
-// What the callbacks of a host see of a commit. tests/e2e/git/guards has the other guards.
+// What a host adds to a commit or merge. tests/e2e/git/guards has the other guards.
 #include <string>
 #include <vector>
 
@@ -44,6 +44,18 @@ TEST_F(BranchCallsTest, CallbacksSeeACommitAsAPushEvenInANewFork) {
   ASSERT_EQ(reply.status, 200) << reply.body;
   const std::string made = reply.body["results"][1]["commit"];
   EXPECT_THAT(tips, ::testing::ElementsAre(first_, made, first_, made));
+}
+
+TEST_F(BranchCallsTest, ARefThatTheHostHidesCannotBeMerged) {
+  Succeeds("work", {"push", "host:app", "main", "main:refs/pull/1"});
+  Call call;
+  call.method = "POST";
+  call.path = "batch";
+  call.body = R"({"operations": [{"method": "POST", "path": "repositories/app/-/merge",
+      "body": {"from": "refs/pull/1", "into": "main"}}]})";
+  EXPECT_EQ(AdminApi(store_.get()).Handle(call).status, 200);
+  call.hidden_refs = {"refs/pull"};
+  EXPECT_EQ(AdminApi(store_.get()).Handle(call).status, 404);
 }
 
 }  // namespace
