@@ -38,6 +38,8 @@ constexpr int kWindowBytes = 2 << 20;
 // Between two attempts to connect. A node that starts again is found within a moment.
 constexpr int kReconnectMsMin = 50;
 constexpr int kReconnectMsMax = 250;
+// Threads that stay after a call to wait for the next. With only one, gRPC would start a thread for each call.
+constexpr int kIdleThreadsMax = 8;
 
 bool IsLoopback(absl::string_view address) {
   return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
@@ -108,6 +110,12 @@ class OutgoingCall {
   OutgoingCall(const ByteSource& body, const ByteSink& reply, absl::Duration timeout)
       : body_(body), reply_(reply), timeout_(timeout) {}
 
+  // Reads the first bytes of the body, before Run(). Returns whether they begin a long one.
+  bool Prepare() {
+    first_chunk_ = NextChunk();
+    return first_chunk_.ok() && first_chunk_->size() >= wal::kPeerChunkBytesMax;
+  }
+
   absl::StatusOr<std::string> Run(pb::Peer::Stub* stub, pb::CallHead head, const Timeouts& timeouts) {
     timeout_ = timeouts.Stretch(timeout_);
     // The first part takes the beginning of the call along.
@@ -115,7 +123,7 @@ class OutgoingCall {
     stream_ = stub->PrepareAsyncCall(&context_, &queue_);
     stream_->StartCall(nullptr);
     *sent_.mutable_head() = std::move(head);
-    Send();
+    Send(std::move(first_chunk_));
     Read();
     while (under_way_ > 0) HandleNext();
     queue_.Shutdown();
@@ -153,7 +161,7 @@ class OutgoingCall {
     --under_way_;
     if (tag == Tag(kWrite) && ok && !sent_.last()) {
       sent_.Clear();
-      Send();
+      Send(NextChunk());
     }
     if (tag != Tag(kRead)) return;
     if (ok) {
@@ -165,9 +173,10 @@ class OutgoingCall {
     }
   }
 
+  absl::StatusOr<std::string> NextChunk() { return body_ ? body_() : std::string(); }
+
   // Adds the next bytes of the body to `sent_` and sends it.
-  void Send() {
-    absl::StatusOr<std::string> chunk = body_ ? body_() : std::string();
+  void Send(absl::StatusOr<std::string> chunk) {
     if (!chunk.ok()) return Abort(chunk.status());
     sent_.set_last(chunk->empty());
     sent_.set_chunk(*std::move(chunk));
@@ -204,6 +213,7 @@ class OutgoingCall {
   grpc::CompletionQueue queue_;
   std::unique_ptr<grpc::ClientAsyncReaderWriter<pb::CallPart, pb::CallPart>> stream_;
   int under_way_ = 0;  // operations whose event has not come
+  absl::StatusOr<std::string> first_chunk_;
   pb::CallPart sent_;
   pb::CallPart received_;
   std::optional<pb::CallHead> answer_;
@@ -325,10 +335,9 @@ class GrpcPeerLink::Impl {
                              is_proved_ ? server_certificates_.MakeCredentials() : grpc::InsecureServerCredentials(), &port_);
     builder.RegisterService(&answering_);
     builder.SetMaxReceiveMessageSize(kPartBytesMax);
-    // One thread waits for calls, the others answer.
     builder.SetSyncServerOption(grpc::ServerBuilder::NUM_CQS, 1);
     builder.SetSyncServerOption(grpc::ServerBuilder::MIN_POLLERS, 1);
-    builder.SetSyncServerOption(grpc::ServerBuilder::MAX_POLLERS, 1);
+    builder.SetSyncServerOption(grpc::ServerBuilder::MAX_POLLERS, kIdleThreadsMax);
     builder.SetResourceQuota(grpc::ResourceQuota("peers").SetMaxThreads(options.calls_max + 1));
     for (const auto& [name, value] : StreamLimits()) builder.AddChannelArgument(name, value);
     builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
@@ -355,7 +364,7 @@ class GrpcPeerLink::Impl {
     const storage::MutexLock lock(&mutex_);
     const auto known = nodes_.find(name.plain());
     if (known == nodes_.end() || !unanswered_.contains(known->first)) return false;
-    if (known->second->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    if (known->second->usual.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       known->second = Connect(known->first, known->second->address);
     }
     return true;
@@ -397,19 +406,20 @@ class GrpcPeerLink::Impl {
     head.set_to(to.text());
     head.set_etcd_prefix(belonging_.etcd_prefix());
     belonging_.Describe(&head);
-    const bool was_connected = node->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
-    const uint64_t answers_before = node->answers;
+    Connection& connection = call->Prepare() ? node->bulk : node->usual;
+    const bool was_connected = connection.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
+    const uint64_t answers_before = connection.answers;
     REPOTXN_TSAN_RELEASE(&OrderOfCallsTo(to).request);
-    absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head), timeouts_);
+    absl::StatusOr<std::string> answer = call->Run(connection.stub.get(), std::move(head), timeouts_);
     REPOTXN_TSAN_ACQUIRE(&OrderOfCallsTo(to).reply);
     if (call->was_answered()) {
-      ++node->answers;
+      ++connection.answers;
       belonging_.Hear(to, call->answer());
     }
-    const bool is_silent = was_connected && node->answers == answers_before && call->silence() >= timeouts_.round_trip();
+    const bool is_silent = was_connected && connection.answers == answers_before && call->silence() >= timeouts_.round_trip();
     const storage::MutexLock lock(&mutex_);
     calls_.erase(call);
-    if (node->answers == answers_before) {
+    if (connection.answers == answers_before) {
       unanswered_.insert(to.plain());
     } else {
       unanswered_.erase(to.plain());
@@ -443,11 +453,15 @@ class GrpcPeerLink::Impl {
   }
 
  private:
-  struct Node {
-    std::string address;
+  struct Connection {
     std::shared_ptr<grpc::Channel> channel;
     std::unique_ptr<pb::Peer::Stub> stub;
     std::atomic<uint64_t> answers = 0;
+  };
+  // Long bodies fill the buffers of their connection, and any other call on it would wait behind those.
+  struct Node {
+    std::string address;
+    Connection usual, bulk;
   };
 
   // A window of a fixed size: one that grows with the line would have no bound.
@@ -477,8 +491,10 @@ class GrpcPeerLink::Impl {
     if (is_proved_) arguments.SetSslTargetNameOverride(name.text());
     auto node = std::make_shared<Node>();
     node->address = address;
-    node->channel = grpc::CreateCustomChannel(address, credentials_, arguments);
-    node->stub = pb::Peer::NewStub(node->channel);
+    for (Connection* connection : {&node->usual, &node->bulk}) {
+      connection->channel = grpc::CreateCustomChannel(address, credentials_, arguments);
+      connection->stub = pb::Peer::NewStub(connection->channel);
+    }
     return node;
   }
 

@@ -39,6 +39,7 @@ class CoreCredentials<Base, true> final : public Base {
 void ServerCertificates::Set(GrpcPeerLink::Certificates pem) {
   const storage::MutexLock lock(&mutex_);
   pem_ = std::move(pem);
+  is_fetched_ = false;
 }
 
 std::shared_ptr<grpc::ServerCredentials> ServerCertificates::MakeCredentials() {
@@ -53,10 +54,11 @@ grpc_ssl_certificate_config_reload_status ServerCertificates::Fetch(
     void* self, grpc_ssl_server_certificate_config** config) {
   auto* const certificates = static_cast<ServerCertificates*>(self);
   const storage::MutexLock lock(&certificates->mutex_);
+  // With a new answer gRPC frees its TLS context, even if another handshake is about to use it.
+  if (std::exchange(certificates->is_fetched_, true))
+    return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
   const GrpcPeerLink::Certificates pem = certificates->pem_;
   const grpc_ssl_pem_key_cert_pair pair{pem.key.c_str(), pem.certificate.c_str()};
-  // Each listening address asks for itself, so the answer is always a new one. Nodes rarely
-  // connect.
   *config = grpc_ssl_server_certificate_config_create(pem.authority.c_str(), &pair, 1);
   return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW;
 }

@@ -18,6 +18,7 @@ class ServerCertificates {
   // All three are PEM texts. New connections get them.
   void Set(GrpcPeerLink::Certificates pem) ABSL_LOCKS_EXCLUDED(mutex_);
   // Callers must show a certificate of the same authority. This object must outlive the server.
+  // The result serves for one listening port.
   std::shared_ptr<grpc::ServerCredentials> MakeCredentials();
 
  private:
@@ -27,6 +28,7 @@ class ServerCertificates {
 
   storage::Mutex mutex_{storage::MutexRank::kInnermost};
   GrpcPeerLink::Certificates pem_ ABSL_GUARDED_BY(mutex_);
+  bool is_fetched_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace repotxn::cluster
