@@ -5,6 +5,7 @@ import argparse
 import hashlib
 import json
 import os
+import re
 import signal
 import statistics
 import sys
@@ -12,13 +13,22 @@ import tempfile
 import time
 import zlib
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from git_servers import BenchmarkError, Repotxnd, git
+from http_servers import RepotxnSite
 from report import Row, print_table
 from repository_bench import MAIN, Step, positive, push
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
+from local_cluster import LocalCluster  # noqa: E402
+
+CLUSTER_CLIENTS = 32
+STRACE = ("strace", "-D", "-f", "--seccomp-bpf", "-y", "-s0", "-e", "trace=fsync,fdatasync,syncfs,pwrite64", "-o")
+# The log is opened with O_DSYNC, so each write to it is a sync.
+SYNC_CALL = re.compile(r" (?:fsync|fdatasync|syncfs)\(| pwrite64\(\d+<[^>]*\.seg>")
 PACK_TYPES = {"commit": 1, "tree": 2, "blob": 3}
 # Neither task may open the repository before the listing does.
 NO_BACKGROUND = ("--scrub-interval", "off", "--housekeeping-interval", "off")
@@ -47,6 +57,38 @@ def make_history(count: int) -> list[Step]:
     return steps
 
 
+def flood_cluster(binaries: Path, directory: Path, steps: list[Step], counts_syncs: bool) -> tuple[float, float, float]:
+    """Each client pushes to its own repository. Returns pushes a second, and the CPU ms and syncs of one."""
+    with tempfile.TemporaryDirectory(dir=directory) as name, LocalCluster(binaries, name, lease="10s") as cluster:
+        for node in cluster.nodes:
+            tracer = [*STRACE, f"{node.log}.trace"] if counts_syncs else []
+            node.command = [*tracer, *node.command, "--access-log", "off"]
+        cluster.start()
+        owner = cluster.owner()
+        site = RepotxnSite("repotxn", int(owner.url.rsplit(":", 1)[1]))
+
+        def run(some: list[Step]) -> tuple[float, float, int]:
+            def client(number: int) -> None:
+                for step in some:
+                    site.push(f"r{number}", [(MAIN, step.old, step.new)], step.pack)
+
+            with ThreadPoolExecutor(CLUSTER_CLIENTS) as pool:
+                list(pool.map(client, range(CLUSTER_CLIENTS)))
+            # A read waits until its node has applied every push.
+            for node in cluster.nodes:
+                RepotxnSite(node.name, int(node.url.rsplit(":", 1)[1])).send("GET /api/repositories/r0 HTTP/1.0")
+            ticks = sum(int(field) for node in cluster.nodes
+                        for field in Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:15])
+            return (time.perf_counter(), 1000 * ticks / os.sysconf("SC_CLK_TCK"),
+                    sum(len(SYNC_CALL.findall(trace.read_text())) for trace in Path(name).glob("*.trace")))
+
+        for number in range(CLUSTER_CLIENTS):
+            site.create(f"r{number}", "sha1")
+        seconds, cpu_ms, syncs = (end - start for start, end in zip(run(steps[:1]), run(steps[1:])))
+    pushes = CLUSTER_CLIENTS * (len(steps) - 1)
+    return pushes / seconds, cpu_ms / pushes, syncs / pushes
+
+
 class Comparison:
     """Measures this build and the previous release in turns, so that both meet the same noise."""
 
@@ -63,6 +105,15 @@ class Comparison:
         for ref_format in self._formats:
             self._report(f"server CPU per push, {ref_format}", "us",
                          [self._push_round(steps, ref_format, number) for number in range(self._rounds)])
+
+    def cluster_pushes(self, count: int) -> None:
+        steps = make_history(1 + max(1, count // CLUSTER_CLIENTS))
+        rounds = [[flood_cluster(binaries, self._directory, steps, False) for binaries in self._binaries]
+                  for _ in range(self._rounds)]
+        self._report("small pushes to three nodes", "/s", [[side[0] for side in sides] for sides in rounds])
+        self._report("CPU per push, all nodes", "ms", [[side[1] for side in sides] for sides in rounds])
+        self._report("syncs per push, all nodes", "syncs",
+                     [[flood_cluster(binaries, self._directory, steps, True)[2] for binaries in self._binaries]])
 
     def listings(self, refs: int) -> None:
         source = self._make_source(refs)
@@ -117,7 +168,7 @@ class Comparison:
         return 1000 * elapsed
 
     def _report(self, question: str, unit: str, rounds: list[list[float]]) -> None:
-        print(f"{question}: " + ", ".join(f"{ours:.0f}/{theirs:.0f}" for ours, theirs in rounds), unit, flush=True)
+        print(f"{question}: " + ", ".join(f"{ours:.1f}/{theirs:.1f}" for ours, theirs in rounds), unit, flush=True)
         value, peer_value = (statistics.median(values) for values in zip(*rounds))
         self.rows.append({"question": question, "benchmark": "Release", "value": value, "unit": unit,
                           "peer": "previous release", "peer_value": peer_value, "ratio": value / peer_value,
@@ -130,7 +181,7 @@ def main() -> int:
     parser.add_argument("--previous", type=Path, required=True, help="the same, of the other release")
     parser.add_argument("--dir", type=Path, required=True, help="scratch space")
     parser.add_argument("--table", type=Path, help="file for the results as JSON")
-    parser.add_argument("--only", choices=("push", "listing"), help="take only this measurement")
+    parser.add_argument("--only", choices=("push", "listing", "cluster"), help="take only this measurement")
     parser.add_argument("--pushes", type=positive, default=1000, help="pushes in a round (1000)")
     parser.add_argument("--refs", type=positive, default=1_000_000, help="refs in a listing (1000000)")
     parser.add_argument("--rounds", type=positive, default=5, help="rounds, of which the median is reported (5)")
@@ -148,14 +199,16 @@ def main() -> int:
     try:
         with tempfile.TemporaryDirectory(dir=options.dir.resolve()) as name:
             comparison = Comparison(options, Path(name), current_git)
-            if options.only != "listing":
+            if options.only in (None, "push"):
                 comparison.pushes(options.pushes)
-            if options.only != "push":
+            if options.only in (None, "listing"):
                 comparison.listings(options.refs)
+            if options.only == "cluster":
+                comparison.cluster_pushes(options.pushes)
         print_table(comparison.rows)
         if options.table:
             options.table.write_text(json.dumps(comparison.rows, indent=1) + "\n")
-    except (BenchmarkError, OSError) as error:
+    except (BenchmarkError, OSError, RuntimeError) as error:
         print(f"release_bench: {error}", file=sys.stderr)
         return 1
     return 0
