@@ -8,6 +8,11 @@
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string bytes(reinterpret_cast<const char*>(data), size);
+  if (const auto batch = repotxn::wal::DecodeBatch(bytes); batch.ok()) {
+    std::string encoded;
+    for (const auto& payload : *batch) repotxn::wal::AppendToBatch(payload, &encoded);
+    if (encoded != bytes) std::abort();
+  }
   const auto request = repotxn::wal::DecodePayloadRequest(bytes);
   if (!request.ok()) return 0;
   if (repotxn::wal::EncodePayloadRequest(*request) != bytes) std::abort();

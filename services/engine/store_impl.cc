@@ -13,6 +13,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
+#include "txn/format/bundle.h"
 #include "txn/format/not_found.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/staging/visible_objects.h"
@@ -20,6 +21,7 @@
 #include "txn/state/open_checks.h"
 #include "txn/state/usability.h"
 #include "wal/format/entry_codec.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {
 namespace {
@@ -122,6 +124,8 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
 }
 
 absl::Status Store::Impl::Recover(const Environment& environment) {
+  // This comes first, because the manifest of an entry may be a payload file.
+  REPOTXN_RETURN_IF_ERROR(wal::ReplayPayloadJournal(*root_.file_system(), layout::Payload()));
   REPOTXN_ASSIGN_OR_RETURN(LocalLog local,
                            OpenLocalLog(root_, state_->metadata(), role_->is_only_copy()));
   // A directory that is opened outside its cluster keeps the cluster's incarnation.
@@ -147,6 +151,12 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   recovery_report_.torn_bytes_cut = log->torn_bytes();
 
   state_->Start(tail);
+  // In a cluster, a higher level is no sign of a bucket. On a single node the level has to decide,
+  // because a rebuilt catalogue lacks the attachment.
+  if (root_.format_level() > wal::kBucketFormatLevel) {
+    const absl::Status attached = state_->metadata()->Get(RowOfBucketKey(kAttachmentKey)).status();
+    if (!absl::IsNotFound(attached) || role_->is_only_copy()) root_.evictable()->Enable();
+  }
   applier_ = std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
                                             history_.get(), applied, Waker(),
                                             [this](const RepositoryState& repository) {
@@ -311,6 +321,10 @@ absl::Status Store::Impl::RunBackgroundWork() {
   note(&failure, pipeline_->FlushLog());
   note(&failure, checkpointer_->ResumeMetadata());
   if (replica_ != nullptr) {
+    // A node that can acknowledge no small payload has to be opened again.
+    if (const absl::Status journal = payloads_->store()->journal()->poison();
+        !journal.ok() && pipeline_->poison().ok())
+      pipeline_->Poison(absl::UnavailableError(journal.message()));
     replica_->EndSilentSessions();
     note(&cleanup_failure, log_holder_->EndStaleHolds());
     note(&cleanup_failure, replica_role()->SaveMemory());

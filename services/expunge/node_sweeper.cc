@@ -19,6 +19,7 @@
 #include "txn/retention/unlink_condemned.h"
 #include "txn/state/file_hold.h"
 #include "wal/format/segment.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::txn::expunge {
 namespace {
@@ -175,6 +176,8 @@ absl::StatusOr<std::optional<wal::Lsn>> NodeSweeper::SearchPayload(FileSearch& s
     const auto id = TransactionId::FromHex(file.Parent().Name());
     if (id.ok() && parts_.payloads->retention()->Has(*id)) {
       last = parts_.state->committed_lsn();
+    } else if (wal::IsJournalFileName(file.Name())) {
+      answer->holders.push_back({Kind::kLog, file.text(), "it stays until the next checkpoint"});
     } else {
       answer->holders.push_back({Kind::kReader, file.text(),
                                  parts_.replica != nullptr

@@ -1,5 +1,6 @@
 #include "services/replica/level_agreement.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@ namespace {
 constexpr absl::string_view kRaiseLevelMethod = "format.raise_level";
 constexpr absl::Duration kLevelQueryTimeout = absl::Seconds(2);
 constexpr absl::Duration kLevelRaiseTimeout = absl::Seconds(10);
+constexpr absl::Duration kJournalLevelPause = absl::Seconds(10);
 
 absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level,
                                const absl::Status& why) {
@@ -152,6 +154,37 @@ absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
   // If a race stores the lower of two levels, the higher one is merely agreed again.
   agreed_.store(level);
   return absl::OkStatus();
+}
+
+absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto positions, log_->ReadPositions());
+  const auto record = log_->record();
+  std::vector<wal::NodeName> readers;
+  for (const wal::ReplicaPosition& position : positions) {
+    if (!record || record->HasReplica(position.node)) continue;
+    // An old reader could not copy the store any more. One that is away may never come back.
+    absl::Status reads = CheckReads(position.node, level);
+    if (absl::IsFailedPrecondition(reads)) return reads;
+    if (reads.ok()) readers.push_back(position.node);
+  }
+  REPOTXN_RETURN_IF_ERROR(Agree(level));
+  return RaiseNodes(std::move(readers), level);
+}
+
+void LevelAgreement::TryJournalLevel() {
+  int64_t due = journal_level_due_ns_.load();
+  if (due == INT64_MAX || !root_->options().keep_inventories) return;
+  const absl::Duration begun = root_->clock()->Monotonic();
+  if (absl::ToInt64Nanoseconds(begun) < due ||
+      !journal_level_due_ns_.compare_exchange_strong(due, INT64_MAX))
+    return;
+  if (root_->format_level() >= wal::kJournalFormatLevel ||
+      AgreeWithReaders(wal::kJournalFormatLevel).ok())
+    return;
+  // A silent member costs a timeout each time, which few commits should have to wait for.
+  const absl::Duration spent = root_->clock()->Monotonic() - begun;
+  journal_level_due_ns_.store(
+      absl::ToInt64Nanoseconds(begun + std::max(kJournalLevelPause, 30 * spent)));
 }
 
 }  // namespace repotxn::txn

@@ -49,8 +49,13 @@ class LevelAgreement {
   // The same after the sequencer has lost rows, for the highest level up to this node's that all of
   // `members` read. They are those that are not given up, and none of them owns the log.
   absl::Status Restore(const std::vector<wal::NodeName>& members);
+  // Agrees on the level of the payload journal, unless a member or reader is too old for it. No
+  // commit needs that, so only one caller waits, and a failure is followed by a pause. Does nothing
+  // in a store without inventories, which is how an operator keeps its level.
+  void TryJournalLevel();
 
  private:
+  absl::Status AgreeWithReaders(wal::FormatLevel level);
   absl::Status Note(wal::FormatLevel level, std::vector<wal::Expectation> expected = {});
   absl::Status CheckReads(const wal::NodeName& node, wal::FormatLevel level);
   absl::StatusOr<bool> IsNoted(wal::FormatLevel level);
@@ -62,6 +67,7 @@ class LevelAgreement {
   wal::SequencedReplicator* const log_;
   const std::string key_;
   std::atomic<wal::FormatLevel> agreed_{wal::kBaseFormatLevel};
+  std::atomic<int64_t> journal_level_due_ns_{INT64_MIN};  // Monotonic.
 };
 
 }  // namespace repotxn::txn

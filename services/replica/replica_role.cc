@@ -9,6 +9,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {
 
@@ -16,7 +17,12 @@ absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
     StoreRoot& root, const Replication& replication, storage::MetadataStore* metadata,
     PayloadManager* payloads, std::unique_ptr<wal::LocalReplicator> local) {
   REPOTXN_DCHECK(log_ == nullptr);
+  // Other nodes may still send payload while the store closes, which is to leave no journal.
+  payloads->store()->set_journal(std::make_shared<wal::PayloadJournal>(
+      root.file_system(), payloads->store()->root(),
+      [&root] { return root.format_level() >= wal::kJournalFormatLevel && !root.is_closed(); }));
   wal::PayloadCopies::Options copies;
+  copies.clock = root.clock();
   copies.is_needed = [payloads](const TransactionId& id) { return payloads->IsNeeded(id); };
   // Without threads of its own everything happens on the caller's.
   if (!root.options().background_thread) copies.calls.threads = 0;
@@ -56,7 +62,9 @@ void ReplicaRole::SharePacks(CommittedState& state, const wal::Manifest& manifes
     if (pack == nullptr || pack->pack.size < kPackBytesMin) continue;
     // The names in an entry become paths, so an invalid one is left for the applier to refuse.
     if (!std::exchange(is_validated, true) && !ValidateManifest(manifest).ok()) return;
-    if (packs_followed_++ % kPacksRememberedMax == 0) twins_.emplace(state.file_system());
+    // The journal restores a twin only under its own name.
+    if (packs_followed_++ % kPacksRememberedMax == 0)
+      twins_.emplace(state.file_system(), /*keeps_durable=*/true);
     const auto row = state.RowOf(pack->id, state.committed_lsn()).value_or(std::nullopt);
     const absl::Status shared = twins_->SharePayload(row ? row->partition : created[pack->id],
                                                      manifest.transaction_id, *pack);

@@ -38,6 +38,7 @@ class ReplicaRole final : public NodeRole {
     return log_->BringPayload(entry);
   }
   absl::Status AgreeOnFormatLevel(wal::FormatLevel level) override { return levels_->Agree(level); }
+  void TryJournalLevel() override { levels_->TryJournalLevel(); }
   void AddCheckpointRows(storage::MetadataBatch* rows) override {
     memory_->AddHistory(log_->history(), rows);
   }

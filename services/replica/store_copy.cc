@@ -26,6 +26,7 @@
 #include "txn/format/store_file.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/stored_level.h"
+#include "wal/log/payload_journal.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {
@@ -87,6 +88,8 @@ class Receiver {
 
   absl::StatusOr<CopiedStore> Run() {
     REPOTXN_ASSIGN_OR_RETURN(const auto lock, fs_->Lock(layout::LockFile(), "copies the store\n"));
+    // The copy may save payload files with the old log, and replace some.
+    REPOTXN_RETURN_IF_ERROR(wal::ReplayPayloadJournal(*fs_, layout::Payload()));
     REPOTXN_ASSIGN_OR_RETURN(const CopyRequest request, ReadCopyRequest(*fs_));
     const bool is_source_chosen = request.source == from_;
     const std::vector<wal::NodeName>& witnesses = options_.witnesses;

@@ -17,13 +17,15 @@ constexpr int64_t kLargeTwinFileBytes = 1 << 20;
 
 // Returns whether `file`, which `info` describes, is now a link to `twin`.
 absl::StatusOr<bool> LinkIfEqual(storage::FileSystem& fs, const storage::StorePath& twin,
-                                 const storage::StorePath& file, const storage::FileInfo& info) {
+                                 const storage::StorePath& file, const storage::FileInfo& info,
+                                 bool syncs) {
   const absl::StatusOr<storage::FileInfo> theirs = fs.Stat(twin);
   if (!theirs.ok() || theirs->kind != info.kind || theirs->size != info.size) return false;
   if (theirs->inode == info.inode) return true;
   // Either may be damaged, and that must not spread.
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, Sha256OfFile(fs, file));
   if (Sha256OfFile(fs, twin).value_or("") != digest) return false;
+  if (syncs) REPOTXN_RETURN_IF_ERROR(fs.SyncFile(twin));
   const storage::StorePath link = layout::Staging() / "twin";
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, link));
   if (!fs.Link(twin, link).ok()) return false;
@@ -68,7 +70,8 @@ absl::Status TwinPacks::Share(wal::PartitionId partition, const storage::StorePa
   std::vector<storage::StorePath>& paths = paths_[key];
   // The replay of a log removes packs from some repositories while others keep them.
   for (; !paths.empty(); paths.pop_back()) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_linked, LinkIfEqual(*fs_, paths.back(), file, *info));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_linked,
+                             LinkIfEqual(*fs_, paths.back(), file, *info, keeps_durable_));
     if (is_linked) break;
   }
   paths.push_back(home);

@@ -23,7 +23,9 @@ wal::PartitionId PartitionInStoredRow(absl::string_view value);
 
 class TwinPacks {
  public:
-  explicit TwinPacks(storage::FileSystem* fs) : fs_(fs) {}
+  // With `keeps_durable`, a twin is synced before it replaces a file.
+  explicit TwinPacks(storage::FileSystem* fs, bool keeps_durable = false)
+      : fs_(fs), keeps_durable_(keeps_durable) {}
 
   // Replaces `file` with a link to an earlier one of the partition that has the same bytes. `home`
   // is the path that it has, or will get, in its repository. Does nothing for a file that is
@@ -36,6 +38,7 @@ class TwinPacks {
 
  private:
   storage::FileSystem* const fs_;
+  const bool keeps_durable_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};  // Held around calls of the file system.
   // Where files of each name have been. A pack is named after its content.
   absl::flat_hash_map<std::pair<wal::PartitionId, std::string>, std::vector<storage::StorePath>>

@@ -3,6 +3,7 @@
 // says.
 #include "wal/transfer/payload_copies.h"
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <set>
@@ -14,6 +15,7 @@
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/notification.h"
 #include "tests/wal/wal_fixtures.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::wal {
 namespace {
@@ -40,6 +42,8 @@ class Node {
     };
     copies_ = std::make_unique<PayloadCopies>(link_.get(), &fs_, &store_, std::move(options));
   }
+
+  void UseJournal() { store_.set_journal(std::make_shared<PayloadJournal>(&fs_, store_.root(), [] { return true; })); }
 
   const NodeName& name() const { return name_; }
   MemoryFileSystem& memory() { return *memory_; }
@@ -493,11 +497,131 @@ TEST_F(PayloadFetchTest, DamagedFileHereIsReplaced) {
   EXPECT_EQ(WholeFiles(second_->memory(), files), 1u);
 }
 
+// A sender with threads, and a receiver whose disk holds up the transactions that the test names.
+class PayloadLanesTest : public PayloadCopiesTest {
+ protected:
+  PayloadLanesTest() {
+    sender_.UseJournal();
+    first_->UseJournal();
+  }
+  void HoldUp(uint64_t last) {
+    first_->fs().SetWatcher([this, last](FileOperation, const StorePath& path) {
+      for (uint64_t number = 1; number <= last; ++number) {
+        if (path.Name() != IdOf<TransactionId>(number).ToHex()) continue;
+        if (++held_ == last) all_held_.Notify();
+        released_.WaitForNotification();
+      }
+    });
+  }
+  std::vector<PayloadFile> Offer(uint64_t number, size_t bytes, size_t wanted = 0) {
+    id_ = IdOf<TransactionId>(number);
+    std::vector<PayloadFile> files = Stage(sender_, {bytes});
+    EXPECT_GE(sender_.copies().Stage(id_, files, 1, {&first_->name(), 1}, wanted, absl::InfiniteDuration()).size(), wanted);
+    return files;
+  }
+  // An empty payload is sent behind whatever is queued of its transaction.
+  void AwaitSent(uint64_t number) {
+    sender_.copies().Stage(IdOf<TransactionId>(number), {}, 1, {&first_->name(), 1}, 1, absl::InfiniteDuration());
+  }
+  absl::Status Fetch(const std::vector<PayloadFile>& files) {
+    return first_->copies().Fetch(id_, files, {&sender_.name(), 1}, absl::Minutes(1));
+  }
+  size_t WholeAfterPowerCut(const std::vector<PayloadFile>& files) {
+    const auto disk = first_->memory().CrashClone({CrashSurvival::kNothing});
+    EXPECT_OK(ReplayPayloadJournal(*disk, first_->store().root()));
+    return WholeFiles(*disk, files);
+  }
+
+  static constexpr size_t kLargeBytes = 300'000;
+  std::atomic<uint64_t> held_ = 0;
+  Notification all_held_, released_;
+  Node sender_{&network_, "sender", std::make_unique<MemoryFileSystem>()};
+};
+
+TEST_F(PayloadLanesTest, WaitingPayloadSharesOneSyncAndFailsAlone) {
+  HoldUp(1);
+  const std::vector<PayloadFile> files = Offer(1, 100);
+  all_held_.WaitForNotification();
+  for (uint64_t number = 2; number <= 20; ++number) Offer(number, 100);
+  EXPECT_OK(sender_.memory().FlipBit(sender_.store().path(IdOf<TransactionId>(5), 0), 57, 3));
+  EXPECT_OK(sender_.store().Remove(IdOf<TransactionId>(6)));
+
+  released_.Notify();
+  AwaitSent(20);
+
+  EXPECT_EQ(first_->fs().CallCount(FileOperation::kSync), 2);
+  EXPECT_EQ(first_->fs().CallCount(FileOperation::kSyncFile), 0);
+  for (uint64_t number = 1; number <= 20; ++number) {
+    id_ = IdOf<TransactionId>(number);
+    EXPECT_EQ(WholeAfterPowerCut(files), number == 5 || number == 6 ? 0u : 1u) << number;
+  }
+}
+
+TEST_F(PayloadLanesTest, SmallPayloadPassesLargeAndQueuedPayloadTravelsOnce) {
+  HoldUp(4);
+  for (uint64_t number = 1; number <= 4; ++number) Offer(number, kLargeBytes);
+  all_held_.WaitForNotification();
+
+  Offer(5, 100, /*wanted=*/1);
+  EXPECT_OK(Fetch(Offer(6, kLargeBytes)));
+
+  released_.Notify();
+  for (uint64_t number = 1; number <= 6; ++number) AwaitSent(number);
+  EXPECT_THAT(sender_.RefusalOf(first_->name()), StatusIs(absl::StatusCode::kCancelled));
+  EXPECT_EQ(network_.BytesPassed(sender_.name(), first_->name()), int64_t{5 * kLargeBytes});
+}
+
+TEST_F(PayloadLanesTest, NodeDoesNotFetchWhatIsOnItsWay) {
+  HoldUp(1);
+  Offer(1, 100);
+  all_held_.WaitForNotification();
+  const std::vector<PayloadFile> files = Offer(2, 100);
+  const auto answer = first_->link().Call(sender_.name(), kPayloadAwaitMethod, EncodePayloadRequest({id_, 0, {}}), nullptr,
+                                          nullptr, absl::Minutes(1));
+  EXPECT_EQ(answer.value_or(""), kStillSending);
+  sender_.link().Serve(kPayloadAwaitMethod, [&](const PeerRequest&, const ByteSource&, const ByteSink&) {
+    released_.Notify();
+    AwaitSent(2);
+    return std::string(kStillSending);
+  });
+
+  EXPECT_OK(Fetch(files));
+
+  released_.Notify();
+  EXPECT_EQ(first_->copies().bytes_fetched(), 0);
+}
+
+TEST_F(PayloadLanesTest, NodeWithoutBatchesGetsEachPayloadAlone) {
+  first_->link().Serve(kPayloadBatchMethod, nullptr);
+
+  const std::vector<PayloadFile> files = Offer(1, 100, /*wanted=*/1);
+
+  EXPECT_EQ(WholeFiles(*first_->memory().CrashClone({CrashSurvival::kNothing}), files), 1u);
+}
+
+TEST_F(PayloadLanesTest, FetchedPayloadTakesOneSync) {
+  const std::vector<PayloadFile> files = Stage(sender_, {100, 0, 200});
+
+  ASSERT_OK(Fetch(files));
+
+  EXPECT_EQ(first_->fs().CallCount(FileOperation::kSync) + first_->fs().CallCount(FileOperation::kSyncFile), 1);
+  EXPECT_EQ(WholeAfterPowerCut(files), 3u);
+}
+
+TEST_F(PayloadLanesTest, RecoveryKeepsTheRetryThatReplacedJournaledPayload) {
+  for (const size_t bytes : {size_t{200}, kLargeBytes}) {
+    Offer(bytes, 100, /*wanted=*/1);
+    ASSERT_OK(sender_.store().Remove(id_));
+
+    EXPECT_EQ(WholeAfterPowerCut(Offer(bytes, bytes, /*wanted=*/1)), 1u);
+  }
+}
+
 // What another node says is input like any other.
 TEST_F(PayloadCopiesTest, MalformedRequestsTouchNothing) {
   const std::string before = first_->memory().DumpTree();
   for (const absl::string_view method :
-       {kPayloadHeldMethod, kPayloadStageMethod, kPayloadFetchMethod, kPayloadDiscardMethod}) {
+       {kPayloadHeldMethod, kPayloadStageMethod, kPayloadFetchMethod, kPayloadDiscardMethod, kPayloadBatchMethod, kPayloadAwaitMethod}) {
     const ByteSink drop = [](absl::string_view) { return absl::OkStatus(); };
     for (const std::string& header : {std::string(), std::string(25, 'x'), std::string(24 + 52, '\xff')}) {
       EXPECT_THAT(owner_->link().Call(first_->name(), method, header, nullptr, drop, absl::Seconds(1)),

@@ -79,6 +79,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
 EntryApplier::~EntryApplier() = default;
 
 absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
+  if (wal::FormatLevelOf(entry.manifest) == wal::kBucketFormatLevel) root_->evictable()->Enable();
   REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));
   // What was damaged here meanwhile the others have.
   REPOTXN_RETURN_IF_ERROR(role_->FetchPayload(entry));

@@ -57,6 +57,12 @@ absl::Status TransactionPayload::Seal() {
   return staged_->Seal();
 }
 
+absl::Status TransactionPayload::AwaitJournal() {
+  if (!is_created_.load()) return absl::OkStatus();
+  const storage::MutexLock lock(&mutex_);
+  return staged_->AwaitJournal();
+}
+
 std::vector<wal::PayloadFile> TransactionPayload::files() {
   if (!is_created_.load()) return {};
   const storage::MutexLock lock(&mutex_);

@@ -35,8 +35,9 @@ class TransactionPayload {
   absl::StatusOr<wal::PayloadFile> AddBytes(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddSmall(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddLinked(const storage::StorePath& source) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Makes what was added so far durable.
+  // Makes what was added so far durable; in a cluster, together with AwaitJournal().
   absl::Status Seal() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status AwaitJournal() ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<wal::PayloadFile> files() ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether there are files that are not within the entry as well.
   bool is_beside_log() ABSL_LOCKS_EXCLUDED(mutex_);

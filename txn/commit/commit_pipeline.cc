@@ -187,7 +187,10 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   if (files.empty()) return absl::OkStatus();
   const absl::Duration begun = root_->clock()->Monotonic();
   absl::Status staged = replicator_->StagePayload(manifest.transaction_id, files);
+  // The commits whose payload has travelled together arrive here together, and share the sync.
+  if (staged.ok()) staged = (*payload)->AwaitJournal();
   payload_times_.Add(root_->clock()->Monotonic() - begun);
+  if (staged.ok()) role_->TryJournalLevel();
   return staged;
 }
 

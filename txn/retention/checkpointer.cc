@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/retention/log_holds.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {
 namespace {
@@ -64,7 +65,12 @@ bool Checkpointer::CheckpointIsDue() {
   const absl::Duration age = root_->clock()->Monotonic() - checkpointed_at_;
   if (!checkpoint_failure_.ok()) return age >= kCheckpointRetryDelay;
   const size_t checksums = applier_->checksums_or_hints()->unstored_count();
-  if (state_->committed_lsn().value() == applied_lsn_.load() && checksums == 0) return false;
+  // The journal also grows with payload that is never committed.
+  const wal::PayloadJournal* const journal = payloads_->store()->journal();
+  const int64_t journaled = journal != nullptr ? journal->bytes() : 0;
+  if (journaled >= wal::kJournalBytesHigh) return true;
+  if (state_->committed_lsn().value() == applied_lsn_.load() && checksums == 0 && journaled == 0)
+    return false;
   // Payload files keep the packs of purged and repacked repositories on the disk.
   if (checksums > kUnstoredChecksumsMax ||
       (root_->space()->is_full() && age >= kCheckpointRetryDelay))
@@ -124,13 +130,16 @@ absl::Status Checkpointer::TryCheckpoint() {
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Expire(position.lsn));
   // The log reaches what is about to be called applied.
   REPOTXN_RETURN_IF_ERROR(FlushLogAndHistory());
-  // A failed sync is final: what was synced is not known, and nothing is retried into success.
-  if (REPOTXN_PLANT("txn.applied_before_sync")) {
+  const auto sync_all = [this] {
     // Planted: the position below is durable, what it promises is not.
-  } else if (absl::Status synced = root_->file_system()->SyncAll(); !synced.ok()) {
-    pipeline_->Poison(absl::UnavailableError("sync of a checkpoint failed"));
+    if (REPOTXN_PLANT("txn.applied_before_sync")) return absl::OkStatus();
+    absl::Status synced = root_->file_system()->SyncAll();
+    // A failed sync is final: what was synced is not known, and nothing is retried into success.
+    if (!synced.ok()) pipeline_->Poison(absl::UnavailableError("sync of a checkpoint failed"));
     return synced;
-  }
+  };
+  wal::PayloadJournal* const journal = payloads_->store()->journal();
+  REPOTXN_RETURN_IF_ERROR(journal != nullptr ? journal->Checkpoint(sync_all) : sync_all());
   // If we die before this is durable, the old applied position holds and the tail is redone.
   const auto mark = feed_->table()->AdvanceApplied(position, local_rows);
   // A failed batch may have been written all the same; the next one has to replace its rows.

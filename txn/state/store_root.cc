@@ -179,6 +179,8 @@ absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> res
 }
 
 absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {
+  // An attachment has exactly this level. A cluster passes it without a bucket, for its journal.
+  if (level == wal::kBucketFormatLevel) evictable_.Enable();
   if (level <= format_level()) return absl::OkStatus();
   const storage::MutexLock lock(&level_mutex_);
   if (level <= format_level()) return absl::OkStatus();
@@ -186,7 +188,6 @@ absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {
   const absl::Status raised = RaiseStoredLevel(*fs_, level, /*rewrite=*/has_raise_failed_);
   has_raise_failed_ = !raised.ok();
   REPOTXN_RETURN_IF_ERROR(raised);
-  if (level >= wal::kBucketFormatLevel) evictable_.Enable();
   format_level_.store(level);
   return absl::OkStatus();
 }

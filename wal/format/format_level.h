@@ -31,6 +31,8 @@ inline constexpr FormatLevel kInventoryFormatLevel = 4;
 inline constexpr FormatLevel kBucketFormatLevel = 5;
 // Several repositories may share one stored copy of a pack.
 inline constexpr FormatLevel kSharingFormatLevel = 6;
+// A node of a cluster may have a journal of payload. No entry needs it.
+inline constexpr FormatLevel kJournalFormatLevel = 6;
 inline constexpr FormatLevel kNewestFormatLevel = kSharingFormatLevel;
 
 // The logged keys that are records about a bucket (txn/format/bundle.h) begin like this.

@@ -9,15 +9,22 @@
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/file_digest.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::wal {
 namespace {
 
 using storage::StorePath;
 
-// Payload files have 0444: what is linked into a repository must not be writable.
-constexpr uint32_t kPayloadPermissions = 0444;
+// Keeps recovery from bringing back a payload that is being removed. Space must be freed even on a full disk.
+void RevokeRemoved(PayloadJournal* journal, const TransactionId& id) {
+  if (journal == nullptr) return;
+  // What comes back is removed again, and a retry revokes it anew.
+  const absl::Status revoked = journal->Revoke(id, std::nullopt);
+  if (!revoked.ok()) storage::LogWarning(absl::StrCat("cannot note removed payload in the journal: ", revoked.message()));
+}
 
 StorePath DirectoryOf(const StorePath& root, const TransactionId& id) {
   const std::string hex = id.ToHex();
@@ -65,6 +72,10 @@ StorePath StagedPayload::path(const PayloadFile& file) const {
   return PayloadPath(root_, id_, file.index);
 }
 
+int64_t StagedPayload::JournalRoom() const {
+  return journal_ == nullptr ? 0 : kJournaledPayloadBytesMax - std::ssize(unsealed_content_);
+}
+
 absl::Status StagedPayload::Reopen() {
   if (state_ == State::kSealed) state_ = State::kOpen;
   return state_ == State::kOpen ? absl::OkStatus()
@@ -88,6 +99,7 @@ absl::StatusOr<PayloadFile> StagedPayload::AddBytes(absl::string_view content) {
     written.Update(file_system_->Remove(path(file)));
     return written;
   }
+  if (file.size <= JournalRoom()) absl::StrAppend(&unsealed_content_, content);
   files_.push_back(file);
   return file;
 }
@@ -109,7 +121,7 @@ absl::StatusOr<PayloadFile> StagedPayload::AddLinked(const StorePath& source) {
   const StorePath target = PayloadPath(root_, id_, file.index);
   REPOTXN_RETURN_IF_ERROR(file_system_->Link(source, target));
   std::string content;
-  absl::StatusOr<PayloadFile> digest = Digest(*file_system_, target, &content, inline_bytes_left_);
+  absl::StatusOr<PayloadFile> digest = Digest(*file_system_, target, &content, std::max(inline_bytes_left_, JournalRoom()));
   if (!digest.ok()) {
     // The name must be free again for the next file.
     IgnoreBecause(file_system_->Remove(target), "the error of reading is the one to report");
@@ -117,6 +129,7 @@ absl::StatusOr<PayloadFile> StagedPayload::AddLinked(const StorePath& source) {
   }
   file.size = digest->size;
   file.sha256 = std::move(digest->sha256);
+  if (file.size <= JournalRoom()) unsealed_content_ += content;
   if (file.size <= inline_bytes_left_) {
     file.inline_bytes = std::move(content);
     inline_bytes_left_ -= file.size;
@@ -126,15 +139,30 @@ absl::StatusOr<PayloadFile> StagedPayload::AddLinked(const StorePath& source) {
 }
 
 absl::Status StagedPayload::SealFiles() {
+  const auto added = absl::MakeConstSpan(files_).subspan(synced_files_);
+  const std::string content = std::exchange(unsealed_content_, {});
+  int64_t bytes = 0;
+  for (const PayloadFile& file : added) bytes += file.size;
+  if (journal_ != nullptr && !added.empty() && bytes == std::ssize(content) && journal_->is_open()) {
+    groups_.push_back(journal_->Add(id_, added, content));
+    synced_files_ = files_.size();
+    return absl::OkStatus();
+  }
   std::vector<StorePath> unsynced;
-  for (size_t i = synced_files_; i < files_.size(); ++i) {
-    if (!files_[i].is_inline()) unsynced.push_back(path(files_[i]));
+  for (const PayloadFile& file : added) {
+    if (!file.is_inline()) unsynced.push_back(path(file));
   }
   if (unsynced.empty()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(file_system_->SyncFiles(unsynced));
   synced_files_ = files_.size();
   REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(Directory()));
-  return file_system_->SyncDirectory(root_);
+  REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(root_));
+  return journal_ == nullptr ? absl::OkStatus() : journal_->Revoke(id_, added);
+}
+
+absl::Status StagedPayload::AwaitJournal() {
+  for (const auto& group : groups_) REPOTXN_RETURN_IF_ERROR(journal_->Await(*group));
+  return absl::OkStatus();
 }
 
 absl::Status StagedPayload::Seal() {
@@ -148,6 +176,7 @@ absl::Status StagedPayload::Seal() {
 absl::Status StagedPayload::Discard() {
   if (state_ == State::kDiscarded) return absl::OkStatus();
   state_ = State::kDiscarded;
+  RevokeRemoved(journal_, id_);
   // After a commit the small files have gone to their places, and the directory is empty.
   absl::Status removed = file_system_->RemoveDirectory(Directory());
   return storage::HasVanished(removed) ? storage::RemoveTree(*file_system_, Directory()) : removed;
@@ -160,7 +189,7 @@ absl::Status PayloadStore::Initialize() {
 
 absl::StatusOr<std::unique_ptr<StagedPayload>> PayloadStore::Create(const TransactionId& id) {
   REPOTXN_RETURN_IF_ERROR(file_system_->MakeDirectory(DirectoryOf(root_, id)));
-  return std::unique_ptr<StagedPayload>(new StagedPayload(file_system_, root_, id, inline_bytes_max_));
+  return std::unique_ptr<StagedPayload>(new StagedPayload(file_system_, root_, id, inline_bytes_max_, journal()));
 }
 
 absl::StatusOr<std::vector<TransactionId>> PayloadStore::List() {
@@ -177,6 +206,7 @@ absl::StatusOr<std::vector<TransactionId>> PayloadStore::List() {
 }
 
 absl::Status PayloadStore::Remove(const TransactionId& id) {
+  RevokeRemoved(journal(), id);
   return storage::RemoveTree(*file_system_, DirectoryOf(root_, id));
 }
 

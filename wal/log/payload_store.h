@@ -10,12 +10,16 @@
 // durable, recovery writes them anew (Restore), the checkpoint that covers the entry syncs them.
 // They are files all the same, so that after the commit nothing is left to write, only to rename.
 //
+// In a cluster no entry carries files. There a journal does the same for small payload
+// (wal/log/payload_journal.h).
+//
 // Protocol of a StagedPayload
 //   1. Create() makes the directory.
 //        Die here: an unknown transaction's directory, removed at open.
 //   2. AddBytes(), AddSmall(), AddLinked().
 //        Die here: the same.
 //   3. Seal() syncs files, directory, payload/; those that travel in the entry it leaves alone.
+//      With a journal it adds small files to that instead, and AwaitJournal() has to follow.
 //        Die here: the same, whatever of it survived.
 //   4. The entry is committed. From here on the files are durable and belong to the log.
 //        Die here: of the small files anything may be left, also under the names that they
@@ -43,6 +47,12 @@
 #include "wal/operation.h"
 
 namespace repotxn::wal {
+
+class PayloadJournal;
+struct JournalGroup;
+
+// What is linked into a repository must not be writable.
+inline constexpr uint32_t kPayloadPermissions = 0444;
 
 // payload/<hex>/<index> below `root`.
 storage::StorePath PayloadPath(const storage::StorePath& root, const TransactionId& id,
@@ -72,6 +82,9 @@ class StagedPayload {
   // once the entry does. More may be added afterwards and need another Seal(). With nothing new
   // it does nothing. Cost: one sync of all new files, two of directories; none when all are inline.
   absl::Status Seal();
+  // In a store with a journal, what Seal() promises holds only after this. The later it is called,
+  // the more transactions share the sync. A failure is final.
+  absl::Status AwaitJournal();
   // Removes what was staged. May be called in any state, also after Seal() when the entry is known
   // not to be in the log.
   absl::Status Discard();
@@ -80,8 +93,10 @@ class StagedPayload {
   friend class PayloadStore;
   enum class State : uint8_t { kOpen, kSealed, kFailed, kDiscarded };
   StagedPayload(storage::FileSystem* file_system, storage::StorePath root, const TransactionId& id,
-                int64_t inline_bytes_max)
-      : file_system_(file_system), root_(std::move(root)), id_(id), inline_bytes_left_(inline_bytes_max) {}
+                int64_t inline_bytes_max, PayloadJournal* journal)
+      : file_system_(file_system), root_(std::move(root)), id_(id), inline_bytes_left_(inline_bytes_max), journal_(journal) {}
+  // The size up to which the next file is kept in memory for the journal.
+  int64_t JournalRoom() const;
   storage::StorePath Directory() const;
   absl::Status SealFiles();
   // A sealed payload takes more files until it is sealed again; a failed or discarded one does not.
@@ -94,6 +109,10 @@ class StagedPayload {
   std::vector<PayloadFile> files_;
   size_t synced_files_ = 0;
   int64_t inline_bytes_left_;
+  PayloadJournal* const journal_;  // may be null
+  // Of the files since the last Seal(), except those that had no room.
+  std::string unsealed_content_;
+  std::vector<std::shared_ptr<JournalGroup>> groups_;
 };
 
 // Thread-safe. Lifetime: `file_system` must outlive the store and what it stages.
@@ -105,6 +124,11 @@ class PayloadStore {
                         storage::StorePath root = storage::StorePath::Literal("payload"),
                         int64_t inline_bytes_max = 0)
       : file_system_(file_system), root_(std::move(root)), inline_bytes_max_(inline_bytes_max) {}
+
+  // Before anything is staged, and only if no file travels in an entry.
+  void set_journal(std::shared_ptr<PayloadJournal> journal) { journal_ = std::move(journal); }
+  // Null if there is none.
+  PayloadJournal* journal() const { return journal_.get(); }
 
   // Makes payload/ itself, durably; what exists is fine. At open, before anything is staged.
   absl::Status Initialize();
@@ -140,6 +164,7 @@ class PayloadStore {
   storage::FileSystem* const file_system_;
   const storage::StorePath root_;
   const int64_t inline_bytes_max_;
+  std::shared_ptr<PayloadJournal> journal_;
 };
 
 }  // namespace repotxn::wal

@@ -92,7 +92,7 @@ class Replicator {
   virtual absl::Status Release() = 0;
 
   // Makes the payload files of a transaction as durable as a commit needs them, before its critical section. They are
-  // already in payload/<transaction id>/, synced with their directory. Nothing to do on one node.
+  // already in payload/<transaction id>/, and durable by Append(). Nothing to do on one node.
   // kUnavailable: too few nodes have it; the transaction may be tried again.
   virtual absl::Status StagePayload(const TransactionId& id, absl::Span<const PayloadFile> files) = 0;
   // The transaction will never be appended: whoever has its payload may remove it. A hint, behind the call.

@@ -44,7 +44,7 @@ absl::Status SequencedReplicator::StagePayload(const TransactionId& id, absl::Sp
     const MutexLock lock(&mutex_);
     Staged& staged = staged_[id];
     if (staged.files != std::vector<PayloadFile>(files.begin(), files.end())) {
-      // This node has them, synced, by the contract of the call.
+      // This node has them, durably before the entry is appended, by the contract of the call.
       staged = Staged{{files.begin(), files.end()}, {options_.self}};
     }
   }

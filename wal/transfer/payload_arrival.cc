@@ -6,20 +6,20 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "wal/log/payload_journal.h"
 
 namespace repotxn::wal {
 namespace {
 
 using storage::StorePath;
 
-// What is linked into a repository must not be writable.
-constexpr uint32_t kWholePermissions = 0444;
 constexpr uint32_t kPartPermissions = 0644;
 // Bytes of a part after which it is synced: nobody waits longer for the last sync than for that much, and a crash does
 // not take all of a large file.
 constexpr int64_t kUnsyncedBytesMax = 32 << 20;
-constexpr size_t kKnownFilesMax = 4096;
+constexpr size_t kKnownFilesMax = 16'384;
 
 // Planted: tells the sender that its files are durable when they are not.
 bool SkipsSyncs() { return REPOTXN_PLANT("wal.acknowledge_payload_before_sync"); }
@@ -66,7 +66,7 @@ absl::StatusOr<std::vector<int64_t>> PayloadArrival::Held(absl::Span<const Paylo
     held.back() = part.ok() && part->size <= file.size ? part->size : 0;
   }
   if (found.empty()) return held;
-  REPOTXN_RETURN_IF_ERROR(arrivals_->SyncNames(id_));
+  REPOTXN_RETURN_IF_ERROR(MakeNamesDurable(found));
   arrivals_->NoteWhole(id_, found);
   return held;
 }
@@ -97,14 +97,64 @@ absl::Status PayloadArrival::Take(absl::string_view bytes) {
   return absl::OkStatus();
 }
 
+absl::Status PayloadArrival::TakeWhole(std::vector<PayloadRest> rests, absl::string_view content) {
+  REPOTXN_DCHECK(rests_.empty() && completed_.empty());
+  std::vector<PayloadFile> files;
+  absl::string_view unchecked = content;
+  for (const PayloadRest& rest : rests) {
+    REPOTXN_DCHECK(rest.offset == 0);
+    const absl::string_view bytes = unchecked.substr(0, static_cast<size_t>(rest.file.size));
+    if (std::ssize(bytes) != rest.file.size || storage::Sha256(bytes) != rest.file.sha256) {
+      return absl::DataLossError("received payload file does not match its digest");
+    }
+    unchecked.remove_prefix(bytes.size());
+    files.push_back(rest.file);
+  }
+  if (!unchecked.empty()) return absl::DataLossError("more payload arrived than was announced");
+  if (std::ranges::all_of(files, [&](const auto& file) { return arrivals_->IsKnownWhole(id_, file); })) return absl::OkStatus();
+  if (const PayloadJournal* const journal = arrivals_->store_->journal(); journal != nullptr && journal->is_open()) {
+    arrivals_->ForgetWhole(id_, files);
+    absl::Status written = Change([&] { return WriteJournaled(files, content); });
+    if (!absl::IsAlreadyExists(written)) return written;
+  }
+  REPOTXN_RETURN_IF_ERROR(Expect(std::move(rests)));
+  return Take(content);
+}
+
+absl::Status PayloadArrival::WriteJournaled(absl::Span<const PayloadFile> files, absl::string_view content) {
+  storage::FileSystem& file_system = *arrivals_->file_system_;
+  const PayloadStore& store = *arrivals_->store_;
+  REPOTXN_RETURN_IF_ERROR(file_system.MakeDirectory(store.path(id_, 0).Parent()));
+  absl::string_view unwritten = content;
+  for (const PayloadFile& file : files) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto out, file_system.OpenForWrite(store.path(id_, file.index), storage::OpenMode::kCreateNew, kPayloadPermissions));
+    REPOTXN_RETURN_IF_ERROR(out->Append(unwritten.substr(0, static_cast<size_t>(file.size))));
+    REPOTXN_RETURN_IF_ERROR(out->Close());
+    unwritten.remove_prefix(static_cast<size_t>(file.size));
+  }
+  // This is part of the same change, so the records of whoever calls this arrival off come later.
+  group_ = store.journal()->Add(id_, files, content);
+  completed_.assign(files.begin(), files.end());
+  return absl::OkStatus();
+}
+
 absl::Status PayloadArrival::Finish() {
   REPOTXN_RETURN_IF_ERROR(Advance());
   if (!rests_.empty()) return absl::DataLossError("less payload arrived than was announced");
   if (completed_.empty()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(arrivals_->SyncNames(id_));
+  REPOTXN_RETURN_IF_ERROR(group_ != nullptr ? arrivals_->store_->journal()->Await(*group_) : MakeNamesDurable(completed_));
+  group_ = nullptr;
   arrivals_->NoteWhole(id_, completed_);
   completed_.clear();
   return absl::OkStatus();
+}
+
+absl::Status PayloadArrival::MakeNamesDurable(absl::Span<const PayloadFile> files) {
+  REPOTXN_RETURN_IF_ERROR(arrivals_->SyncNames(id_));
+  PayloadJournal* const journal = arrivals_->store_->journal();
+  // Once this arrival is called off, the records may be those of a later one.
+  return journal == nullptr ? absl::OkStatus() : Change([&] { return journal->Revoke(id_, files); });
 }
 
 absl::Status PayloadArrival::Advance() {
@@ -159,6 +209,7 @@ absl::Status PayloadArrival::Append(absl::string_view bytes) {
   const int64_t count = static_cast<int64_t>(bytes.size());
   rests_.front().offset += count;
   unsynced_bytes_ += count;
+  bytes_taken_ += count;
   if (unsynced_bytes_ < kUnsyncedBytesMax || SkipsSyncs()) return absl::OkStatus();
   unsynced_bytes_ = 0;
   return part_->Sync();
@@ -184,7 +235,7 @@ absl::Status PayloadArrival::Prove(const StorePath& part, const PayloadFile& fil
     return absl::DataLossError("received payload file does not match its digest");
   }
   REPOTXN_RETURN_IF_ERROR(
-      Change([&] { return arrivals_->file_system_->SetPermissions(part, kWholePermissions); }));
+      Change([&] { return arrivals_->file_system_->SetPermissions(part, kPayloadPermissions); }));
   if (SkipsSyncs()) return absl::OkStatus();
   return digest_.has_value() ? arrivals_->file_system_->SyncFile(part)
                              : arrivals_->store_->SyncAndVerify(part, file, on_read_);
@@ -221,7 +272,24 @@ void PayloadArrivals::End(PayloadArrival* arrival) {
   std::vector<PayloadArrival*>& slots = of_transaction->second;
   std::replace(slots.begin(), slots.end(), arrival, static_cast<PayloadArrival*>(nullptr));
   const bool is_last = std::all_of(slots.begin(), slots.end(), [](const PayloadArrival* a) { return a == nullptr; });
-  if (is_last) under_way_.erase(of_transaction);
+  if (!is_last) return;
+  under_way_.erase(of_transaction);
+  ended_.SignalAll();
+}
+
+bool PayloadArrivals::AwaitEnd(const TransactionId& id, absl::Duration silence_max) {
+  storage::Clock& clock = *storage::Clock::System();
+  const storage::MutexLock lock(&mutex_);
+  int64_t seen = -1;
+  absl::Duration deadline;
+  while (under_way_.contains(id)) {
+    int64_t taken = 0;
+    for (const PayloadArrival* arrival : under_way_[id]) taken += arrival == nullptr ? 0 : arrival->bytes_taken_.load();
+    if (std::exchange(seen, taken) != taken) deadline = clock.Monotonic() + silence_max;
+    if (clock.Monotonic() >= deadline) return false;
+    ended_.WaitFor(&mutex_, silence_max / 8);
+  }
+  return true;
 }
 
 absl::Status PayloadArrivals::Remove(const TransactionId& id) {
@@ -252,20 +320,32 @@ absl::Status PayloadArrivals::SyncNames(const TransactionId& id) {
   return synced;
 }
 
-bool PayloadArrivals::IsKnownWhole(const TransactionId& id, const PayloadFile& file) {
-  {
-    const storage::MutexLock lock(&mutex_);
+bool PayloadArrivals::HaveArrived(const TransactionId& id, absl::Span<const PayloadFile> files) {
+  const storage::MutexLock lock(&mutex_);
+  return std::ranges::all_of(files, [&](const PayloadFile& file) {
+    mutex_.AssertHeld();
     const auto known = whole_.find(FileKey(id, file.index));
-    if (known == whole_.end() || known->second != file.sha256) return false;
-  }
+    return known != whole_.end() && known->second == file.sha256;
+  });
+}
+
+bool PayloadArrivals::IsKnownWhole(const TransactionId& id, const PayloadFile& file) {
+  if (!HaveArrived(id, {&file, 1})) return false;
   const absl::StatusOr<storage::FileInfo> info = file_system_->Stat(store_->path(id, file.index));
   return info.ok() && info->size == file.size;
 }
 
 void PayloadArrivals::NoteWhole(const TransactionId& id, absl::Span<const PayloadFile> files) {
   const storage::MutexLock lock(&mutex_);
-  if (whole_.size() >= kKnownFilesMax) whole_.clear();
-  for (const PayloadFile& file : files) whole_.insert_or_assign(FileKey(id, file.index), file.sha256);
+  for (const PayloadFile& file : files) {
+    if (whole_.insert_or_assign(FileKey(id, file.index), file.sha256).second) whole_order_.emplace_back(id, file.index);
+  }
+  for (; whole_order_.size() > kKnownFilesMax; whole_order_.pop_front()) whole_.erase(whole_order_.front());
+}
+
+void PayloadArrivals::ForgetWhole(const TransactionId& id, absl::Span<const PayloadFile> files) {
+  const storage::MutexLock lock(&mutex_);
+  for (const PayloadFile& file : files) whole_.erase(FileKey(id, file.index));
 }
 
 }  // namespace repotxn::wal

@@ -16,6 +16,9 @@
 //        Die here: a part or a whole file.
 //   5. After the last file, its directory and payload/ are synced. Only now may anybody be told.
 //
+// Small payload that is new here skips all this while the store has a journal: its files get their names at once, and
+// wal/log/payload_journal.h makes them durable. A crash may leave half of such a file, which Held() does not count.
+//
 // Who goes on with a part while another still writes it would make one file of two streams. So each arrival under way
 // has a slot of its own for its parts, with one exception: a sender that comes again has given up on its last call.
 // That one is called off, and changes nothing any more, though it may not know yet.
@@ -24,6 +27,7 @@
 #ifndef REPOTXN_WAL_PAYLOAD_ARRIVAL_H_
 #define REPOTXN_WAL_PAYLOAD_ARRIVAL_H_
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -39,6 +43,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "storage/base/checksum.h"
 #include "storage/base/sync.h"
@@ -68,6 +73,8 @@ class PayloadArrival {
   // begins anew; kResourceExhausted: the disk is full; kAborted: called off. None of them takes back files that came
   // before.
   absl::Status Take(absl::string_view bytes);
+  // Expect() and Take() for whole files that are in memory, with the errors of both.
+  absl::Status TakeWhole(std::vector<PayloadRest> rests, absl::string_view content);
   // Durability: on OK everything that was expected is whole and survives a power failure. kDataLoss: the stream was too
   // short.
   absl::Status Finish();
@@ -82,6 +89,10 @@ class PayloadArrival {
       : arrivals_(arrivals), id_(id), source_(std::move(source)), slot_(slot), on_read_(std::move(on_read)) {}
 
   storage::StorePath Part(const PayloadFile& file) const;
+  // kAlreadyExists: something of the transaction is here, which must not be replaced by files that are not synced.
+  absl::Status WriteJournaled(absl::Span<const PayloadFile> files, absl::string_view content);
+  // Step 5 for synced files, whatever the journal had under their names.
+  absl::Status MakeNamesDurable(absl::Span<const PayloadFile> files);
   // Completes files that lack nothing and opens the first one that does.
   absl::Status Advance();
   absl::Status OpenPart();
@@ -104,6 +115,8 @@ class PayloadArrival {
 
   std::deque<PayloadRest> rests_;
   std::vector<PayloadFile> completed_;
+  std::shared_ptr<JournalGroup> group_;  // that makes completed_ durable, if any
+  std::atomic<int64_t> bytes_taken_{0};
   // Of the first of rests_. No digest: the part was taken up.
   std::unique_ptr<storage::WritableFile> part_;
   std::optional<storage::Sha256Stream> digest_;
@@ -125,6 +138,10 @@ class PayloadArrivals {
                                         std::function<void()> on_read = [] {}) ABSL_LOCKS_EXCLUDED(mutex_);
   // Removes what is here of a transaction and calls off what is arriving.
   absl::Status Remove(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Waits until nothing of the transaction is arriving. False: it gave up, after `silence_max` without a byte.
+  bool AwaitEnd(const TransactionId& id, absl::Duration silence_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether all these files have lately arrived. Does not look at the disk.
+  bool HaveArrived(const TransactionId& id, absl::Span<const PayloadFile> files) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   friend class PayloadArrival;
@@ -134,16 +151,19 @@ class PayloadArrivals {
   absl::Status SyncNames(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the file is whole and durable, as this process has seen itself and a look at its size confirms.
   bool IsKnownWhole(const TransactionId& id, const PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
+  void ForgetWhole(const TransactionId& id, absl::Span<const PayloadFile> files) ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteWhole(const TransactionId& id, absl::Span<const PayloadFile> files) ABSL_LOCKS_EXCLUDED(mutex_);
 
   storage::FileSystem* const file_system_;
   PayloadStore* const store_;
 
   storage::Mutex mutex_{storage::MutexRank::kRegistry};
+  storage::CondVar ended_;
   // By slot; none: the slot is free.
   std::map<TransactionId, std::vector<PayloadArrival*>> under_way_ ABSL_GUARDED_BY(mutex_);
   // Digests of files that need not be read again.
   std::map<FileKey, std::string> whole_ ABSL_GUARDED_BY(mutex_);
+  std::deque<FileKey> whole_order_ ABSL_GUARDED_BY(mutex_);  // oldest first
   // First failed sync of a directory; sticky. What the next one says is worth nothing, and a directory cannot be begun
   // anew like a part: this process acknowledges nothing any more.
   absl::Status poison_ ABSL_GUARDED_BY(mutex_);

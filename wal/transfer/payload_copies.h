@@ -4,6 +4,12 @@
 // rest: a file that is there is not sent again, and one that was interrupted goes on where it stopped, whoever brings
 // the rest. A digest that is wrong in the end makes a file that was taken up begin anew, once.
 //
+// Once the store has a journal, all small payload that waits for a node goes in one call. Payload waits only for that of a
+// similar size, and never fails for waiting while the node takes other bytes.
+//
+// Fetching. An entry is committed when a majority has its payload, so another node may see it first. That node waits for
+// what is on its way, and asks the sender about the rest ("payload.await"), so that no byte travels twice.
+//
 // Receiving: wal/transfer/payload_service.h; how a file becomes whole, and what a crash leaves: wal/transfer/payload_arrival.h.
 //
 // Durability: as wal/transfer/payload_transport.h says. After a failed sync of a directory this node acknowledges nothing more
@@ -14,10 +20,12 @@
 #ifndef REPOTXN_WAL_PAYLOAD_COPIES_H_
 #define REPOTXN_WAL_PAYLOAD_COPIES_H_
 
+#include <any>
 #include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <tuple>
@@ -54,6 +62,8 @@ class PayloadCopies final : public PayloadTransport {
     std::function<bool(const TransactionId&)> is_needed = {};
     // Hears why a node did not do what it was told, on a thread of this object or on the caller's. Must not block.
     std::function<void(const NodeName&, const absl::Status&)> on_refusal = {};
+    // See PayloadService.
+    storage::Clock* clock = nullptr;
   };
 
   PayloadCopies(PeerLink* link, storage::FileSystem* file_system, PayloadStore* store, Options options);
@@ -82,15 +92,27 @@ class PayloadCopies final : public PayloadTransport {
 
   void SendDiscard(const PendingDiscards::Call& call);
 
+  void SendBatch(const NodeName& node, absl::Span<const std::any> stagings);
+  void NoteSent(Staging& staging, const NodeName& node, const absl::Status& sent);
+  // Not OK if nothing is to be sent to the node after all.
+  absl::Status BeginSending(Staging& staging, const NodeName& node);
   absl::Status Send(Staging& staging, const NodeName& node);
   absl::Status SendFiles(Staging& staging, const NodeName& node, absl::Span<const PayloadFile> files);
   absl::Status SendRests(Staging& staging, const NodeName& node, std::vector<PayloadRest> rests);
   // What a node lacks of `files`.
-  absl::StatusOr<std::vector<PayloadRest>> Ask(const Staging& staging, const NodeName& node,
+  absl::StatusOr<std::vector<PayloadRest>> Ask(Staging& staging, const NodeName& node,
                                                absl::Span<const PayloadFile> files);
   // Ends what is being sent of a transaction; of all without one.
   void CallOff(std::optional<TransactionId> id) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Both sides of "payload.await". The second returns when nothing more of `files` is to be expected unasked.
+  absl::StatusOr<std::string> AnswerAwait(const PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
+  void AwaitSender(const TransactionId& id, absl::Span<const PayloadFile> files, absl::Duration timeout);
+  // Whether these files travel in one piece and are journaled.
+  bool IsJournaled(absl::Span<const PayloadFile> files) const;
+  // The content of all `rests` from one node, or nothing.
+  std::optional<std::string> FetchWhole(const TransactionId& id, const std::vector<PayloadRest>& rests, const NodeName& node,
+                                        absl::Duration timeout);
   // Brings what the arrival lacks. From a node: kDataLoss when it has no such bytes, kUnavailable when it could not be
   // asked.
   absl::Status FetchMissing(PayloadArrival& arrival, const TransactionId& id, absl::Span<const NodeName> nodes,
@@ -114,6 +136,8 @@ class PayloadCopies final : public PayloadTransport {
   absl::flat_hash_set<TransactionId> fetching_ ABSL_GUARDED_BY(mutex_);
   // Those whose calls are not all done, and some that went since.
   std::vector<std::weak_ptr<Staging>> stagings_ ABSL_GUARDED_BY(mutex_);
+  // Grows whenever the node shows that it takes payload. Never erased.
+  std::map<NodeName, std::atomic<uint64_t>> progress_ ABSL_GUARDED_BY(mutex_);
 
   std::atomic<int64_t> bytes_sent_{0}, bytes_fetched_{0};
   PendingDiscards discards_;

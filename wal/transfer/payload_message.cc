@@ -2,6 +2,7 @@
 
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
+#include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::wal {
@@ -57,6 +58,31 @@ absl::StatusOr<PayloadRequest> DecodePayloadRequest(absl::string_view bytes) {
     request.files.push_back(std::move(rest));
   }
   return request;
+}
+
+void AppendToBatch(const BatchedPayload& payload, std::string* batch) {
+  const std::string request = EncodePayloadRequest(payload.request);
+  Append32(static_cast<uint32_t>(request.size()), batch);
+  AppendBytes(request, batch);
+  AppendBytes(payload.content, batch);
+}
+
+absl::StatusOr<std::vector<BatchedPayload>> DecodeBatch(absl::string_view batch) {
+  std::vector<BatchedPayload> payloads;
+  do {
+    if (batch.size() < 4 || Load32(batch, 0) > batch.size() - 4) return MalformedMessage();
+    const size_t request_bytes = Load32(batch, 0);
+    REPOTXN_ASSIGN_OR_RETURN(PayloadRequest request, DecodePayloadRequest(batch.substr(4, request_bytes)));
+    batch.remove_prefix(4 + request_bytes);
+    size_t bytes = 0;
+    for (const PayloadRest& rest : request.files) {
+      if (rest.offset != 0 || static_cast<uint64_t>(rest.file.size) > batch.size() - bytes) return MalformedMessage();
+      bytes += static_cast<size_t>(rest.file.size);
+    }
+    payloads.push_back({std::move(request), batch.substr(0, bytes)});
+    batch.remove_prefix(bytes);
+  } while (!batch.empty());
+  return payloads;
 }
 
 std::string EncodeHeld(absl::Span<const int64_t> held) {

@@ -12,6 +12,11 @@
 //   Answer to "payload.held": 8 bytes a file of the request, how many bytes of it are there from its start on; all bits
 //   set when it is whole.
 //
+//   "payload.batch": for each transaction, the length of a request (4 bytes), that request with all offsets zero, and the
+//   content of its files. The answer has one byte for each, an absl::StatusCode.
+//
+//   "payload.await": a request without files. The answer is kStillSending, or empty.
+//
 // A request is valid when its length is possible, indexes ascend strictly, sizes fit an int64_t and no offset lies
 // behind the end of its file; an answer when it speaks of each file asked for and of no more bytes than the file has. A
 // form that is to say more gets methods with other names: then two releases understand each other, or know that they do
@@ -39,6 +44,10 @@ inline constexpr absl::string_view kPayloadHeldMethod = "payload.held";
 inline constexpr absl::string_view kPayloadStageMethod = "payload.stage";
 inline constexpr absl::string_view kPayloadFetchMethod = "payload.fetch";
 inline constexpr absl::string_view kPayloadDiscardMethod = "payload.discard";
+// Release 0.2.0 lacks these two.
+inline constexpr absl::string_view kPayloadBatchMethod = "payload.batch";
+inline constexpr absl::string_view kPayloadAwaitMethod = "payload.await";
+inline constexpr absl::string_view kStillSending = "sending";
 
 // Most files that one request speaks of.
 inline constexpr size_t kPayloadRequestFilesMax = 16'384;
@@ -69,6 +78,15 @@ struct PayloadRequest {
 std::string EncodePayloadRequest(const PayloadRequest& request);
 // kInvalidArgument unless valid.
 absl::StatusOr<PayloadRequest> DecodePayloadRequest(absl::string_view bytes);
+
+struct BatchedPayload {
+  PayloadRequest request;
+  absl::string_view content;
+};
+
+void AppendToBatch(const BatchedPayload& payload, std::string* batch);
+// The result points into `batch`. kInvalidArgument unless valid.
+absl::StatusOr<std::vector<BatchedPayload>> DecodeBatch(absl::string_view batch);
 
 std::string EncodeHeld(absl::Span<const int64_t> held);
 // kInvalidArgument unless it is a valid answer to a question about `files`.

@@ -2,6 +2,7 @@
 //
 //   payload.held     how much of these files is there?
 //   payload.stage    takes the bytes behind the request; answered when all of it is whole and durable
+//   payload.batch    the same for the small payload of many transactions, each with an answer of its own
 //   payload.fetch    sends the bytes behind the reply
 //   payload.discard  removes the payload of a transaction that will never be proposed
 //
@@ -10,7 +11,7 @@
 // not kept over a restart.
 //
 // While held and stage read a large file that they found, they send a byte now and then, so that nobody takes them for
-// dead.
+// dead. So does stage while bytes arrive: on a slow link, the sender has handed over the last of them long before.
 //
 // What a request says is checked before anything is touched; it names files by number only, so that no path leaves
 // payload/.
@@ -27,6 +28,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
+#include "storage/clock.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
 #include "wal/log/payload_store.h"
@@ -38,9 +40,10 @@ namespace repotxn::wal {
 class PayloadService {
  public:
   // `is_needed` tells whether a payload belongs to an entry that is committed as far as this node knows: then no other
-  // node can have it removed. Empty: it never does. All arguments must outlive the service.
+  // node can have it removed. Empty: it never does. All arguments must outlive the service. Without `clock`, arriving
+  // bytes cause no signs of life.
   PayloadService(PeerLink* link, storage::FileSystem* file_system, PayloadStore* store, PayloadArrivals* arrivals,
-                 std::function<bool(const TransactionId&)> is_needed);
+                 std::function<bool(const TransactionId&)> is_needed, storage::Clock* clock = nullptr);
   // Waits for answers that are under way.
   ~PayloadService();
   PayloadService(const PayloadService&) = delete;
@@ -48,12 +51,16 @@ class PayloadService {
 
   // An epoch that this node has heard of elsewhere.
   void ObserveEpoch(uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The node that has last sent or offered payload, and so may be sending more; none after ForgetSender().
+  NodeName sender() ABSL_LOCKS_EXCLUDED(mutex_);
+  void ForgetSender() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   // kFailedPrecondition: a newer one is known.
-  absl::Status Admit(uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Admit(const NodeName& sender, uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::string> Held(const PeerRequest& request, const ByteSink& reply);
   absl::StatusOr<std::string> Stage(const PeerRequest& request, const ByteSource& body, const ByteSink& reply);
+  absl::StatusOr<std::string> Batch(const PeerRequest& request);
   absl::StatusOr<std::string> Fetch(const PeerRequest& request, const ByteSink& reply);
   absl::StatusOr<std::string> Discard(const PeerRequest& request);
 
@@ -62,9 +69,11 @@ class PayloadService {
   PayloadStore* const store_;
   PayloadArrivals* const arrivals_;
   const std::function<bool(const TransactionId&)> is_needed_;
+  storage::Clock* const clock_;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   uint64_t newest_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
+  NodeName sender_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::wal

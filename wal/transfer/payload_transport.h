@@ -5,7 +5,7 @@
 // their transaction; SHA-256 decides whether one is there already [B24], and what was interrupted goes on where it
 // stopped.
 //
-// A replica acknowledges when every file has its digest and is synced, with its directory and `payload/`. What is
+// A replica acknowledges when every file has its digest and is durable under its name, by syncs or by a journal. What is
 // acknowledged survives restarts and is removed only when its proposal is known to be dead [A8]: by the receiver's
 // owner (txn/), or by Discard().
 //
@@ -31,7 +31,7 @@ class PayloadTransport {
   virtual ~PayloadTransport() = default;
 
   // Sends the sealed payload of a transaction to `nodes` at once and returns those that have acknowledged it, as soon
-  // as `wanted` have, or when the others have failed or `timeout` has passed without a byte. The rest goes on behind
+  // as `wanted` have, or when the others have failed or `timeout` has passed without a byte of any payload to them. The rest goes on behind
   // the call. This node is not one of them: its own copy counts without being sent.
   // `epoch` is the sender's: a node that has seen a newer one refuses (saves work; safety does not need it).
   virtual std::vector<NodeName> Stage(const TransactionId& id, absl::Span<const PayloadFile> files, uint64_t epoch,

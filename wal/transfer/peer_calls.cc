@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/base/check.h"
+
 namespace repotxn::wal {
 
 PeerCalls::PeerCalls(const Options& options) : options_(options) {
@@ -10,61 +12,92 @@ PeerCalls::PeerCalls(const Options& options) : options_(options) {
 }
 
 PeerCalls::~PeerCalls() {
-  // Destroyed without the mutex: what they hold may do anything at its end.
-  std::deque<Call> dropped;
   {
     const storage::MutexLock lock(&mutex_);
     is_shut_ = true;
-    dropped.swap(waiting_);
     changed_.SignalAll();
   }
   for (std::thread& thread : threads_) thread.join();
 }
 
-bool PeerCalls::Add(const NodeName& node, const TransactionId& id, std::function<void()> call) {
+bool PeerCalls::Add(const NodeName& node, const TransactionId& id, std::function<void()> call, Lane lane) {
+  REPOTXN_DCHECK(lane != Lane::kBatched);
+  return Enqueue(node, id, lane, {.run = [call = std::move(call)](absl::Span<const std::any>) { call(); }});
+}
+
+bool PeerCalls::AddToBatch(const NodeName& node, const TransactionId& id, std::any item, int64_t bytes, BatchCall call) {
+  return Enqueue(node, id, Lane::kBatched, {.run = std::move(call), .item = std::move(item), .bytes = bytes});
+}
+
+bool PeerCalls::Enqueue(const NodeName& node, const TransactionId& id, Lane lane, Call call) {
   if (options_.threads == 0) {
-    call();
+    call.run(absl::MakeConstSpan(&call.item, 1));
     return true;
   }
   const storage::MutexLock lock(&mutex_);
-  const auto waiting = std::count_if(waiting_.begin(), waiting_.end(), [&](const Call& c) { return c.node == node; });
-  if (static_cast<size_t>(waiting) >= options_.waiting_per_node_max) return false;
-  waiting_.push_back({node, id, std::move(call)});
-  changed_.Signal();
+  Queue& queue = queues_[{lane, node}];
+  queue.is_batched = lane == Lane::kBatched;
+  if (queue.waiting.size() >= options_.waiting_per_node_max) return false;
+  call.turns = turns_.try_emplace({node, id}).first;
+  call.turn = call.turns->second.added++;
+  queue.waiting.push_back(std::move(call));
+  if (HasRoom(queue)) changed_.Signal();
   return true;
 }
 
-// Whoever waits behind a call about the same transaction is held back by it or by what holds it back: order is kept.
-bool PeerCalls::MayBegin(const Call& call) const {
-  size_t of_node = 0;
-  for (const Call* running : running_) {
-    if (running->node != call.node) continue;
-    if (running->id == call.id) return false;
-    ++of_node;
+bool PeerCalls::HasRoom(const Queue& queue) const {
+  return queue.running < (queue.is_batched ? 1 : options_.running_per_node_max);
+}
+
+PeerCalls::Queue* PeerCalls::FindReady() {
+  for (auto& [key, queue] : queues_) {
+    if (HasRoom(queue) && std::ranges::any_of(queue.waiting, &Call::is_next)) return &queue;
   }
-  return of_node < options_.running_per_node_max;
+  return nullptr;
+}
+
+std::vector<PeerCalls::Call> PeerCalls::Take(Queue* queue) {
+  std::vector<Call> taken;
+  int64_t bytes = 0;
+  const size_t calls_max = queue->is_batched ? kBatchItemsMax : 1;
+  for (auto call = queue->waiting.begin(); call != queue->waiting.end() && taken.size() < calls_max && bytes < kBatchBytesHigh;) {
+    if (!call->is_next()) {
+      ++call;
+      continue;
+    }
+    bytes += call->bytes;
+    taken.push_back(std::move(*call));
+    call = queue->waiting.erase(call);
+  }
+  REPOTXN_DCHECK(!taken.empty());
+  return taken;
 }
 
 void PeerCalls::Run() {
   mutex_.Lock();
   while (!is_shut_) {
-    const auto next = std::find_if(waiting_.begin(), waiting_.end(), [this](const Call& call) {
-      mutex_.AssertHeld();
-      return MayBegin(call);
-    });
-    if (next == waiting_.end()) {
+    Queue* const queue = FindReady();
+    if (queue == nullptr) {
       changed_.Wait(&mutex_);
       continue;
     }
-    Call call = std::move(*next);
-    waiting_.erase(next);
-    running_.push_back(&call);
+    ++queue->running;
+    std::vector<Call> calls = Take(queue);
+    // The end of one call may have freed several others.
+    if (FindReady() != nullptr) changed_.Signal();
     mutex_.Unlock();
-    call.run();
-    call.run = nullptr;
+    std::vector<std::any> items;
+    items.reserve(calls.size());
+    for (Call& call : calls) items.push_back(std::move(call.item));
+    calls.front().run(items);
+    // Destroyed without the mutex: what they hold may do anything at its end.
+    items.clear();
+    for (Call& call : calls) call.run = nullptr;
     mutex_.Lock();
-    // At most one that was held back may begin now, and this thread looks for it.
-    running_.erase(std::find(running_.begin(), running_.end(), &call));
+    --queue->running;
+    for (const Call& call : calls) {
+      if (++call.turns->second.ended == call.turns->second.added) turns_.erase(call.turns);
+    }
   }
   mutex_.Unlock();
 }

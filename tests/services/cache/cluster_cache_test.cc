@@ -21,11 +21,14 @@ class ClusterCacheTest : public ::testing::Test {
     for (size_t node = 0; node < 3; ++node) ASSERT_OK(nodes_.Open(node, options_));
     ASSERT_OK(nodes_.replica(0).Found(nodes_.names()));
     ASSERT_OK(nodes_.replica(0).TakeOver());
+    Prepare();
     id_ = AddTaggedBlob(store(0), "a", "one");
     AddTaggedBlob(store(0), "a", "two");
     ASSERT_OK(cache(0).Upload({}));
     ASSERT_OK(nodes_.FollowAll());
   }
+
+  virtual void Prepare() {}
 
   txn::Store& store(size_t node) { return nodes_.world(node).store(); }
   txn::BucketCache& cache(size_t node) { return *store(node).cache(); }
@@ -84,13 +87,48 @@ TEST_F(ClusterCacheTest, NodesWithDifferentCachesAgreeAndDownloadNothing) {
   EXPECT_EQ(cache(1).Status().cached_bytes, 0);
 }
 
-TEST_F(ClusterCacheTest, ForksShareAnObjectOnlyOnceEveryNodeReadsThat) {
-  CreateInNetwork(store(0), "up");
-  AddTaggedBlob(store(0), "up", "one");
-  for (const wal::FormatLevel level : {wal::kBucketFormatLevel, wal::kSharingFormatLevel}) {
+TEST(ClusterWithoutBucketTest, RunsNoCacheAtTheLevelOfItsJournalUntilOneIsAttached) {
+  Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  const auto expect_in_use = [&](bool is_in_use) {
+    ASSERT_OK(nodes.Follow(1));
+    EXPECT_EQ(nodes.world(1).store().cache()->is_in_use(), is_in_use);
+    // The entries are first only in the node's log, and then in its rows.
+    for (const bool checkpoints : {false, true}) {
+      ASSERT_OK(checkpoints ? nodes.world(1).store().Checkpoint()
+                            : nodes.replica(1).log()->WriteWaiting());
+      nodes.Crash(1);
+      ASSERT_OK(nodes.Open(1));
+      EXPECT_EQ(nodes.world(1).store().cache()->is_in_use(), is_in_use);
+    }
+  };
+  AddTaggedBlob(nodes.world(0).store(), "a", "one");
+  ASSERT_EQ(txn::ReadStoredLevel(nodes.world(1).fs()).value(), wal::kJournalFormatLevel);
+  expect_in_use(false);
+
+  nodes.Crash(0);
+  ASSERT_OK(nodes.Open(0, WithBucket(World::Options(), std::make_shared<MemoryBucket>())));
+  ASSERT_OK(nodes.replica(0).TakeOver());
+  ASSERT_OK(nodes.world(0).store().cache()->Upload({}));
+
+  expect_in_use(true);
+}
+
+class MixedClusterCacheTest : public ClusterCacheTest {
+ protected:
+  void Prepare() override { LetLastNodeRead(wal::kBucketFormatLevel); }
+  void LetLastNodeRead(wal::FormatLevel level) {
     nodes_.link(2)->Serve("format.newest_level", [level](const auto&...) {
       return absl::StatusOr<std::string>(absl::StrCat(level));
     });
+  }
+};
+
+TEST_F(MixedClusterCacheTest, ForksShareAnObjectOnlyOnceEveryNodeReadsThat) {
+  CreateInNetwork(store(0), "up");
+  AddTaggedBlob(store(0), "up", "one");
+  for (const wal::FormatLevel level : {wal::kBucketFormatLevel, wal::kSharingFormatLevel}) {
+    LetLastNodeRead(level);
     const std::string fork = absl::StrCat("fork", level);
     ForkAtPath(store(0), "up", fork);
     nodes_.world(0).clock().Advance(absl::Minutes(1));

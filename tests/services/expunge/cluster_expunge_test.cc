@@ -3,6 +3,7 @@
 #include "absl/strings/match.h"
 #include "services/expunge.h"
 #include "tests/txn/replicas.h"
+#include "txn/repository_objects.h"
 
 namespace repotxn::testing {
 namespace {
@@ -45,6 +46,36 @@ TEST(ClusterExpungeTest, RenewsTheLogOfANodeThatWasCutOffAtFirst) {
 
   EXPECT_TRUE(expunge());
   EXPECT_FALSE(log_has_value());
+}
+
+TEST(ClusterExpungeTest, DeletesTheJournalThatHasARefusedPush) {
+  Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  const RepositoryId id = nodes.world(0).Create("r");
+  ObjectId secret;
+  // The first commit of a pack lets the cluster keep journals, and the second one loses to it.
+  {
+    const auto first = nodes.world(0).Begin(), second = nodes.world(0).Begin();
+    for (txn::Transaction* const txn : {first.get(), second.get()}) {
+      ASSERT_OK_AND_ASSIGN(secret, txn->Objects(id).value()->WriteBlob(txn->id().ToHex()));
+      ASSERT_OK(txn->UpdateRef(id, {.name = Ref("refs/tags/t"),
+                                    .expected = refs::RefValue::Absent(),
+                                    .value = refs::RefValue::Object(secret)}));
+      ASSERT_EQ(txn->Commit().committed(), txn == first.get());
+    }
+  }
+  const auto journal = [&](size_t node) {
+    return storage::ReadFile(nodes.world(node).fs(), txn::layout::Payload() / "journal-1");
+  };
+  for (size_t i = 0; i < 3; ++i) ASSERT_TRUE(absl::StrContains(journal(i).value(), secret.bytes()));
+  txn::ExpungeOptions options{.wait = absl::ZeroDuration()};
+  options.progress = [&](const storage::Progress&) { EXPECT_OK(nodes.FollowAll()); };
+
+  ASSERT_OK_AND_ASSIGN(const auto report,
+                       nodes.world(0).store().expunger()->Expunge(Path("r"), {secret}, options));
+
+  EXPECT_TRUE(report.is_gone);
+  for (size_t i = 0; i < 3; ++i) EXPECT_THAT(journal(i), StatusIs(absl::StatusCode::kNotFound));
 }
 
 }  // namespace
