@@ -59,7 +59,9 @@ def make_history(count: int) -> list[Step]:
 
 def flood_cluster(binaries: Path, directory: Path, steps: list[Step], counts_syncs: bool) -> tuple[float, float, float]:
     """Each client pushes to its own repository. Returns pushes a second, and the CPU ms and syncs of one."""
-    with tempfile.TemporaryDirectory(dir=directory) as name, LocalCluster(binaries, name, lease="10s") as cluster:
+    # It stays until the end, because ext4 can be slow to create files after many were deleted.
+    name = tempfile.mkdtemp(dir=directory)
+    with LocalCluster(binaries, name, lease="10s") as cluster:
         for node in cluster.nodes:
             tracer = [*STRACE, f"{node.log}.trace"] if counts_syncs else []
             node.command = [*tracer, *node.command, "--access-log", "off"]
