@@ -38,7 +38,8 @@ func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
 type Tx struct {
 	ctx    context.Context
 	id     ID
-	isLent bool // To a callback, which must not end it.
+	store  *Store // Nil if the library commits it.
+	isLent bool   // To a callback, which must not end it.
 
 	isAborted atomic.Bool // By that callback.
 
@@ -55,7 +56,7 @@ func (s *Store) Begin(ctx context.Context, options *TxOptions) (*Tx, error) {
 }
 
 func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bool) (*Tx, error) {
-	tx := &Tx{ctx: ctx}
+	tx := &Tx{ctx: ctx, store: s}
 	err := s.call(ctx, func(a *arena) (failure *C.repotxn_error) {
 		var handle *C.repotxn_tx
 		var id C.repotxn_id
@@ -140,6 +141,8 @@ func (tx *Tx) CommitAsync() <-chan CommitResult {
 	return result
 }
 
+const commitThreadsMax = 128
+
 func (tx *Tx) submit() <-chan CommitResult {
 	p := &pendingCommit{ctx: tx.ctx, result: make(chan CommitResult, 1)}
 	if !tx.commit.CompareAndSwap(nil, p) {
@@ -151,6 +154,12 @@ func (tx *Tx) submit() <-chan CommitResult {
 		return p.result
 	}
 	defer tx.end()
+	// Even an asynchronous commit can wait inside C, for the log or for a slow writer.
+	select {
+	case tx.store.commitThreads <- struct{}{}:
+		defer func() { <-tx.store.commitThreads }()
+	case <-tx.ctx.Done(): // The call reports it.
+	}
 	if err := tx.call(p.start); err != nil {
 		p.finish(Outcome{}, err)
 	}
