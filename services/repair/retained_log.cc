@@ -55,7 +55,8 @@ class RetainedLogReader {
     const auto read_content = [&](const wal::PutFile& put) {
       return ReadContent(entry.transaction_id, put.content.payload);
     };
-    REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffects(entry.manifest, read_content));
+    EntryEffects effects;
+    REPOTXN_RETURN_IF_ERROR(FillEffectsToPublish(entry.manifest, read_content, &effects));
     DropPackedRefs(entry.dropped, &effects);
     AddRows(effects, entry.lsn);
     AddChanges(effects, entry.transaction_id);

@@ -154,10 +154,12 @@ absl::Status EntryApplier::NoteLostPacks(const EntryEffects& effects, wal::Lsn l
 }
 
 absl::StatusOr<EntryEffects> EntryApplier::MakeEffectsOf(const wal::DecodedEntry& entry) {
-  auto effects = MakeEffects(entry.manifest, [&](const wal::PutFile& put) {
+  const auto read_content = [&](const wal::PutFile& put) {
     return PayloadRecovery(root_->file_system(), entry.transaction_id).ReadContent(put);
-  });
-  if (effects.ok()) effects->history = history_->Encode(entry.manifest);
+  };
+  EntryEffects effects;
+  REPOTXN_RETURN_IF_ERROR(FillEffectsToPublish(entry.manifest, read_content, &effects));
+  effects.history = history_->Encode(entry.manifest);
   return effects;
 }
 

@@ -307,7 +307,7 @@ absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
   const auto content = [&](const wal::PutFile& put) {
     return changes.repositories.at(put.id).files.at(put.path).content;
   };
-  if (absl::Status made = FillEffects(manifest, content, &commit->effects); !made.ok()) {
+  if (absl::Status made = FillEffectsToPublish(manifest, content, &commit->effects); !made.ok()) {
     commit->effects = {};  // The caller cleans up what they name.
     return made;
   }

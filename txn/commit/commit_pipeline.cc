@@ -212,8 +212,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
     for (const wal::LoggedInventory& inventory : manifest.note.inventories)
       reads.whole_repositories.push_back(inventory.id);
     REPOTXN_RETURN_IF_ERROR(PrepareManifest(manifest, reads, &payload, commit.get()));
-    REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, nullptr));
-    return absl::OkStatus();
+    return FillEffectsToPublish(manifest, nullptr, &commit->effects);
   };
   if (absl::Status prepared = prepare(); !prepared.ok()) {
     return NotCommitted(manifest.transaction_id, std::move(prepared));

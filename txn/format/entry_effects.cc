@@ -302,7 +302,7 @@ absl::Status ValidateOwnManifest(const wal::Manifest& manifest) {
   return absl::OkStatus();
 }
 
-absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
+absl::Status FillEffectsToPublish(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
   REPOTXN_DCHECK(effects->repositories.empty() && effects->keys.empty() && !effects->has_directory_work());
   effects->created_at = manifest.created_at;
   EffectsBuilder builder;
@@ -341,6 +341,13 @@ absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& rea
   effects->keys = ChangesBesideOutcome(manifest);
   effects->outcome = OutcomeRowOf(manifest);
   effects->inventories = InventoryChanges(manifest);
+  return absl::OkStatus();
+}
+
+absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
+  REPOTXN_RETURN_IF_ERROR(FillEffectsToPublish(manifest, read_content, effects));
+  effects->keys.emplace_back(TransactionKey(manifest.transaction_id), Encode(*effects->outcome));
+  effects->outcome.reset();
   return absl::OkStatus();
 }
 

@@ -85,7 +85,7 @@ struct EntryEffects {
   std::string history = {};
   std::vector<InventoryChange> inventories = {};  // sorted by id
   bool has_undeletion = false;
-  std::optional<OutcomeRow> outcome = std::nullopt;  // Its row is not among `keys`.
+  std::optional<OutcomeRow> outcome = std::nullopt;  // Set by FillEffectsToPublish() alone.
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();
@@ -104,6 +104,8 @@ using ContentReader = std::function<absl::StatusOr<std::shared_ptr<const std::st
 absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest, const ContentReader& read_content);
 // The same in place, which saves a commit two moves. `*effects` must be empty, and is incomplete after an error.
 absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects);
+// The same, but the row of the outcome is in `outcome` and not the last of `keys`, so a commit need not encode it.
+absl::Status FillEffectsToPublish(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects);
 
 // The repositories whose directories the entry changes before it is published.
 std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects);

@@ -32,6 +32,15 @@ wal::Manifest With(wal::Operation operation) {
 wal::PutFile Put(const std::string& path) { return wal::PutFile{SomeId(), path, 0644, {"x", {}}}; }
 
 // Hand-made manifests, judged as recovery does before the first effect of an entry.
+TEST(EntryEffectsTest, ListsTheOutcomeAmongTheKeysAsTheReleasesDid) {
+  wal::Manifest manifest;
+  manifest.request_id = "request";
+  const auto effects = txn::MakeEffects(manifest, nullptr);
+  ASSERT_TRUE(effects.ok());
+  EXPECT_EQ(effects->keys, txn::CatalogueChanges(manifest));
+  EXPECT_EQ(effects->keys.back().first, txn::TransactionKey(manifest.transaction_id));
+}
+
 TEST(ValidateManifestTest, RefusesRemovedObjectsWithoutARepositoryOrIds) {
   const auto removal = [](const RepositoryId& id, std::vector<std::string> oids) {
     wal::Manifest manifest = With(Put("config"));
