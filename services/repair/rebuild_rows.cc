@@ -210,7 +210,8 @@ class RowRebuilder {
         if (Claim(*RepositoryPath::Parse(path), PathRow{id})) repository.row.path = path;
       }
       // By its name, so that one that an interrupted run has named is reported too.
-      if (absl::EndsWith(repository.row.path, id.ToHex())) {
+      if (absl::StartsWith(repository.row.path, "recovered") &&
+          absl::EndsWith(repository.row.path, id.ToHex())) {
         notes_->push_back(absl::StrCat("unnamed: ", repository.row.path,
                                        " was deleted or lost its symlink; move or delete it"));
       }

@@ -135,6 +135,14 @@ TEST_F(RebuildCatalogueTest, NeverPurgesWhatItCannotNameNorItsPool) {
   }
 }
 
+TEST_F(RebuildCatalogueTest, TakesNoPathThatEndsInItsIdForALostOne) {
+  Do([&](auto& txn) { return txn.JoinNetwork(a_).status(); });
+  Do([&](auto& txn) { return txn.MoveRepository(b_, Path("by-id/" + b_.ToHex())); });
+  CrashAndLoseMeta();
+  ASSERT_OK_AND_ASSIGN(const txn::RebuildReport report, Rebuild());
+  EXPECT_THAT(report.notes, ::testing::Contains(::testing::StartsWith("unnamed: ")).Times(0));
+}
+
 TEST_F(RebuildCatalogueTest, KeepsTheUpdatesOfARepositoryWithDamagedRefs) {
   ASSERT_TRUE(world_.Set(b_, Branch("main"), World::At(5)).committed());
   CrashAndLoseMeta();
