@@ -34,7 +34,8 @@ class Transaction;
 // that verify, scrub or housekeep one repository.
 inline constexpr absl::string_view kNetworkPoolPrefix = "@repotxn-network-";
 
-// A member shares while it has a file with this name. Forks and imports do not copy it.
+// A member shares while it has a file with this name. Forks and imports do not copy it, and hooks
+// cannot change it.
 inline constexpr absl::string_view kSharingMarker = "repotxn-shares-objects";
 
 // The pool of the network that `id` is a member of. Transaction::Members() of the pool lists the

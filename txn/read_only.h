@@ -3,7 +3,8 @@
 // After a transaction that turns the switch on has committed, no transaction changes the
 // repository's refs or files, or adds objects or a pool to it, even if it began earlier. Such a
 // commit fails with kPermissionDenied, or with kAborted and then kPermissionDenied when it is
-// retried. Reads, forks, keys, unlinking, moving, deleting and housekeeping are still allowed.
+// retried. Reads, forks, keys, unlinking, moving, deleting, housekeeping and clearing the sharing
+// mark are still allowed.
 //
 // The switch is committed, logged and replicated with the transaction. The functions have the
 // errors and the threading rules of Transaction.

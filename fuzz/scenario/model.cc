@@ -261,7 +261,11 @@ bool ModelTransaction::MustBeDenied() const {
       if (value != kOptionalObject && !objects.contains(key)) return true;
     }
     for (const char* kind : {":ref:", ":file:"}) {
-      if (view_.PeekUnder(repository + kind) != base.PeekUnder(repository + kind)) return true;
+      auto before = base.PeekUnder(repository + kind);
+      const auto after = view_.PeekUnder(repository + kind);
+      // A read-only repository may stop sharing.
+      if (!after.contains(kSharingFile)) before.erase(kSharingFile);
+      if (after != before) return true;
     }
     if (!joined_.contains(repository) &&
         view_.Peek(repository + ":pools").size() > base.Peek(repository + ":pools").size())

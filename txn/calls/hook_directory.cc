@@ -16,6 +16,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/capture_copy.h"
+#include "txn/fork_network.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/private_files.h"
@@ -45,6 +46,12 @@ void NoteForeign(const ForeignChange& change, HookWrites* writes) {
   writes->is_damaged |= kind == ForeignKind::kAlternates || kind == ForeignKind::kUnreadableRef ||
                         kind == ForeignKind::kKindChanged;
   NoteDropped(change.path, change.reason.empty() ? ForeignKindText(kind) : change.reason, writes);
+}
+
+// Who may see a repository's objects is for its administrator to say.
+absl::Status CheckIsNotSharingMark(absl::string_view path) {
+  if (path.substr(0, path.find('/')) != kSharingMarker) return absl::OkStatus();
+  return absl::InvalidArgumentError("reserved for the sharing mark: use `repo share`");
 }
 
 // The copy and the stagings that it makes may be destroyed after the store.
@@ -163,7 +170,8 @@ class HookCopy final : public HookDirectory {
     REPOTXN_ASSIGN_OR_RETURN(writes.objects,
                              CollectObjects(id, {difference.loose_objects, difference.packs}));
     for (std::string& path : difference.made_directories) {
-      const absl::Status allowed = CheckDirectoryCreation(path);
+      absl::Status allowed = CheckDirectoryCreation(path);
+      allowed.Update(CheckIsNotSharingMark(path));
       if (!allowed.ok()) NoteDropped(path, allowed.message(), &writes);
       if (allowed.ok()) writes.made_directories.push_back(std::move(path));
     }
@@ -249,9 +257,10 @@ class HookCopy final : public HookDirectory {
       return old ? old->content : "";
     };
     const RepositoryFormats formats{format_, refs_.format()};
-    const absl::Status allowed =
+    absl::Status allowed =
         after ? CheckFileWrite(path, after->content, after->mode, formats, read_old)
               : CheckFileRemoval(path, formats);
+    allowed.Update(CheckIsNotSharingMark(path));
     if (!allowed.ok()) {
       NoteDropped(path, allowed.message(), writes);
       return absl::OkStatus();

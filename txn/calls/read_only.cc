@@ -2,10 +2,13 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "absl/algorithm/container.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
+#include "txn/fork_network.h"
 #include "txn/staging/read_only_check.h"
 #include "txn/state/usability.h"
 
@@ -16,9 +19,14 @@ bool StagesReadOnlySwitch(const StagedRepository& repository) {
   return !repository.files.empty() && repository.files.contains(std::string(kReadOnlyMarker));
 }
 
+// Clearing the sharing mark only withholds objects from others, which must always be possible.
+bool ChangesContent(const std::pair<const std::string, FileState>& file) {
+  return file.first != kSharingMarker || file.second.kind != FileState::Kind::kAbsent;
+}
+
 // Housekeeping and unlinking stage only `packs` and other operations, which keep the content.
 bool StagesNewContent(const StagedRepository& repository) {
-  return repository.refs.has_changes() || !repository.files.empty() ||
+  return repository.refs.has_changes() || absl::c_any_of(repository.files, ChangesContent) ||
          repository.has_new_objects() ||
          (repository.has_operation<wal::LinkAlternate>() &&
           !(repository.joins_network && repository.alternates->size() == 1));

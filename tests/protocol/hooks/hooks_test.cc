@@ -273,6 +273,12 @@ TEST_F(HooksTest, PusherIsToldOfWritesThatAreNotKept) {
   EXPECT_EQ(File("seen"), "");
 }
 
+TEST_F(HooksTest, HookCannotMakeItsRepositoryShare) {
+  Install("update", "touch repotxn-shares-objects");
+  EXPECT_THAT(Push({advance_}).messages, HasSubstr("not kept: repotxn-shares-objects"));
+  EXPECT_EQ(File("repotxn-shares-objects"), "absent");
+}
+
 TEST_F(HooksTest, ConflictingWriteRefusesThePush) {
   Install("update", "git update-ref refs/backup/last $3");
   options_.push.policy = [&](PendingPush&) {

@@ -120,6 +120,15 @@ TEST_P(NetworkTest, HousekeepingMovesTheObjectsOfASharingMemberOnly) {
   ExpectSound({id_, fork, second});
 }
 
+TEST_P(NetworkTest, AReadOnlyMemberCanStopSharingButNotBegin) {
+  Share(id_);
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return SetReadOnly(txn, id_, true); }));
+
+  EXPECT_OK(world_.Do([&](txn::Transaction& txn) { return SetSharing(txn, id_, false); }));
+  EXPECT_THAT(world_.Do([&](txn::Transaction& txn) { return SetSharing(txn, id_, true); }),
+              StatusIs(StatusCode::kPermissionDenied));
+}
+
 TEST_P(NetworkTest, ThePoolKeepsWhatAnyMemberUsesAndPrunesTheRest) {
   Push(4, "refs/heads/topic", 2);
   const RepositoryId fork = NetworkFork(id_, "fork");
