@@ -338,9 +338,10 @@ std::string ModelTransaction::Undelete(const Context& c) {
     return "not-found";
   if (!IsPathFree(view_, c[1])) return "already-exists";
   const std::vector<std::string> pools = PoolsOf(view_, c[0]);
-  if (DepthAbove(view_, c[0]) + DepthBelow(view_, c[0]) > kChainLinksMax) return "refused";
   if (!absl::c_all_of(pools, [this](const std::string& pool) { return IsLive(pool); }))
     return "refused";
+  if (pools.size() == 1) MakeRoomBelow(c, pools.front());
+  if (DepthAbove(view_, c[0]) + DepthBelow(view_, c[0]) > kChainLinksMax) return "refused";
   Place(c[0], c[1]);
   view_.Erase(c[0] + ":deleted-at");
   for (const std::string& pool : pools) view_.Put(MemberRow(pool, c[0]), "live");

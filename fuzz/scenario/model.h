@@ -95,6 +95,7 @@ class ModelTransaction {
   std::optional<std::string> NetworkPoolOf(const std::string& repository);
   std::optional<std::string> Join(const Context& c, const std::string& repository);
   void Relink(const Context& c, const std::string& member, const std::string& target);
+  void MakeRoomBelow(const Context& c, const std::string& source);
   // Gives `to` the committed objects of `from`. Only a new pool is sure to keep them.
   void LinkObjects(const Context& c, const Names& from, const std::string& to);
   bool FeedsPool(const std::string& member, const std::string& pool);

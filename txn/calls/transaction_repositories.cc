@@ -322,6 +322,8 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
     }
   }
   // Its pools may have been linked further while it was deleted.
+  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+  if (facts.alternates.size() == 1) REPOTXN_RETURN_IF_ERROR(network.MakeRoomBelow(facts.alternates.front()));
   REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
   // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
   std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
@@ -333,6 +335,7 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
   repository.live = std::move(live);
   repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
   StagePath(path, id, changes_.get());
+  network.Keep();
   return absl::OkStatus();
 }
 

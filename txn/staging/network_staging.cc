@@ -232,6 +232,21 @@ absl::Status NetworkStaging::ShortenChainsTo(const RepositoryId& root) {
   return absl::OkStatus();
 }
 
+absl::Status NetworkStaging::MakeRoomBelow(const RepositoryId& source) {
+  LinkGraph graph(committed_, changes_);
+  REPOTXN_ASSIGN_OR_RETURN(const auto all, graph.Chain(source));
+  REPOTXN_ASSIGN_OR_RETURN(const int length, ChainLength(graph, source));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pool, FindPool(all));
+  // Forks form a line. Any other shape was linked by hand, and stays as its owner made it.
+  if (!pool || length < objects::kAlternatesDepthMax || std::ssize(all) != length + 1)
+    return absl::OkStatus();
+  for (const RepositoryId& each : all) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto pools, graph.Pools(each));
+    if (pools == std::vector{*pool}) return Relink(source, each);
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<bool> NetworkStaging::IsShallow(const RepositoryId& id) {
   if (const StagedRepository* staged = changes_->Find(id); staged && staged->files.count("shallow"))
     return true;

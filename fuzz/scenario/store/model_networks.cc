@@ -46,6 +46,19 @@ std::optional<std::string> ModelTransaction::Join(const Context& c, const std::s
   return pool;
 }
 
+void ModelTransaction::MakeRoomBelow(const Context& c, const std::string& source) {
+  const Names chain = ChainOf(view_, source);
+  if (DepthBelow(view_, source) < kChainLinksMax || chain.size() != kChainLinksMax + 1 ||
+      absl::c_none_of(chain, IsNetwork))
+    return;
+  ReadUses(source);
+  // As in Join(), earlier calls may stand in the way.
+  if (c.call.result == "refused" && &c.call != &record_->calls.front()) return;
+  Relink(c, source, *absl::c_find_if(chain, [this](const auto& each) {
+           return DepthBelow(view_, each) == 1;
+         }));
+}
+
 void ModelTransaction::Relink(const Context& c, const std::string& member,
                               const std::string& target) {
   Names former = UseObjects(member);

@@ -235,6 +235,26 @@ TEST_P(NetworkTest, APlainForkJoinsANetworkOnlyWhereItsChainWouldBeTooLong) {
   ExpectSound({forks[4], forks[5]});
 }
 
+TEST_P(NetworkTest, DeletedForksOfFullDepthComeBackAfterTheRootFoundsANetwork) {
+  std::vector<RepositoryId> forks = {id_};
+  for (int n = 1; n <= 4; ++n) {
+    forks.push_back(Fork(forks.back(), absl::StrCat("f", n)));
+    Push(2 + n, "refs/heads/main", 1 + n, absl::StrCat("f", n));
+  }
+  for (size_t n = 4; n > 0; --n) Delete(forks[n]);
+  NetworkFork(id_, "other");
+  Housekeep(Pools().at(0).path);
+
+  for (size_t n = 1; n <= 4; ++n) {
+    ASSERT_OK(world_.Do([&](txn::Transaction& txn) {
+      return txn.UndeleteRepository(forks[n], GitStore::Path(absl::StrCat("f", n)));
+    }));
+  }
+
+  EXPECT_TRUE(Exists(1, "f4"));
+  ExpectSound({forks[3], forks[4]});
+}
+
 TEST_P(NetworkTest, ConvertsATreeOfForksOfFullDepth) {
   std::vector<RepositoryId> forks = {id_};
   for (int n = 1; n <= 4; ++n) {
