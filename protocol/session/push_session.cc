@@ -310,8 +310,10 @@ absl::Status PushSession::Body(txn::Transaction& txn) {
   if (policy.deny_non_fast_forwards) REPOTXN_RETURN_IF_ERROR(guards_.CheckFastForwards(&attempt_));
   if (Narrow(&attempt_)) {
     REPOTXN_RETURN_IF_ERROR(txn::AddShallowRoots(txn, repository_, objects_.shallow_roots));
-    // The pack comes before all refs: their new tips are looked for in it.
-    if (objects_.staging != nullptr && objects_.staging->has_pack()) {
+    // The pack comes before all refs: their new tips are looked for in it. One that hooks have added
+    // to is staged with their writes.
+    if (objects_.staging != nullptr && objects_.staging->has_pack() &&
+        guards_.hook_writes().objects == nullptr) {
       REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, objects_.staging));
     }
     REPOTXN_RETURN_IF_ERROR(guards_.Stage(txn, repository_, &attempt_, [&]() -> absl::Status {

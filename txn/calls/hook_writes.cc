@@ -1,10 +1,15 @@
 // StageHookWrites(): merges what hooks wrote into a transaction's snapshot.
+#include <iterator>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
@@ -88,9 +93,40 @@ absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookW
   return HookWriteConflict(file.path);
 }
 
+std::set<std::string> LinesOfHookFile(const std::optional<FileValue>& file) {
+  if (!file) return {};
+  return absl::StrSplit(file->content, '\n', absl::SkipEmpty());
+}
+
+// The file is a set of commits, so a hook's edit never conflicts with that of a push.
+absl::Status StageShallowLines(Transaction& txn, const RepositoryId& id,
+                               const HookWrites::File& file, bool removes) {
+  const absl::StatusOr<FileValue> current = txn.ReadFile(id, file.path);
+  if (!current.ok() && !absl::IsNotFound(current.status())) return current.status();
+  FileValue value = current.value_or(FileValue());
+  const auto before = LinesOfHookFile(file.before), after = LinesOfHookFile(file.after);
+  std::set<std::string> lines = LinesOfHookFile(value);
+  const size_t count = lines.size();
+  if (removes) {
+    std::erase_if(lines,
+                  [&](const auto& line) { return before.contains(line) && !after.contains(line); });
+  } else {
+    absl::c_set_difference(after, before, std::inserter(lines, lines.end()));
+  }
+  if (lines.size() == count) return absl::OkStatus();
+  if (lines.empty()) return txn.RemoveFile(id, file.path);
+  value.content = absl::StrJoin(lines, "\n") + "\n";
+  return txn.PutFile(id, file.path, std::move(value));
+}
+
 }  // namespace
 
 absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
+  // A commit must be listed before it arrives without its parents, and until they have arrived.
+  for (const HookWrites::File& file : writes.files) {
+    if (file.path == "shallow")
+      REPOTXN_RETURN_IF_ERROR(StageShallowLines(txn, id, file, /*removes=*/false));
+  }
   if (writes.objects != nullptr) REPOTXN_RETURN_IF_ERROR(txn.AddPack(id, writes.objects));
   // Deletions come first, since one name may make room for another.
   for (const bool deletions : {true, false}) {
@@ -103,7 +139,9 @@ absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const Hoo
     REPOTXN_RETURN_IF_ERROR(txn.MakeDirectory(id, path));
   }
   for (const HookWrites::File& file : writes.files) {
-    REPOTXN_RETURN_IF_ERROR(StageHookFile(txn, id, file));
+    REPOTXN_RETURN_IF_ERROR(file.path == "shallow"
+                                ? StageShallowLines(txn, id, file, /*removes=*/true)
+                                : StageHookFile(txn, id, file));
   }
   for (size_t i = writes.removed_directories.size(); i-- > 0;) {
     const std::string& path = writes.removed_directories[i];

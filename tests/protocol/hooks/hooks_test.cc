@@ -279,6 +279,21 @@ TEST_F(HooksTest, HookCannotMakeItsRepositoryShare) {
   EXPECT_EQ(File("repotxn-shares-objects"), "absent");
 }
 
+TEST_F(HooksTest, ShallowFetchesOfHooksAreKept) {
+  Shell("git checkout -q --orphan up; for i in a b c; do git commit -q --allow-empty -m $i; done");
+  const std::string source = StrCat(" file://", git_.Tree("work"), " up:refs/heads/up");
+  Install("update", "git fetch -q --depth=1" + source);
+  Install("post-receive", "git fetch -q --depth=2" + source);
+  EXPECT_EQ(Push({advance_}).messages, "");
+  EXPECT_EQ(File("shallow"), Shell("git rev-parse up~"));
+
+  Install("update", "true");
+  Install("post-receive", "git fetch -q --unshallow" + source);
+  EXPECT_EQ(Push({"@0 @2 refs/heads/other"}).messages, "");
+  EXPECT_EQ(File("shallow"), "absent");
+  EXPECT_EQ(Git("rev-list --count up"), "3\n");
+}
+
 TEST_F(HooksTest, ConflictingWriteRefusesThePush) {
   Install("update", "git update-ref refs/backup/last $3");
   options_.push.policy = [&](PendingPush&) {
