@@ -7,7 +7,7 @@
 #include "storage/base/check.h"
 #include "tests/locks/history_script.h"
 #include "tests/runner/labels.h"
-#include "tests/support/sanitizers.h"
+#include "tests/support/sampling.h"
 
 REPOTXN_LABEL("*.AgreesWithNaiveRulesOnRandomHistories*", kSlow);
 
@@ -46,12 +46,12 @@ class ConflictHistoryPropertyTest : public ::testing::Test {
 
 // FSH-01, FSH-28, FSH-30
 TEST_F(ConflictHistoryPropertyTest, AgreesWithNaiveRulesOnRandomHistories) {
-  const int64_t seed = FirstFault(100'000 / REPOTXN_SAMPLE_DIVISOR);
+  const int64_t seed = FirstFault(100'000 / testing::SampleDivisor());
 
   EXPECT_EQ(seed, -1) << "seed " << seed << ": " << fault_;
   // Neither verdict may be rare, else the comparison proves little.
-  EXPECT_GT(commits_, 300'000u / REPOTXN_SAMPLE_DIVISOR);
-  EXPECT_GT(conflicts_, 100'000u / REPOTXN_SAMPLE_DIVISOR);
+  EXPECT_GT(commits_, 300'000u / static_cast<size_t>(testing::SampleDivisor()));
+  EXPECT_GT(conflicts_, 100'000u / static_cast<size_t>(testing::SampleDivisor()));
 }
 
 class ConflictHistoryPlantedBugTest : public ConflictHistoryPropertyTest,

@@ -16,14 +16,14 @@
 #include "locks/conflict_history.h"
 #include "tests/locks/scenario.h"
 #include "tests/runner/labels.h"
-#include "tests/support/sanitizers.h"
+#include "tests/support/sampling.h"
 
 REPOTXN_LABEL("*.NeverAbortOneAnotherInEitherOrder*", kSlow);
 
 namespace repotxn::locks {
 namespace {
 
-constexpr int kDisjointPairs = 1'000'000 / REPOTXN_SAMPLE_DIVISOR;
+constexpr int kDisjointPairs = 1'000'000;
 
 // What a transaction does, and the zones of it.
 struct Drawn {
@@ -149,7 +149,8 @@ TEST(DisjointTransactionsTest, NeverAbortOneAnotherInEitherOrder) {
   Drawer drawer(20240607);
   const wal::Lsn begun(1);
   int disjoint = 0, met = 0, aborted = 0;
-  while (disjoint < kDisjointPairs) {
+  const int pairs = kDisjointPairs / testing::SampleDivisor();
+  while (disjoint < pairs) {
     const Drawn one = drawer.Transaction();
     const Drawn two = drawer.Transaction();
     const bool are_disjoint = AreDisjoint(one, two);

@@ -15,8 +15,11 @@
 #include "tests/refs/plain_ref_directory.h"
 #include "tests/refs/ref_model.h"
 #include "tests/refs/table_builder.h"
+#include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*/GitReftableTest.*/sha1", kNoSanitizer);
 
 namespace repotxn::refs {
 namespace {

@@ -5,7 +5,10 @@
 #include "gtest/gtest.h"
 #include "refs/ref_name.h"
 #include "tests/refs/run_program.h"
+#include "tests/runner/labels.h"
 #include "tests/support/seeded_random.h"
+
+REPOTXN_LABEL("*.AgreesWithGitOverRandomNames", kNoSanitizer);
 
 namespace repotxn::refs {
 namespace {

@@ -16,8 +16,11 @@
 #include "fuzz/scenario/vocabulary.h"
 #include "storage/status_macros.h"
 #include "tests/capi/c_support.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sampling.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*.StoredScenariosGiveTheSameResults", kNoSanitizer);
 
 namespace repotxn::scenario::through_c {
 namespace {

@@ -17,7 +17,12 @@
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/store/store_generator.h"
 #include "storage/base/check.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sampling.h"
+
+REPOTXN_LABEL("*.EachPlantedBugFailsItsScenario", kNoSanitizer);
+REPOTXN_LABEL("*.MutationsStayValidAndReachEveryOperation", kNoSanitizer);
+REPOTXN_LABEL("*.RunsAreReproducible", kNoSanitizer);
 
 namespace repotxn::scenario {
 namespace {
@@ -57,7 +62,7 @@ RunResult ExpectPasses(const Scenario& scenario) {
 std::optional<std::string> Sweep(Scenario scenario) {
   const auto paused = std::find_if(scenario.begin(), scenario.end(),
                                    [](const Step& step) { return step.pause.count > 0; });
-  for (int count = 1;; ++count) {
+  for (int count = 1;; count += testing::SweepStride()) {
     if (paused != scenario.end()) paused->pause.count = count;
     const RunResult result = RunScenario(scenario);
     if (result.finding) return Format(*result.finding) + "\n" + Format(scenario);

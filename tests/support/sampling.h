@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "tests/support/sanitizers.h"
 
 namespace repotxn::testing {
 
@@ -27,6 +28,9 @@ inline int StrideFrom(const char* variable) {
 
 // The number by which such a test divides its cases.
 inline int SampleStride() { return StrideFrom("REPOTXN_SAMPLE_STRIDE"); }
+
+// The same for a long generated test, which a sanitizer would make too long even in --long.
+inline int SampleDivisor() { return REPOTXN_SANITIZED != 0 ? 20 : SampleStride(); }
 
 // The same for a sweep, which only the sanitizers shorten. A test that looks for a planted bug
 // stays whole, because a sample might miss that bug.

@@ -14,7 +14,4 @@
 #define REPOTXN_SANITIZED 0
 #endif
 
-// Divides the case count of a long generated test. Builds without sanitizers run every case.
-#define REPOTXN_SAMPLE_DIVISOR (REPOTXN_SANITIZED ? 20 : 1)
-
 #endif  // REPOTXN_TESTS_SUPPORT_SANITIZERS_H_

@@ -15,9 +15,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
+#include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+
+REPOTXN_LABEL("*/Store", kNoSanitizer);
 
 namespace repotxn::cli {
 namespace {

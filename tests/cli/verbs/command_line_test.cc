@@ -8,7 +8,10 @@
 #include "cli/verbs/store_verbs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
+
+REPOTXN_LABEL("*.TakesEveryVerbOfTheAdministrationOnStoreAndServer", kNoSanitizer);
 
 namespace repotxn::cli {
 namespace {

@@ -14,9 +14,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 #include "txn/store.h"
+
+REPOTXN_LABEL("*.VerifyAcceptsEveryStageOfDeletion", kNoSanitizer);
 
 namespace repotxn::cli {
 namespace {

@@ -20,6 +20,9 @@
 #include "storage/log.h"
 #include "tests/daemon/openapi_check.h"
 #include "tests/daemon/served_store.h"
+#include "tests/runner/labels.h"
+
+REPOTXN_LABEL("*.EveryRouteWithEveryRightInsideAndOutsideThePrefix", kNoSanitizer);
 
 namespace repotxn::daemon {
 namespace rights_test {

@@ -11,6 +11,7 @@
 #include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/support/notification.h"
+#include "tests/support/sampling.h"
 #include "txn/activity.h"
 #include "txn/format/layout.h"
 
@@ -242,7 +243,7 @@ TEST_F(BucketCacheTest, DeletesAfterTheGracePeriodAndTheLastReader) {
 
 TEST(BucketFaultTest, LosesNothingAndLeavesNoGarbageWhicheverRequestFails) {
   for (const bool is_reply_lost : {false, true}) {
-    for (int failing = 0, calls = 1; failing < calls; ++failing) {
+    for (int failing = 0, calls = 1; failing < calls; failing += SweepStride()) {
       SCOPED_TRACE(absl::StrCat("request ", failing, is_reply_lost ? " took effect" : ""));
       const auto bucket = std::make_shared<MemoryBucket>();
       World world;

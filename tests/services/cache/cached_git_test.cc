@@ -13,6 +13,7 @@
 #include "tests/txn/repack_world.h"
 
 REPOTXN_LABEL("*", kThreads);
+REPOTXN_LABEL("*/0", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

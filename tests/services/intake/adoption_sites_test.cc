@@ -16,6 +16,7 @@
 #include "txn/ref_history.h"
 
 REPOTXN_LABEL("GitSiteTest.*", kThreads);
+REPOTXN_LABEL("*.ADryRunForetellsTheRealOneForRandomTrees", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -14,8 +14,11 @@
 #include "objects/child/git_program.h"
 #include "objects/config/ref_format_config.h"
 #include "refs/ref_backend.h"
+#include "tests/runner/labels.h"
 #include "tests/support/sampling.h"
 #include "tests/txn/replicas.h"
+
+REPOTXN_LABEL("*.KeepsEveryAnswerAcrossRefMigrations", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

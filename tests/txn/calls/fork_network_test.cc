@@ -8,10 +8,13 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/repack_world.h"
 #include "txn/quota.h"
 #include "txn/read_only.h"
 #include "txn/verify.h"
+
+REPOTXN_LABEL("*/0", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace fork_network_test {

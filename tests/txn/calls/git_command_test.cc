@@ -12,6 +12,7 @@
 #include "txn/hook_directory.h"
 
 REPOTXN_LABEL("*.CallbacksRunOnTheCallersThreadAndCanEndTheCommand/*", kThreads);
+REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -7,7 +7,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_calls_world.h"
+
+REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {

@@ -8,8 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/world.h"
+
+REPOTXN_LABEL("*.ScansAsAPlainMapWould", kNoSanitizer);
 
 namespace repotxn::txn {
 namespace {

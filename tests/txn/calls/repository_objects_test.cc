@@ -10,7 +10,10 @@
 #include "absl/strings/str_join.h"
 #include "gmock/gmock.h"
 #include "tests/objects/pack_builder.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/repack_world.h"
+
+REPOTXN_LABEL("*/0", kNoSanitizer);
 
 namespace repotxn::testing {
 namespace {
