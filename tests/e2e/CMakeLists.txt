@@ -11,8 +11,8 @@ if(REPOTXN_SANITIZE)
   # A lease must outlast a node's slowest step, which a sanitizer makes several times as long.
   list(APPEND chaos --lease 5 --patience 90)
 endif()
-# The clients of these three take all the CPU time that they get, and would starve each other's nodes.
-repotxn_e2e(ClusterRecoversWithoutAnOperator ${chaos} LABELS slow PROCESSORS 2 TIMEOUT 900)
+# These three run apart, because their clients would starve each other's nodes.
+repotxn_e2e(ClusterRecoversWithoutAnOperator ${chaos} --pace 3 LABELS slow PROCESSORS 2 TIMEOUT 900)
 repotxn_e2e(ClusterOutlivesFaultsOfItsBucket ${chaos} --bucket --only bucket_outage,lost_replies,damaged_object
   LABELS slow PROCESSORS 2)
 repotxn_e2e(ClusterOutlivesFaults cluster/cluster_faults

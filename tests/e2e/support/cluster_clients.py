@@ -157,8 +157,8 @@ class Traffic:
 class Client:
     """Stock Git. Branches of its own in every repository, and the shared ones."""
 
-    def __init__(self, number, shared):
-        self.number, self.shared = number, shared
+    def __init__(self, number, shared, rest_seconds=0.0):
+        self.number, self.shared, self.rest_seconds = number, shared, rest_seconds
         self.random = random.Random(f"{shared.seed}/client {number}")
         self.refs = {repository: collections.defaultdict(RefHistory) for repository in REPOSITORIES}
         self.steps, self.error = 0, None
@@ -167,6 +167,7 @@ class Client:
         try:
             while running.is_set():
                 self.step()
+                time.sleep(self.rest_seconds)
         except BaseException as reason:  # pylint: disable=broad-except
             self.error = reason
 

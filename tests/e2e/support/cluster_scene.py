@@ -40,7 +40,7 @@ class Scene:
         self.shared = Traffic(base, env, options.seed, self.cluster.nodes)
         self.shared.make()
         self.random = random.Random(f"{options.seed}/scene")
-        self.clients = [Client(number, self.shared) for number in range(options.clients)]
+        self.clients = [Client(number, self.shared, rest_seconds=0.25) for number in range(options.clients)]
         self.metronome = Metronome(self.shared)
         self.probes = {node.name: Metronome(self.shared, f"probe-{node.name}", timeout=2) for node in self.cluster.nodes}
         self.refs = {LARGE_REPOSITORY: collections.defaultdict(RefHistory)}  # of large pushes, as a client has them

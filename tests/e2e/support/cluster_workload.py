@@ -106,11 +106,11 @@ class Workload:
         self.pushes += [push for push in pushes if push.repository != SHARED]
 
     @contextlib.contextmanager
-    def running(self, probe_seconds):
+    def running(self, probe_seconds, pace=1):
         """Runs the clients around a block, then waits for their last commands."""
         self.create_repositories()
         stop, errors = threading.Event(), []
-        groups = ((Prober, 48, probe_seconds), *self.groups)
+        groups = ((Prober, 48, probe_seconds), *((kind, count, pace * seconds) for kind, count, seconds in self.groups))
         threads = [threading.Thread(target=launch, args=([kind(self, n) for n in range(count)], seconds, stop, errors))
                    for kind, count, seconds in groups]
         for thread in threads:
