@@ -189,8 +189,8 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
   REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel level, ReadStoredLevel(fs));
   if (level >= wal::kBucketFormatLevel)
     notes.emplace_back(
-        "lost: the records of the bucket; start with the same --bucket, and keep its old objects "
-        "until `bucket upload` has succeeded");
+        "lost: the records of the bucket, if there was one; start with the same --bucket, and keep "
+        "its old objects until `bucket upload` has succeeded");
   DirectoryRebuilder directories(&fs, &log, &notes);
   storage::MetadataBatch set_aside;
   REPOTXN_RETURN_IF_ERROR(
