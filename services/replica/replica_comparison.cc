@@ -16,6 +16,8 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::string_view kPauseMethod = "digest.pause";
+// As its header: only tell the LSN, and go on following. Release 0.2.0 pauses all the same.
+constexpr absl::string_view kWithoutPause = "go on";
 constexpr absl::string_view kOpenMethod = "digest.open";
 constexpr absl::string_view kPartsMethod = "digest.parts";
 constexpr absl::string_view kItemsMethod = "digest.items";
@@ -79,7 +81,7 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     for (int round = 0; round < kCatchUpRoundsMax && !state_->inventories()->is_caught_up(); ++round) {
       if (replica_->Follow().value_or(0) == 0) break;
     }
-    return EncodeLsn(replica_->PauseFollowing(kStandMax));
+    return EncodeLsn(replica_->PauseFollowing(request.header == kWithoutPause ? absl::ZeroDuration() : kStandMax));
   }
   if (request.method == kOpenMethod) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn at, Open(request.from, request.header));
@@ -189,7 +191,7 @@ absl::Status ReplicaComparison::OpenAll(const std::vector<wal::NodeName>& nodes,
       compared->nodes.push_back(node);
       continue;
     }
-    const auto stands = Ask(node, kPauseMethod, "", {});
+    const auto stands = Ask(node, kPauseMethod, kWithoutPause, {});
     const auto at = stands.ok() ? DecodeLsn(*stands) : stands.status();
     compared->late.push_back({node, at.ok() ? std::optional(*at) : std::nullopt, lsn.status()});
   }

@@ -157,5 +157,18 @@ TEST(FirstDifferenceTest, IsTheSmallestNameThatNotAllHaveAlike) {
   EXPECT_EQ(txn::FirstDifference({List(), all}), "a");
 }
 
+TEST(LateReplicaTest, GoesOnFollowingAfterAComparison) {
+  Replicas nodes(3);
+  ASSERT_OK(nodes.Found());
+  const RepositoryId id = nodes.Create(0, "r");
+  ASSERT_TRUE(nodes.world(0).Set(id, Branch("main"), World::At(1)).committed());
+  nodes.engine().CutOff(Node(2).text());
+  ASSERT_EQ(nodes.replica(0).Compare(nodes.names()).value().late.size(), 1u);
+
+  nodes.engine().Reconnect(Node(2).text());
+
+  EXPECT_EQ(nodes.replica(2).Follow().value(), 1);
+}
+
 }  // namespace
 }  // namespace repotxn::testing
