@@ -316,10 +316,11 @@ absl::Status PushSession::Body(txn::Transaction& txn) {
         guards_.hook_writes().objects == nullptr) {
       REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, objects_.staging));
     }
-    REPOTXN_RETURN_IF_ERROR(guards_.Stage(txn, repository_, &attempt_, [&]() -> absl::Status {
+    const auto stage_refs = [&]() -> absl::Status {
       if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(judge_.StageHead(txn, repository_, attempt_));
       return judge_.Stage(txn, repository_, &attempt_);
-    }));
+    };
+    REPOTXN_RETURN_IF_ERROR(guards_.Stage(txn, repository_, &attempt_, stage_refs));
   }
   if (Narrow(&attempt_)) return absl::OkStatus();
   has_nothing_left_ = true;
