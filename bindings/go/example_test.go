@@ -2,6 +2,7 @@ package repotxn_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -58,7 +59,9 @@ func mount(store *repotxn.Store, checkPassword func(user, password string) error
 		Authorize: func(ctx context.Context, request repotxn.Request) error {
 			return store.View(ctx, func(tx *repotxn.Tx) error {
 				repo, err := tx.Open(request.Path)
-				if err != nil {
+				if errors.Is(err, repotxn.ErrNotFound) {
+					return repotxn.ErrPermissionDenied // A stranger must not learn which paths exist.
+				} else if err != nil {
 					return err
 				}
 				member, err := repo.Keys().Get("member/" + request.Actor)

@@ -136,7 +136,8 @@ TEST_F(RebuildCatalogueTest, NeverPurgesWhatItCannotNameNorItsPool) {
 }
 
 TEST_F(RebuildCatalogueTest, TakesNoPathThatEndsInItsIdForALostOne) {
-  Do([&](auto& txn) { return txn.JoinNetwork(a_).status(); });
+  Do([&](auto& txn) { return txn.CreateRepository(Path("founder"), {}).status(); });
+  Do([&](auto& txn) { return txn.JoinNetwork(*txn.OpenRepository(Path("founder"))).status(); });
   Do([&](auto& txn) { return txn.MoveRepository(b_, Path("by-id/" + b_.ToHex())); });
   CrashAndLoseMeta();
   ASSERT_OK_AND_ASSIGN(const txn::RebuildReport report, Rebuild());
