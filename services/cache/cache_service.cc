@@ -7,6 +7,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/state/file_hold.h"
@@ -268,6 +269,7 @@ absl::StatusOr<PackHold> CacheService::Hold(absl::Span<const RepositoryId> ids,
 absl::StatusOr<int64_t> CacheService::Upload(const CacheControl& control) {
   if (!is_in_use()) return absl::FailedPreconditionError("no bucket is attached");
   return Enter(control.cancellation, [&](const auto& cancel) {
+    const storage::LongCommand patient;
     return keeper_.Upload({cancel, control.progress});
   });
 }
@@ -346,10 +348,13 @@ absl::Status CacheService::BringAllBack(const CacheControl& control) {
   return Enter(control.cancellation, [&](const storage::CancellationToken& cancel) {
     REPOTXN_RETURN_IF_ERROR(CheckAllWouldFit(cancel));
     storage::Progress progress{"downloading repositories"};
+    const int64_t before = downloader_.downloaded_bytes();
     return records_.VisitRepositories([&](const RepositoryId& id) {
       REPOTXN_RETURN_IF_ERROR(storage::WaitLimit{.cancellation = cancel}.Check());
       storage::ReportProgress(control.progress, progress);
       ++progress.done;
+      // Other threads get the answers, so the bytes tell that the bucket has worked.
+      const storage::LongCommand patient(downloader_.downloaded_bytes() > before);
       return BringBack(id, cancel).status();
     });
   });

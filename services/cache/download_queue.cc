@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/base/request_slot.h"
+#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -67,6 +68,7 @@ absl::StatusOr<PackHold> DownloadQueue::Hold(absl::Span<const RepositoryId> ids,
 std::shared_ptr<DownloadQueue::Job> DownloadQueue::Join(const RepositoryId& id) {
   auto job = std::make_shared<Job>();
   job->id = id;
+  job->is_patient = storage::LongCommand::IsPatient();
   // The download goes on if all callers leave.
   table_->Hold({id}, std::nullopt);
   job->hold = Adopt({id});
@@ -103,6 +105,8 @@ void DownloadQueue::Work() {
 }
 
 void DownloadQueue::Run(Job& job) {
+  std::optional<storage::LongCommand> patient;
+  if (job.is_patient) patient.emplace(true);
   // Those that were queued before an outage was noticed must not each wait for their own retries.
   absl::Status status =
       storage::MonotonicNow() - job.begun > kDownloadTrial ? bucket_->outage() : absl::OkStatus();

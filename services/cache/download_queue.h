@@ -42,6 +42,7 @@ class DownloadQueue {
  private:
   struct Job {
     RepositoryId id;
+    bool is_patient = false;  // Whether a long command has asked for it.
     PackHold hold;
     DownloadProgress progress;
     absl::Duration begun = storage::MonotonicNow();

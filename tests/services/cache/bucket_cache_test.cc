@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup.h"
 #include "storage/base/check.h"
+#include "storage/bucket/long_command.h"
 #include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/support/notification.h"
@@ -559,6 +560,27 @@ TEST_F(BucketCacheTest, ARestoredStoreWithTheSameBucketLeavesItsSourceAlone) {
   }
   EXPECT_THAT(BundlesIn(*bucket_), SizeIs(4));
   EXPECT_OK(ReadTaggedBlob(store(), "a", "one"));
+}
+
+TEST_F(BucketCacheTest, AnUploadAndADetachmentWaitOutAnOutageOnceTheBucketHasWorked) {
+  AddTaggedBlob(store(), "b", "three");
+  options_.background_thread = true;
+  options_.bucket.interval = absl::ZeroDuration();
+  Reopen();
+  std::vector<bool> patient;
+  bucket_->SetHook([&](BucketCall, absl::string_view) {
+    patient.push_back(storage::LongCommand::IsPatient());
+    storage::LongCommand::NoteRequest(/*was_answered=*/true);
+    return absl::OkStatus();
+  });
+
+  EXPECT_OK(cache().Upload({}));
+  EXPECT_TRUE(!patient.at(0) && patient.back());
+  for (const char* path : {"a", "b"}) UploadAndEvict(store(), path);
+  patient.clear();
+  EXPECT_OK(cache().Detach({}));
+  EXPECT_TRUE(!patient.at(0) && patient.back());
+  bucket_->SetHook(nullptr);
 }
 
 TEST_F(BucketCacheTest, DetachesForGoodOrNotAtAll) {
