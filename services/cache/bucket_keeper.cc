@@ -7,6 +7,7 @@
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
 #include "storage/bucket/bucket_file.h"
+#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
@@ -71,6 +72,7 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
     std::erase_if(ids, [&all](const RepositoryId& id) { return !all.contains(id); });
   }
   absl::Status of_one;  // Guarded by the mutex.
+  const int64_t bytes_before = uploader_.uploaded_bytes();
   const auto caller = std::this_thread::get_id();
   const absl::Status all_tried = ForEachInParallel(
       ids.size(), root.options().background_thread ? kUploadsAtOnce : 1,
@@ -87,6 +89,9 @@ absl::Status BucketKeeper::UploadDue(bool waits_to_settle, bool is_paced,
           storage::ReportProgress(control.progress, {"uploading repositories",
                                                      static_cast<int64_t>(i), std::ssize(ids)});
         before_upload_(ids[i]);
+        // The background comes back by itself, but a command would end.
+        std::optional<storage::LongCommand> patient;
+        if (!is_paced) patient.emplace(uploader_.uploaded_bytes() > bytes_before);
         absl::Status status = uploader_.Sync(
             attachment, ids[i], due - records_->options().settle_time, control.cancellation);
         if (const storage::MutexLock lock(&mutex_); status.ok()) failed_uploads_.erase(ids[i]);

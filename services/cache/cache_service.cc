@@ -269,7 +269,6 @@ absl::StatusOr<PackHold> CacheService::Hold(absl::Span<const RepositoryId> ids,
 absl::StatusOr<int64_t> CacheService::Upload(const CacheControl& control) {
   if (!is_in_use()) return absl::FailedPreconditionError("no bucket is attached");
   return Enter(control.cancellation, [&](const auto& cancel) {
-    const storage::LongCommand patient;
     return keeper_.Upload({cancel, control.progress});
   });
 }

@@ -567,19 +567,19 @@ TEST_F(BucketCacheTest, AnUploadAndADetachmentWaitOutAnOutageOnceTheBucketHasWor
   options_.background_thread = true;
   options_.bucket.interval = absl::ZeroDuration();
   Reopen();
-  std::vector<bool> patient;
+  std::atomic<int> patient = 0, hasty = 0;
   bucket_->SetHook([&](BucketCall, absl::string_view) {
-    patient.push_back(storage::LongCommand::IsPatient());
+    ++(storage::LongCommand::IsPatient() ? patient : hasty);
     storage::LongCommand::NoteRequest(/*was_answered=*/true);
     return absl::OkStatus();
   });
 
   EXPECT_OK(cache().Upload({}));
-  EXPECT_TRUE(!patient.at(0) && patient.back());
+  EXPECT_TRUE(hasty > 0 && patient > 0);
   for (const char* path : {"a", "b"}) UploadAndEvict(store(), path);
-  patient.clear();
+  patient = hasty = 0;
   EXPECT_OK(cache().Detach({}));
-  EXPECT_TRUE(!patient.at(0) && patient.back());
+  EXPECT_TRUE(hasty > 0 && patient > 0);
   bucket_->SetHook(nullptr);
 }
 
