@@ -5,6 +5,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::cache {
@@ -14,14 +15,18 @@ constexpr absl::Duration kSharingLevelPause = absl::Seconds(30);
 
 }  // namespace
 
-bool Uploader::MayShare() {
+absl::StatusOr<bool> Uploader::MayShare() {
   const StoreRoot& root = records_->root();
   const absl::Duration now = root.clock()->Monotonic();
   if (const storage::MutexLock lock(&mutex_); now < ask_level_at_) return false;
-  if ((root.format_level() >= wal::kSharingFormatLevel ||
-       peers_->AllRead(wal::kSharingFormatLevel)) &&
-      records_->AllowSharers().ok())
-    return true;
+  if (root.format_level() >= wal::kSharingFormatLevel ||
+      peers_->AllRead(wal::kSharingFormatLevel)) {
+    absl::Status allowed = records_->AllowSharers();
+    if (allowed.ok()) return true;
+    // A second copy stays for good. That is the price of not waiting for another node, but an error
+    // of the disk is worth a retry.
+    if (!peers_->is_cluster() || storage::ErrnoOf(allowed) != 0) return allowed;
+  }
   const storage::MutexLock lock(&mutex_);
   ask_level_at_ = now + kSharingLevelPause;
   return false;
@@ -43,7 +48,8 @@ absl::Status Uploader::FindShared(const RepositoryId& id, Upload* upload,
       continue;
     }
     REPOTXN_RETURN_IF_ERROR(fault);
-    if (!MayShare()) break;
+    REPOTXN_ASSIGN_OR_RETURN(const bool may_share, MayShare());
+    if (!may_share) break;
     upload->bundle.object = record->object;
     upload->bundle.stored_at = record->stored_at;
     upload->twin = twin;

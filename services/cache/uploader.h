@@ -49,7 +49,7 @@ class Uploader {
   };
 
   // Raises the format level if every node reads it. Until then each repository gets its own copy.
-  bool MayShare() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<bool> MayShare() ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives `upload` an intact object of a twin, if there is one.
   absl::Status FindShared(const RepositoryId& id, Upload* upload,
                           const storage::CancellationToken& cancel);
