@@ -153,11 +153,13 @@ absl::Status CacheService::TendDisk(bool is_paced, const storage::CancellationTo
                                                                    records_.state().committed_lsn())
                             : hold.status());
   }
+  const absl::Time begun = records_.root().clock()->Now();
   status.Update(evictor_.MakeRoom(0, cancel));
   const bool has_work_left = evictor_.IsOverfull() && table_->CanShrink();
   const storage::MutexLock lock(&mutex_);
-  // A repository that has failed is left alone for some rounds.
-  if (!status.ok() || !has_work_left) eviction_failure_ = status;
+  // A round without a failure proves nothing while the repository that has failed is left alone.
+  if (!status.ok()) eviction_retry_at_ = records_.root().clock()->Now() + kFailedEvictionPause;
+  if (!status.ok() || !has_work_left || begun >= eviction_retry_at_) eviction_failure_ = status;
   return status;
 }
 

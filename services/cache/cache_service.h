@@ -101,6 +101,7 @@ class CacheService final : public BucketCache, public PackGate {
   storage::CondVar call_ended_;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Status eviction_failure_ ABSL_GUARDED_BY(mutex_);
+  absl::Time eviction_retry_at_ ABSL_GUARDED_BY(mutex_);
   absl::Duration finish_detachment_at_ ABSL_GUARDED_BY(mutex_);  // Infinite once it is done.
   storage::Worker disk_worker_, bucket_worker_, grant_worker_;
 };

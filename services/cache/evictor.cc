@@ -16,7 +16,6 @@
 namespace repotxn::txn::cache {
 namespace {
 
-constexpr absl::Duration kFailedEvictionPause = absl::Seconds(5);
 constexpr absl::Duration kRoomPoll = absl::Milliseconds(100);
 // How long a download waits for others to end, before it exceeds the cache size, or gives up.
 constexpr absl::Duration kCacheRoomPatience = absl::Seconds(2);

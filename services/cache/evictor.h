@@ -20,6 +20,9 @@
 
 namespace repotxn::txn::cache {
 
+// How long a repository is left alone after its eviction has failed.
+inline constexpr absl::Duration kFailedEvictionPause = absl::Seconds(5);
+
 class Evictor {
  public:
   struct Hooks {
