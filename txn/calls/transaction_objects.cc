@@ -222,6 +222,8 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     REPOTXN_PROBE("txn.packs_copied");
     packed = {copied->name, copied->objects};
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
+    // The commit may prove the pack's links, for which it reads the shallow commits from that directory.
+    if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     packing.searches_deltas =
