@@ -29,15 +29,16 @@ bool IsLibraryReady() {
 
 }  // namespace
 
+absl::StatusOr<ObjectId> HashKnownObject(ObjectFormat format, ObjectType type, absl::string_view content) {
+  Checksum hash(format);
+  hash.Add(absl::StrCat(ObjectTypeName(type), " ", content.size(), absl::string_view("\0", 1)));
+  hash.Add(content);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, hash.Digest());
+  return ObjectId::FromBytes(digest);
+}
+
 absl::StatusOr<ObjectId> HashObject(ObjectFormat format, ObjectType type, absl::string_view content) {
-  if (format == ObjectFormat::kSha256) {
-    Checksum hash(format);
-    hash.Add(absl::StrCat(ObjectTypeName(type), " ", content.size()));
-    hash.Add(absl::string_view("\0", 1));
-    hash.Add(content);
-    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, hash.Digest());
-    return ObjectId::FromBytes(digest);
-  }
+  if (format == ObjectFormat::kSha256) return HashKnownObject(format, type, content);
   if (!IsLibraryReady()) return absl::ResourceExhaustedError("out of memory while hashing");
   git_oid oid;
   if (git_odb_hash(&oid, content.data(), content.size(), TypeOf(type)) != 0) {

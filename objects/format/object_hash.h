@@ -16,6 +16,8 @@ namespace repotxn::objects {
 
 // Errors: kInvalidArgument forged content; kResourceExhausted no memory.
 absl::StatusOr<ObjectId> HashObject(ObjectFormat format, ObjectType type, absl::string_view content);
+// Several times faster, because it detects no collision attack. Only to find or verify an object that was checked when it arrived.
+absl::StatusOr<ObjectId> HashKnownObject(ObjectFormat format, ObjectType type, absl::string_view content);
 
 }  // namespace repotxn::objects
 

@@ -7,6 +7,7 @@
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
+#include "objects/format/object_hash.h"
 #include "objects/read/alternates.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
@@ -126,7 +127,7 @@ absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
       return absl::OkStatus();
     }
     auto read =
-        found.pack != nullptr ? found.pack->Info(found.offset) : LooseObjectInfo(*fs_, found.file);
+        found.pack != nullptr ? found.pack->InfoThrough(&Cache(), found.offset) : LooseObjectInfo(*fs_, found.file);
     if (read.ok()) info = *read;
     return read.status();
   }));
@@ -159,17 +160,45 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int l
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, stream, &object](const Found& found) {
-    if (found.pending != nullptr) {
-      if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
-      object = *found.pending;
-      return absl::OkStatus();
-    }
-    auto read = found.pack != nullptr ? found.pack->ReadWithStream(found.offset, bytes_max, stream)
-                                      : ReadLooseObject(*fs_, found.file, bytes_max);
+    auto read = ReadFound(found, nullptr, bytes_max, stream);
     if (read.ok()) object = *std::move(read);
     return read.status();
   }));
   return object;
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max,
+                                                      std::string* stream) {
+  if (found.pack != nullptr) return found.pack->ReadThrough(cache, found.offset, bytes_max, stream);
+  if (found.pending == nullptr) return ReadLooseObject(*fs_, found.file, bytes_max);
+  if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
+  return *found.pending;
+}
+
+absl::StatusOr<CachedObject> ObjectLookup::ReadCached(const ObjectId& oid, int64_t bytes_max, bool looks_again) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  if (oid == EmptyTree(options_.format)) return CachedObject{ObjectType::kTree, ShareBytes("")};
+  std::optional<CachedObject> object;
+  const auto visit = [&](const Found& found) -> absl::Status {
+    object = found.pack != nullptr ? FindCached(oid) : std::nullopt;
+    if (object && std::ssize(*object->content) <= bytes_max) return absl::OkStatus();
+    std::string stream;
+    REPOTXN_ASSIGN_OR_RETURN(ObjectContent read, ReadFound(found, &Cache(), bytes_max, &stream));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId hashed, HashKnownObject(options_.format, read.type, read.content));
+    if (hashed != oid) return Damaged("object does not match its id", found.file.text(), found.offset);
+    object = {read.type, ShareBytes(std::move(read.content)), stream.empty() ? nullptr : ShareBytes(std::move(stream))};
+    KeepCached(oid, *object);
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_again ? kLooksMax : 1, visit));
+  return *std::move(object);
+}
+
+std::optional<CachedObject> ObjectLookup::FindCached(const ObjectId& oid) { return Cache().Find({Innermost().cache_scope_, oid}); }
+
+void ObjectLookup::KeepCached(const ObjectId& oid, CachedObject object) {
+  REPOTXN_DCHECK(object.content != nullptr);
+  Cache().Keep({Innermost().cache_scope_, oid}, std::move(object));
 }
 
 absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> ObjectLookup::Locate(const ObjectId& oid) {

@@ -36,6 +36,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,6 +47,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "objects/object_type.h"
+#include "objects/read/object_cache.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/open_packs.h"
 #include "storage/base/store_path.h"
@@ -137,6 +139,14 @@ class ObjectLookup {
   // kFailedPrecondition when `oid` is no commit.
   absl::StatusOr<std::vector<ObjectId>> CommitParents(const ObjectId& oid);
 
+  // As ReadWithStream(), but the content is known to have that id, and may come from the cache once a pack is found to list the
+  // object. So it does not show that the file is sound. Without `looks_again`, a miss is believed as by ReadListed().
+  absl::StatusOr<CachedObject> ReadCached(const ObjectId& oid, int64_t bytes_max, bool looks_again);
+  // What the cache has for `oid`. The repository may lack that object.
+  std::optional<CachedObject> FindCached(const ObjectId& oid);
+  // `object` must come from ReadCached(), or HashObject() must have given it that id.
+  void KeepCached(const ObjectId& oid, CachedObject object);
+
   // The pack `name` ("pack-…", no suffix) was linked into the object directory given to Open().
   void NotePackAdded(absl::string_view name);
   // It was unlinked there.
@@ -183,6 +193,10 @@ class ObjectLookup {
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none after that many looks.
   absl::Status Visit(const ObjectId& oid, int looks_max, const Visitor& visit);
   absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max, std::string* stream = nullptr);
+  absl::StatusOr<ObjectContent> ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max, std::string* stream);
+  // The lookup behind all quarantines, whose cache outlives a transaction.
+  ObjectLookup& Innermost() { return live_ != nullptr ? live_->Innermost() : *this; }
+  ObjectCache& Cache() { return Innermost().open_packs_->cache(); }
   static bool AreAlike(const DirectoryList& a, const DirectoryList& b);
   // `*is_in_condemned` becomes true when a condemned pack has the object.
   absl::Status VisitDirectory(const Directory& directory, const ObjectId& oid,
@@ -203,6 +217,7 @@ class ObjectLookup {
   const storage::StorePath objects_;
   const Options options_;
   const std::shared_ptr<OpenPacks> open_packs_;
+  const uint64_t cache_scope_ = ObjectCache::NewScope();
   std::shared_ptr<ObjectLookup> live_;  // behind a quarantine, or null
   std::shared_ptr<const PendingObjects> pending_;
   std::shared_ptr<const Pack> held_pack_;

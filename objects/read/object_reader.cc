@@ -24,6 +24,9 @@ constexpr size_t kLoosePrefixBytes = 4096;
 // Two varints.
 constexpr int64_t kDeltaPrefixBytes = 20;
 
+// Keeping every link would let one read push all else out of the cache.
+bool IsCachedDepth(int depth) { return depth > 0 && depth % 16 == 0; }
+
 absl::Status BadLoose() { return absl::DataLossError("loose object is damaged"); }
 
 struct LooseHeader {
@@ -99,28 +102,38 @@ absl::StatusOr<int64_t> Pack::BaseOffset(const Link& link) const {
   return *base;
 }
 
-absl::StatusOr<std::vector<Pack::Link>> Pack::Chain(int64_t offset) const {
-  std::vector<Link> chain;
-  for (int64_t at = offset;;) {
-    if (chain.size() >= static_cast<size_t>(kDeltaDepthMax)) {
-      return Damaged("delta chain is too deep or cyclic", file_->name(), offset);
-    }
+absl::StatusOr<Pack::Chain> Pack::ChainOf(int64_t offset, ObjectCache* cache, bool needs_content) const {
+  std::vector<Link> links;
+  for (int64_t at = offset; std::ssize(links) < kDeltaDepthMax;) {
     REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader header, file_->ReadHeader(at));
-    chain.push_back({at, header});
-    if (!header.IsDelta()) return chain;
-    REPOTXN_ASSIGN_OR_RETURN(at, BaseOffset(chain.back()));
+    links.push_back({at, header});
+    if (!header.IsDelta()) return Chain{std::move(links), static_cast<ObjectType>(header.kind), 0, nullptr};
+    REPOTXN_ASSIGN_OR_RETURN(at, BaseOffset(links.back()));
+    if (cache == nullptr) continue;
+    const std::optional<CachedObject> base = cache->Find({cache_scope_, at});
+    if (!base || (needs_content && base->content == nullptr)) continue;
+    if (base->depth + std::ssize(links) >= kDeltaDepthMax) break;
+    return Chain{std::move(links), base->type, base->depth + 1, base->content};
   }
+  return Damaged("delta chain is too deep or cyclic", file_->name(), offset);
 }
 
-absl::StatusOr<ObjectInfo> Pack::Info(int64_t offset) const {
+absl::StatusOr<ObjectInfo> Pack::Info(int64_t offset) const { return InfoThrough(nullptr, offset); }
+
+absl::StatusOr<ObjectInfo> Pack::InfoThrough(ObjectCache* cache, int64_t offset) const {
   // Most commits and tags are stored whole and need no chain.
   REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader wanted, file_->ReadHeader(offset));
   if (!wanted.IsDelta()) return ObjectInfo{static_cast<ObjectType>(wanted.kind), wanted.size};
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Link> chain, Chain(offset));
+  REPOTXN_ASSIGN_OR_RETURN(const Chain chain, ChainOf(offset, cache, false));
+  int depth = chain.last_depth;
+  // The first link was not looked for, and may be in the cache with its content.
+  for (auto link = chain.links.rbegin(); cache != nullptr && link->offset != offset; ++link, ++depth) {
+    if (IsCachedDepth(depth)) cache->Keep({cache_scope_, link->offset}, {.type = chain.type, .depth = depth});
+  }
   REPOTXN_ASSIGN_OR_RETURN(const std::string prefix, file_->Inflate(offset, wanted, kDeltaPrefixBytes));
   const auto size = DeltaResultSize(prefix);
   if (!size.ok()) return Damaged(size.status().message(), file_->name(), offset);
-  return ObjectInfo{static_cast<ObjectType>(chain.back().header.kind), *size};
+  return ObjectInfo{chain.type, *size};
 }
 
 absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) const {
@@ -128,18 +141,22 @@ absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) cons
 }
 
 absl::StatusOr<ObjectContent> Pack::ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const {
+  return ReadThrough(nullptr, offset, bytes_max, stream);
+}
+
+absl::StatusOr<ObjectContent> Pack::ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const {
   if (stream != nullptr) stream->clear();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Link> chain, Chain(offset));
-  for (const Link& link : chain) {
+  REPOTXN_ASSIGN_OR_RETURN(const Chain chain, ChainOf(offset, cache, true));
+  if (chain.links.front().header.IsDelta()) stream = nullptr;
+  for (const Link& link : chain.links) {
     if (link.header.size > bytes_max) {
       return absl::OutOfRangeError("object exceeds the size limit");
     }
   }
-  ObjectContent object;
-  object.type = static_cast<ObjectType>(chain.back().header.kind);
-  for (auto link = chain.rbegin(); link != chain.rend(); ++link) {
-    REPOTXN_ASSIGN_OR_RETURN(std::string piece,
-                             file_->InflateAll(link->offset, link->header, chain.size() == 1 ? stream : nullptr));
+  ObjectContent object{chain.type, chain.base != nullptr ? *chain.base : ""};
+  int depth = chain.last_depth;
+  for (auto link = chain.links.rbegin(); link != chain.links.rend(); ++link, ++depth) {
+    REPOTXN_ASSIGN_OR_RETURN(std::string piece, file_->InflateAll(link->offset, link->header, stream));
     if (!link->header.IsDelta()) {
       object.content = std::move(piece);
       continue;
@@ -150,6 +167,9 @@ absl::StatusOr<ObjectContent> Pack::ReadWithStream(int64_t offset, int64_t bytes
     }
     if (!result.ok()) return result.status();
     object.content = *std::move(result);
+    if (cache != nullptr && IsCachedDepth(depth)) {
+      cache->Keep({cache_scope_, link->offset}, {.type = chain.type, .content = ShareBytes(object.content), .depth = depth});
+    }
   }
   return object;
 }

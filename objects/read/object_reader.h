@@ -26,6 +26,7 @@
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
 #include "objects/object_type.h"
+#include "objects/read/object_cache.h"
 #include "storage/file_system.h"
 
 namespace repotxn::objects {
@@ -61,6 +62,10 @@ class Pack {
   absl::StatusOr<ObjectContent> Read(int64_t offset, int64_t bytes_max = kContentBytesMax) const;
   // As Read(). Unless `stream` is null, it gets the object's zlib stream as stored, or nothing for a delta or a large object.
   absl::StatusOr<ObjectContent> ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const;
+  // As Info() and ReadWithStream(). They leave some links of a long chain in `cache`, unless it is null, and stop at those that
+  // they find there. Asking for every object of a chain then takes linear time.
+  absl::StatusOr<ObjectInfo> InfoThrough(ObjectCache* cache, int64_t offset) const;
+  absl::StatusOr<ObjectContent> ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const;
 
  private:
   // One entry of a delta chain, from the object wanted to the one stored whole.
@@ -68,13 +73,20 @@ class Pack {
     int64_t offset;
     PackEntryHeader header;
   };
+  struct Chain {
+    std::vector<Link> links;  // never empty
+    ObjectType type = ObjectType::kBlob;
+    int last_depth = 0;  // of the last link; above 0 if its base was found in the cache
+    SharedBytes base;    // the content of that base
+  };
   Pack(std::unique_ptr<PackIndex> index, std::unique_ptr<PackFile> file, storage::NameStamp names);
-  absl::StatusOr<std::vector<Link>> Chain(int64_t offset) const;
+  absl::StatusOr<Chain> ChainOf(int64_t offset, ObjectCache* cache, bool needs_content) const;
   absl::StatusOr<int64_t> BaseOffset(const Link& link) const;
 
   const std::unique_ptr<PackIndex> index_;
   const std::unique_ptr<PackFile> file_;
   const storage::NameStamp names_;
+  const uint64_t cache_scope_ = ObjectCache::NewScope();
 };
 
 // Path of a loose object relative to its object directory: "ab/cdef…".

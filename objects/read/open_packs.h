@@ -18,6 +18,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "objects/read/object_cache.h"
 #include "objects/read/object_reader.h"
 #include "storage/base/store_path.h"
 #include "storage/base/sync.h"
@@ -30,11 +31,12 @@ class OpenPacks {
     // A pack takes one descriptor, two when its index is not held in memory. At least 1.
     int64_t packs = 64;
     int64_t index_bytes = int64_t{256} << 20;
+    int64_t cached_object_bytes = int64_t{32} << 20;
   };
   // What a store may keep: half of the descriptors that the process may have.
   static Limits LimitsOfProcess();
 
-  explicit OpenPacks(Limits limits) : limits_(limits) {}
+  explicit OpenPacks(Limits limits) : limits_(limits), cache_(limits.cached_object_bytes) {}
   OpenPacks(const OpenPacks&) = delete;
   OpenPacks& operator=(const OpenPacks&) = delete;
 
@@ -47,6 +49,8 @@ class OpenPacks {
   void DropBelow(const storage::StorePath& directory) ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t size() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The inflated objects of the same repositories.
+  ObjectCache& cache() { return cache_; }
 
  private:
   struct Kept {
@@ -58,6 +62,7 @@ class OpenPacks {
   void TakeOut(UseOrder::iterator kept, UseOrder* out) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Limits limits_;
+  ObjectCache cache_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   UseOrder packs_ ABSL_GUARDED_BY(mutex_);  // the one used last in front
   absl::flat_hash_map<storage::StorePath, UseOrder::iterator> places_ ABSL_GUARDED_BY(mutex_);

@@ -85,12 +85,12 @@ bool PackConnectivity::AddCommit(const ObjectId& oid, absl::string_view content)
 
 void PackConnectivity::AddStoredBase(const ObjectId& oid, ObjectType type,
                                      absl::string_view content) {
-  if (type == ObjectType::kTree) KeepDirectories(oid, content);
+  if (type == ObjectType::kTree) KeepDirectories(oid, DirectoryEntriesOf(content, format_));
 }
 
-void PackConnectivity::KeepDirectories(const ObjectId& oid, absl::string_view tree) {
+void PackConnectivity::KeepDirectories(const ObjectId& oid, std::string entries) {
   if (directory_bytes_ > kDirectoryBytesMax) return;
-  directory_bytes_ += std::ssize(directories_[oid] = DirectoryEntriesOf(tree, format_));
+  directory_bytes_ += std::ssize(directories_[oid] = std::move(entries));
 }
 
 bool PackConnectivity::FitsDepthLimit(PackedType packed_type, const ObjectId& stored_parent) const {
@@ -98,10 +98,11 @@ bool PackConnectivity::FitsDepthLimit(PackedType packed_type, const ObjectId& st
   const auto read = [this](const ObjectId& oid) -> absl::StatusOr<std::string> {
     if (const auto kept = directories_.find(oid); kept != directories_.end()) return kept->second;
     const auto stored = stored_trees_.find(oid);
-    if (stored != stored_trees_.end() && !stored->second.empty()) return stored->second;
+    if (stored != stored_trees_.end() && stored->second != nullptr) return *stored->second;
     if (known_ == nullptr) return "";
-    REPOTXN_ASSIGN_OR_RETURN(ObjectContent object, known_->ReadAtMost(oid, kDirectoryBytesMax));
-    return std::move(object.content);
+    REPOTXN_ASSIGN_OR_RETURN(const CachedObject object,
+                             known_->ReadCached(oid, kDirectoryBytesMax, /*looks_again=*/true));
+    return *object.content;
   };
   // A topic branch has little in common with the branch that merges it, so each commit is compared
   // with the stored one that it descends from. Git sends parents after their children.
@@ -126,15 +127,17 @@ bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
 bool PackConnectivity::AddTree(const ObjectId& oid, absl::string_view tree,
                                absl::string_view reference) {
   new_trees_.push_back(oid);
-  KeepDirectories(oid, tree);
+  std::string directories;
   ReferenceCursor unchanged(reference, format_);
   for (RawTreeEntry entry; !tree.empty(); tree.remove_prefix(entry.bytes.size())) {
     if (!ParseRawTreeEntry(tree, format_, &entry) || entry.name.empty()) return false;
+    if (entry.is_tree()) directories.append(entry.bytes.data(), entry.bytes.size());
     if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
     NotePlace(oid, entry);
     if (!AddLink(TargetOf(entry), entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob))
       return false;
   }
+  KeepDirectories(oid, std::move(directories));
   // Git stops checking a tree one entry before a malformed one, so such a reference proves nothing.
   return unchanged.Finish();
 }
@@ -153,9 +156,9 @@ ObjectId PackConnectivity::StoredParent(PackedType packed_type) const {
 
 ObjectId PackConnectivity::StoredRoot(const ObjectId& parent) const {
   if (parent.empty()) return {};
-  const auto commit = known_->ReadListed(parent);
-  if (!commit.ok() || commit->type != ObjectType::kCommit) return {};
-  const auto links = ParseTypedLinks(commit->type, commit->content, format_);
+  const SharedBytes commit = ReadStored(parent, ObjectType::kCommit);
+  if (commit == nullptr) return {};
+  const auto links = ParseTypedLinks(ObjectType::kCommit, *commit, format_);
   return links.ok() ? links->front().oid : ObjectId();
 }
 
@@ -177,12 +180,16 @@ absl::string_view PackConnectivity::ReferenceFor(ObjectId oid, const ObjectId& r
 absl::string_view PackConnectivity::StoredTree(const ObjectId& oid) {
   if (oid.empty() || reference_bytes_ > kReferenceBytesMax) return {};
   const auto [tree, is_new] = stored_trees_.try_emplace(oid);
-  if (is_new) {
-    auto object = known_->ReadListed(oid);
-    if (object.ok() && object->type == ObjectType::kTree) tree->second = std::move(object->content);
-  }
-  reference_bytes_ += std::ssize(tree->second);
-  return tree->second;
+  if (is_new) tree->second = ReadStored(oid, ObjectType::kTree);
+  if (tree->second == nullptr) return {};
+  reference_bytes_ += std::ssize(*tree->second);
+  return *tree->second;
+}
+
+SharedBytes PackConnectivity::ReadStored(const ObjectId& oid, ObjectType type) const {
+  if (known_ == nullptr) return nullptr;
+  const auto object = known_->ReadCached(oid, kContentBytesMax, /*looks_again=*/false);
+  return object.ok() && object->type == type ? object->content : nullptr;
 }
 
 bool PackConnectivity::Finish(PackedType packed_type) {

@@ -16,7 +16,6 @@
 #define REPOTXN_OBJECTS_PACK_CONNECTIVITY_H_
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -69,7 +68,7 @@ class PackConnectivity {
   bool AddCommit(const ObjectId& oid, absl::string_view content);
   bool AddTree(const ObjectId& oid, absl::string_view tree, absl::string_view reference);
   void NotePlace(const ObjectId& parent, const RawTreeEntry& entry);
-  void KeepDirectories(const ObjectId& oid, absl::string_view tree);
+  void KeepDirectories(const ObjectId& oid, std::string entries);
   bool FitsDepthLimit(PackedType packed_type, const ObjectId& stored_parent) const;
   // The first parent commit that is not in the pack, and its tree; empty if there is none.
   ObjectId StoredParent(PackedType packed_type) const;
@@ -77,6 +76,8 @@ class PackConnectivity {
   // The tree below `root` at the path of the new tree `oid`; empty if there is none.
   absl::string_view ReferenceFor(ObjectId oid, const ObjectId& root);
   absl::string_view StoredTree(const ObjectId& oid);
+  // Null unless the repository has a small object of that type.
+  SharedBytes ReadStored(const ObjectId& oid, ObjectType type) const;
 
   const ObjectFormat format_;
   ObjectLookup* const known_;
@@ -85,7 +86,7 @@ class PackConnectivity {
   std::vector<ObjectId> parent_commits_;
   absl::flat_hash_map<ObjectId, Place> places_;
   std::vector<std::pair<ObjectId, absl::string_view>> deferred_trees_;
-  std::map<ObjectId, std::string> stored_trees_;
+  absl::flat_hash_map<ObjectId, SharedBytes> stored_trees_;
   int64_t reference_bytes_ = 0;  // Of stored trees, counted at each use.
 
   // For the depth check, which runs after the contents of deltas are freed.

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/strings/str_cat.h"
 #include "objects/format/checksum.h"
 #include "objects/format/object_hash.h"
 #include "objects/format/pack_file.h"
@@ -24,27 +23,21 @@ namespace {
 constexpr int64_t kWorkPerContentByte = 16;
 // Git refuses a shorter delta.
 constexpr int64_t kDeltaBytesMin = 4;
+// Room for what zlib adds to content that it cannot compress.
+constexpr size_t kStreamOverheadBytes = 512;
 
 struct Entry {
   int64_t offset = 0;
   uint32_t crc = 0;  // of the packed bytes
   PackEntryHeader header;
   // Inflated. Of a delta: the delta, then its result while other deltas need it.
-  std::string content;
+  SharedBytes content;
+  absl::string_view stream;    // of an object that was sent whole
   std::vector<size_t> deltas;  // entries that wait for this one
   int depth = 0;               // deltas to the whole object behind it
   ObjectType type = ObjectType::kBlob;
   ObjectId oid;  // empty until it is resolved
 };
-
-// A stored object was checked for collision attacks when it arrived, so the faster plain hash is enough to detect damage.
-bool StoredObjectHasId(const ObjectContent& object, const ObjectId& oid) {
-  Checksum hash(oid.format());
-  hash.Add(absl::StrCat(ObjectTypeName(object.type), " ", object.content.size(), absl::string_view("\0", 1)));
-  hash.Add(object.content);
-  const auto digest = hash.Digest();
-  return digest.ok() && *digest == oid.bytes();
-}
 
 // One pack on its way. Each step answers whether the pack is still one that is taken here.
 class SmallPack {
@@ -65,9 +58,9 @@ class SmallPack {
   size_t EntriesEnd() const { return pack_.size() - ObjectIdBytes(format_); }
   bool Spend(int64_t bytes) { return (work_left_ -= bytes) >= 0; }
   bool Take(int64_t bytes) { return (content_left_ -= bytes) >= 0 && Spend(bytes); }
-  void Release(std::string* content) {
-    content_left_ += std::ssize(*content);
-    std::string().swap(*content);
+  void Release(SharedBytes* content) {
+    content_left_ += std::ssize(**content);
+    content->reset();
   }
 
   bool HasSoundFrame();
@@ -78,8 +71,7 @@ class SmallPack {
   bool ResolveWhole();
   // Resolves the other deltas with bases from the repository.
   bool ResolveThin();
-  // `stream` is the compressed content, or empty.
-  bool AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream);
+  bool AppendBase(const ObjectId& oid, CachedObject object);
   // Resolves every delta that builds on the resolved entry `root`, directly or not.
   bool ResolveDeltasOf(size_t root);
   bool ResolveDelta(const Entry& base, size_t index);
@@ -98,6 +90,7 @@ class SmallPack {
   PackConnectivity connectivity_;
   std::deque<Entry> entries_;  // in the order of offsets; `sent_` of them, then bases
   size_t sent_ = 0;
+  bool was_cached_ = false;  // the entry that was identified last
   absl::flat_hash_map<ObjectId, size_t> by_id_;
   absl::flat_hash_map<ObjectId, std::vector<size_t>> waiting_for_id_;
   std::string completed_;  // the pack with the bases so far, without its checksum; empty before the first
@@ -128,8 +121,12 @@ bool SmallPack::ReadEntries() {
     const size_t size = static_cast<size_t>(entry.header.size);
     ZlibStream stream;
     size_t used = 0;
-    if (!stream.Feed(rest.substr(header_bytes), size, &entry.content, &used).ok()) return false;
-    if (!stream.is_finished() || entry.content.size() != size) return false;
+    std::string content;
+    if (!stream.Feed(rest.substr(header_bytes), size, &content, &used).ok()) return false;
+    if (!stream.is_finished() || content.size() != size) return false;
+    entry.content = ShareBytes(std::move(content));
+    // A padded stream must not be copied into later packs.
+    if (!entry.header.IsDelta() && used <= size + kStreamOverheadBytes) entry.stream = rest.substr(header_bytes, used);
     entry.crc = PackedCrc(rest.substr(0, header_bytes + used));
     at += header_bytes + used;
     entries_.push_back(std::move(entry));
@@ -158,7 +155,7 @@ bool SmallPack::ResolveWhole() {
     Entry& entry = entries_[i];
     if (entry.header.IsDelta()) continue;
     entry.type = static_cast<ObjectType>(entry.header.kind);
-    if (!Identify(i) || !connectivity_.AddWhole(entry.oid, entry.type, entry.content) || !ResolveDeltasOf(i)) return false;
+    if (!Identify(i) || !connectivity_.AddWhole(entry.oid, entry.type, *entry.content) || !ResolveDeltasOf(i)) return false;
   }
   return true;
 }
@@ -168,28 +165,33 @@ bool SmallPack::ResolveThin() {
     const Entry& delta = entries_[i];
     if (!delta.oid.empty() || delta.header.kind != PackEntryKind::kIdDelta) continue;
     if (waiting_for_id_.at(delta.header.base).front() != i) continue;  // looked for already
-    std::string stream;
-    auto object = known_->ReadWithStream(delta.header.base, content_left_, &stream);
+    auto object = known_->ReadCached(delta.header.base, content_left_, /*looks_again=*/true);
     // A later delta may yet produce it.
     if (absl::IsNotFound(object.status())) continue;
-    if (!object.ok() || !AppendBase(delta.header.base, *std::move(object), stream)) return false;
+    if (!object.ok() || !AppendBase(delta.header.base, *std::move(object))) return false;
     if (!ResolveDeltasOf(entries_.size() - 1)) return false;
     Release(&entries_.back().content);
   }
   return by_id_.size() == entries_.size();
 }
 
-bool SmallPack::AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream) {
-  if (!Take(std::ssize(object.content)) || !StoredObjectHasId(object, oid)) return false;
-  connectivity_.AddStoredBase(oid, object.type, object.content);
+bool SmallPack::AppendBase(const ObjectId& oid, CachedObject object) {
+  if (!Take(std::ssize(*object.content))) return false;
+  connectivity_.AddStoredBase(oid, object.type, *object.content);
   if (completed_.empty()) completed_.assign(pack_.data(), EntriesEnd());
   Entry& base = entries_.emplace_back();
   base.offset = std::ssize(completed_);
   base.type = object.type;
-  base.content = std::move(object.content);
-  AppendPackEntryHeader(static_cast<PackEntryKind>(base.type), base.content.size(), &completed_);
-  completed_.append(stream.data(), stream.size());
-  if (stream.empty() && !AppendDeflated(base.content, &completed_)) return false;
+  base.content = object.content;
+  AppendPackEntryHeader(static_cast<PackEntryKind>(base.type), base.content->size(), &completed_);
+  if (object.stream != nullptr) {
+    completed_.append(*object.stream);
+  } else {
+    const size_t start = completed_.size();
+    if (!AppendDeflated(*base.content, &completed_)) return false;
+    object.stream = ShareBytes(completed_.substr(start));
+    known_->KeepCached(oid, std::move(object));
+  }
   base.crc = PackedCrc(absl::string_view(completed_).substr(static_cast<size_t>(base.offset)));
   return Take(std::ssize(completed_) - base.offset) && Register(entries_.size() - 1, oid);
 }
@@ -222,21 +224,36 @@ bool SmallPack::ResolveDelta(const Entry& base, size_t index) {
   entry.depth = base.depth + 1;
   if (entry.depth >= kDeltaDepthMax) return false;
   // A tree is compared with all of its base, however small it is itself.
-  if (base.type == ObjectType::kTree && !Spend(std::ssize(base.content))) return false;
-  auto result = ApplyDelta(base.content, entry.content, content_left_);
+  if (base.type == ObjectType::kTree && !Spend(std::ssize(*base.content))) return false;
+  auto result = ApplyDelta(*base.content, *entry.content, content_left_);
   if (!result.ok() || !Take(std::ssize(*result))) return false;
   Release(&entry.content);
-  entry.content = *std::move(result);
-  return Identify(index) && connectivity_.AddDelta(entry.oid, entry.type, entry.content, base.content);
+  entry.content = ShareBytes(*std::move(result));
+  return Identify(index) && connectivity_.AddDelta(entry.oid, entry.type, *entry.content, *base.content);
 }
 
 bool SmallPack::Identify(size_t index) {
   const Entry& entry = entries_[index];
-  const auto oid = HashObject(format_, entry.type, entry.content);
+  const auto is_same = [&](const CachedObject& other) { return other.type == entry.type && *other.content == *entry.content; };
+  const auto is_cached = [&](const ObjectId& oid) {
+    const std::optional<CachedObject> cached = known_->FindCached(oid);
+    return cached && is_same(*cached);
+  };
+  // The very same bytes need no second check for collisions. Objects that are sent again come in runs, and outside of one the
+  // additional hash would be wasted.
+  if (was_cached_) {
+    const auto oid = HashKnownObject(format_, entry.type, *entry.content);
+    if (oid.ok() && is_cached(*oid)) return Register(index, *oid);
+  }
+  const auto oid = HashObject(format_, entry.type, *entry.content);
   if (!oid.ok() || !Register(index, *oid)) return false;
   if (known_ == nullptr) return true;
-  const auto there = known_->ReadListed(*oid);
-  return absl::IsNotFound(there.status()) || (there.ok() && there->type == entry.type && there->content == entry.content);
+  was_cached_ = is_cached(*oid);
+  if (was_cached_) return true;
+  const auto there = known_->ReadCached(*oid, kContentBytesMax, /*looks_again=*/false);
+  if (!absl::IsNotFound(there.status())) return there.ok() && is_same(*there);
+  known_->KeepCached(*oid, {entry.type, entry.content, entry.stream.empty() ? nullptr : ShareBytes(std::string(entry.stream))});
+  return true;
 }
 
 bool SmallPack::Register(size_t index, const ObjectId& oid) {

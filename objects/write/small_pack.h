@@ -17,6 +17,7 @@
 // as it is. The others are compressed at the fastest level, because merging packs drops most of them.
 //
 // Cost: every object is inflated and hashed once. The result of a delta is freed after the last delta that builds on it.
+// Objects and bases stay in the cache of `known` for the next pack (objects/read/object_cache.h).
 //
 // Thread-safe (no state).
 #ifndef REPOTXN_OBJECTS_SMALL_PACK_H_

@@ -1,0 +1,128 @@
+// The cache spares reads, stays within its bound, and never decides what a repository has.
+#include "objects/read/object_cache.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "objects/write/small_pack.h"
+#include "tests/objects/pack_builder.h"
+#include "tests/support/fault_file_system.h"
+#include "tests/support/memory_file_system.h"
+#include "tests/support/status_matchers.h"
+
+namespace repotxn::objects {
+namespace {
+
+using repotxn::testing::PackBuilder;
+
+class ObjectCacheTest : public ::testing::Test {
+ protected:
+  static constexpr ObjectFormat kSha1 = ObjectFormat::kSha1;
+
+  std::shared_ptr<ObjectLookup> Open(const std::string& name) {
+    const auto objects = storage::StorePath::Literal(name + "/objects");
+    EXPECT_TRUE(storage::MakeDirectories(fs_, objects / "pack").ok());
+    return *ObjectLookup::Open(
+        &fs_, objects,
+        {.open_packs = packs_, .is_condemned = [this](const auto&) { return is_condemned_; }});
+  }
+  void Link(ObjectLookup& lookup, const std::string& pack, const std::string& index) {
+    EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.pack", pack).ok());
+    EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.idx", index).ok());
+    lookup.NotePackAdded("pack-1");
+  }
+  static ObjectId IdOf(const std::string& blob) {
+    return repotxn::testing::OidOf(ObjectType::kBlob, blob, kSha1);
+  }
+  static std::string Version(int number) { return "v" + std::to_string(1000 + number); }
+  // Each version is a delta of the one before it, except the version 0.
+  static PackBuilder Versions(int first, int last) {
+    PackBuilder pack(kSha1);
+    if (first == 0) pack.Add(ObjectType::kBlob, Version(first++));
+    for (int i = first; i <= last; ++i)
+      pack.AddIdDelta(IdOf(Version(i)), IdOf(Version(i - 1)),
+                      repotxn::testing::SmallDelta(5, 0, 1, Version(i).substr(1)));
+    return pack;
+  }
+  static bool Takes(ObjectLookup& lookup, const PackBuilder& pack) {
+    return IndexSmallPack(pack.Pack(), kSha1, &lookup, {}).has_value();
+  }
+
+  repotxn::testing::MemoryFileSystem memory_;
+  repotxn::testing::FaultFileSystem fs_{&memory_};
+  std::shared_ptr<OpenPacks> packs_ = std::make_shared<OpenPacks>(OpenPacks::Limits());
+  bool is_condemned_ = false;
+};
+
+TEST_F(ObjectCacheTest, DropsTheLeastRecentlyUsed) {
+  ObjectCache cache(205'000);
+  for (int64_t i = 0; i < 100; ++i) {
+    for (int twice = 0; twice < 2; ++twice)
+      cache.Keep({0, i}, {.content = ShareBytes(std::string(10'000, 'x'))});
+    EXPECT_TRUE(cache.Find({0, int64_t{0}}));
+  }
+  cache.Keep({0, int64_t{1}}, {.content = ShareBytes(std::string(20'000, 'x'))});
+  for (int64_t i = 1; i < 100; ++i) EXPECT_EQ(cache.Find({0, i}).has_value(), i >= 82) << i;
+}
+
+TEST_F(ObjectCacheTest, MakesNoObjectPresent) {
+  const auto lookup = Open("a");
+  PackBuilder tree(kSha1);
+  tree.Add(ObjectType::kTree, std::string("100644 f\0", 9) + std::string(IdOf(Version(1)).bytes()));
+  const auto expect = [&](ObjectLookup& in, bool is_present) {
+    EXPECT_EQ(Takes(in, Versions(2, 2)), is_present);
+    EXPECT_EQ(Takes(in, tree), is_present);
+  };
+  ASSERT_TRUE(Takes(*lookup, Versions(0, 1)));
+  expect(*lookup, false);
+  Link(*lookup, Versions(0, 1).Pack(), Versions(0, 1).Index());
+  expect(*lookup, true);
+  expect(*Open("b"), false);
+  is_condemned_ = true;
+  expect(*lookup, false);
+  is_condemned_ = false;
+  ASSERT_TRUE(fs_.Remove(lookup->directory() / "pack/pack-1.pack").ok());
+  expect(*lookup, false);
+}
+
+TEST_F(ObjectCacheTest, ServesTheNextPushFromAnyPackButNoOtherReader) {
+  const auto lookup = Open("a");
+  const auto other = Open("b");
+  ASSERT_TRUE(Takes(*lookup, Versions(0, 1)));
+  // The objects arrive in another pack, as after a merge. Its damage shows who reads it.
+  std::string merged = Versions(0, 2).Pack();
+  merged[16] ^= 1;
+  for (const auto& each : {lookup, other}) Link(*each, merged, Versions(0, 2).Index());
+  PackBuilder next(kSha1);
+  next.AddIdDelta(IdOf("vx"), IdOf(Version(1)), repotxn::testing::SmallDelta(5, 0, 1, "x"));
+  EXPECT_TRUE(Takes(*lookup, next));
+  EXPECT_FALSE(Takes(*other, next));
+  EXPECT_TRUE(absl::IsDataLoss(lookup->Read(IdOf(Version(1))).status()));
+}
+
+TEST_F(ObjectCacheTest, ReadsTheLongestChainInLinearTime) {
+  const PackBuilder chain = Versions(0, kDeltaDepthMax);
+  const auto lookup = Open("a");
+  Link(*lookup, chain.Pack(), chain.Index());
+  const auto reads = [&] { return fs_.CallCount(repotxn::testing::FileOperation::kReadAt); };
+  for (int i = 0; i < kDeltaDepthMax; i += 9) {
+    ASSERT_OK_AND_ASSIGN(const ObjectInfo info,
+                         lookup->Info(IdOf(Version(kDeltaDepthMax - 1 - i))));
+    ASSERT_EQ(info, (ObjectInfo{ObjectType::kBlob, 5}));
+  }
+  EXPECT_LT(reads(), kDeltaDepthMax / 4);
+  for (int i = 0; i < kDeltaDepthMax; i += 9) {
+    ASSERT_OK_AND_ASSIGN(const CachedObject object,
+                         lookup->ReadCached(IdOf(Version(i)), 100, false));
+    ASSERT_EQ(*object.content, Version(i));
+    ASSERT_LT(reads(), 3 * kDeltaDepthMax);
+  }
+  EXPECT_TRUE(absl::IsOutOfRange(lookup->ReadCached(IdOf(Version(0)), 4, false).status()));
+  const ObjectId too_deep = IdOf(Version(kDeltaDepthMax));
+  EXPECT_TRUE(absl::IsDataLoss(lookup->Info(too_deep).status()));
+  EXPECT_TRUE(absl::IsDataLoss(lookup->ReadCached(too_deep, 100, false).status()));
+}
+
+}  // namespace
+}  // namespace repotxn::objects
