@@ -56,6 +56,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   if (IsDotGit(bytes) || IsDotGitmodules(bytes) || IsDotGitattributes(bytes))
     REPOTXN_DCHECK(size >= 4);
+  REPOTXN_DCHECK(!IsPlainGitmodules(bytes) || CheckGitmodules(bytes).ok());
+  REPOTXN_DCHECK(!IsPlainSymlinkName(bytes) || !IsDotGitmodules(bytes));
   for (const absl::Status& status :
        {CheckGitmodules(bytes), CheckGitattributes(bytes), ParseRevision(bytes).status()})
     REPOTXN_DCHECK(status.ok() || absl::IsInvalidArgument(status));

@@ -6,6 +6,7 @@
 
 #include "objects/format/checksum.h"
 #include "objects/format/object_hash.h"
+#include "objects/write/object_rules.h"
 #include "objects/write/small_pack.h"
 #include "storage/base/check.h"
 #include "tests/objects/open_indexed_pack.h"
@@ -27,6 +28,9 @@ void Try(absl::string_view entries, uint8_t count, ObjectFormat format) {
   SmallPackLimits limits;
   limits.content_bytes_max = 1 << 16;
   const auto indexed = IndexSmallPack(pack, format, nullptr, limits);
+  limits.checks_content = true;
+  const auto checked = IndexSmallPack(pack, format, nullptr, limits);
+  REPOTXN_DCHECK(!checked || (indexed && checked->index == indexed->index));
   if (!indexed) return;
   REPOTXN_DCHECK(indexed->objects == count && indexed->pack == pack);
   const auto whole = repotxn::testing::OpenIndexedPack(*indexed, format);
@@ -36,6 +40,7 @@ void Try(absl::string_view entries, uint8_t count, ObjectFormat format) {
     REPOTXN_DCHECK(oid.ok() && offset.ok());
     const auto object = whole->Read(*offset);
     REPOTXN_DCHECK(object.ok());
+    REPOTXN_DCHECK(!checked || CheckNewObject(object->type, object->content, format).ok());
     const auto hashed = HashObject(format, object->type, object->content);
     REPOTXN_DCHECK(hashed.ok() && *hashed == *oid);
   }

@@ -2,10 +2,10 @@
 
 #include <git2.h>
 
+#include <cstring>
 #include <string>
 
 #include "absl/algorithm/container.h"
-#include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -100,35 +100,64 @@ absl::Status CheckNewTag(absl::string_view content, ObjectFormat format) {
   return RequireIdentityHeader("tagger", &content);
 }
 
-absl::Status CheckNewEntry(const TreeEntry& entry) {
-  const std::string& name = entry.name;
+// Whether CheckUnusualEntry() can be skipped, as it can for nearly all names. Each spelling of a
+// special file starts with a dot or an invisible character, or has a tilde or a backslash.
+bool IsUsualEntryName(absl::string_view name) {
+  return name.size() <= kEntryNameBytesMax && name[0] != '.' && (name[0] & 0x80) == 0 &&
+         // In a tree, a NUL follows the name.
+         std::strcspn(name.data(), "/\\~") == name.size();
+}
+
+bool HasStandardMode(const RawTreeEntry& entry) {
+  const absl::string_view text = entry.bytes;
+  return absl::StartsWith(text, "100644 ") || absl::StartsWith(text, "100755 ") ||
+         absl::StartsWith(text, "40000 ") || absl::StartsWith(text, "120000 ") ||
+         absl::StartsWith(text, "160000 ");
+}
+
+absl::Status CheckUnusualEntry(const std::string& name, EntryMode mode) {
+  if (absl::StrContains(name, '/'))
+    return InvalidInput("tree entry name", name, "a nonempty name without / or NUL");
   if (name.size() > kEntryNameBytesMax)
     return InvalidInput("tree entry name", name, "at most 4096 bytes");
   if (name == "." || name == ".." || IsDotGit(name))
     return InvalidInput("tree entry name", name, "a name other than ., .. or a spelling of .git");
-  if (entry.mode == EntryMode::kFile || entry.mode == EntryMode::kExecutable)
-    return absl::OkStatus();
-  if (IsDotGitmodules(name) || (entry.mode != EntryMode::kSymlink && IsDotGitattributes(name)))
+  if (mode == EntryMode::kFile || mode == EntryMode::kExecutable) return absl::OkStatus();
+  if (IsDotGitmodules(name) || (mode != EntryMode::kSymlink && IsDotGitattributes(name)))
     return InvalidInput("tree entry", name, "a regular file");
   return absl::OkStatus();
 }
 
-absl::Status CheckNewTree(absl::string_view content, ObjectFormat format) {
-  const auto entries = ParseTree(content, format);
-  if (!entries.ok())
-    return absl::InvalidArgumentError("invalid tree: expected entries of mode, name and object id");
-  absl::flat_hash_set<absl::string_view> names;
-  for (const TreeEntry& entry : *entries) {
-    REPOTXN_RETURN_IF_ERROR(CheckNewEntry(entry));
-    if (!names.insert(entry.name).second)
-      return InvalidInput("tree entry", entry.name, "each name only once");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string canonical, FormatTree(*entries, format));
-  if (canonical == content) return absl::OkStatus();
-  return absl::InvalidArgumentError("invalid tree: expected sorted entries with standard modes");
-}
-
 }  // namespace
+
+absl::Status CheckNewTree(absl::string_view content, ObjectFormat format,
+                          std::vector<RawTreeEntry>* unusual) {
+  // A file and a directory of one name need not be neighbors, but all names between them start
+  // with theirs. So it is enough to remember the earlier names that the last one starts with.
+  std::vector<absl::string_view> prefixes;
+  for (RawTreeEntry entry, last; !content.empty(); content.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(content, format, &entry) || entry.name.empty())
+      return absl::InvalidArgumentError(
+          "invalid tree: expected entries of mode, name and object id");
+    while (!prefixes.empty() && !absl::StartsWith(entry.name, prefixes.back())) prefixes.pop_back();
+    if (!prefixes.empty() && prefixes.back() == entry.name)
+      return InvalidInput("tree entry", entry.name, "each name only once");
+    prefixes.push_back(entry.name);
+    if (!HasStandardMode(entry) || !SortsBefore(last, entry))
+      return absl::InvalidArgumentError(
+          "invalid tree: expected sorted entries with standard modes");
+    last = entry;
+    // Only the zero id can be wrong here.
+    if (entry.id[0] == '\0')
+      REPOTXN_RETURN_IF_ERROR(
+          CheckInputId("tree entry id", *ObjectId::FromBytes(entry.id), format));
+    if (IsUsualEntryName(entry.name)) continue;
+    REPOTXN_RETURN_IF_ERROR(
+        CheckUnusualEntry(std::string(entry.name), static_cast<EntryMode>(entry.mode)));
+    if (unusual != nullptr) unusual->push_back(entry);
+  }
+  return absl::OkStatus();
+}
 
 absl::Status CheckNewObject(ObjectType type, absl::string_view content, ObjectFormat format) {
   const int64_t bytes_max =
@@ -142,7 +171,7 @@ absl::Status CheckNewObject(ObjectType type, absl::string_view content, ObjectFo
     case ObjectType::kBlob:
       return absl::OkStatus();
     case ObjectType::kTree:
-      return CheckNewTree(content, format);
+      return CheckNewTree(content, format, nullptr);
     case ObjectType::kCommit:
       return CheckNewCommit(content, format);
     case ObjectType::kTag:

@@ -6,8 +6,11 @@
 #include "absl/strings/match.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/reference_cursor.h"
+#include "objects/git_objects.h"
 #include "objects/read/object_links.h"
 #include "objects/read/tree_depth.h"
+#include "objects/write/object_rules.h"
+#include "objects/write/special_files.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -21,6 +24,8 @@ constexpr size_t kReferenceDepthMax = 64;
 constexpr size_t kReferenceNameBytesMax = 255;
 // A pack whose depth check needs more memory is left to Git.
 constexpr int64_t kDirectoryBytesMax = 16 << 20;
+// So is one with more versions of .gitmodules and .gitattributes to read.
+constexpr size_t kCheckedFilesMax = 64;
 
 // ParseTypedLinks() reads only the first two lines. Git also wants a name and a minimum size.
 bool GitParsesTag(absl::string_view tag, ObjectFormat format) {
@@ -46,7 +51,9 @@ ObjectId FindSubtree(absl::string_view tree, absl::string_view name, ObjectForma
 }  // namespace
 
 bool PackConnectivity::AddWhole(const ObjectId& oid, ObjectType type, absl::string_view content) {
-  if (type != ObjectType::kTree || content.size() < kDeferredTreeBytesMin || known_ == nullptr)
+  // Only a reference shows that a special file is unchanged.
+  const bool needs_reference = checks_content_ || content.size() >= kDeferredTreeBytesMin;
+  if (type != ObjectType::kTree || !needs_reference || known_ == nullptr)
     return AddDelta(oid, type, content, "");
   // Its path is known only when the trees above it have been added.
   deferred_trees_.emplace_back(oid, content);
@@ -60,6 +67,7 @@ bool PackConnectivity::AddWhole(const ObjectId& oid, ObjectType type, absl::stri
 bool PackConnectivity::AddDelta(const ObjectId& oid, ObjectType type, absl::string_view content,
                                 absl::string_view base) {
   if (type == ObjectType::kTree) return AddTree(oid, content, base);
+  if (checks_content_ && !CheckNewObject(type, content, format_).ok()) return false;
   if (type == ObjectType::kCommit) return AddCommit(oid, content);
   if (type == ObjectType::kBlob) return true;
   const auto target = ParseTagTarget(content, format_);
@@ -126,6 +134,7 @@ bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
 
 bool PackConnectivity::AddTree(const ObjectId& oid, absl::string_view tree,
                                absl::string_view reference) {
+  if (checks_content_ && !IsPlainTree(tree, reference)) return false;
   new_trees_.push_back(oid);
   std::string directories;
   ReferenceCursor unchanged(reference, format_);
@@ -140,6 +149,28 @@ bool PackConnectivity::AddTree(const ObjectId& oid, absl::string_view tree,
   KeepDirectories(oid, std::move(directories));
   // Git stops checking a tree one entry before a malformed one, so such a reference proves nothing.
   return unchanged.Finish();
+}
+
+// The reference may have been stored without these checks. So, as in Git, they also cover the
+// entries and special files that did not change.
+bool PackConnectivity::IsPlainTree(absl::string_view tree, absl::string_view reference) {
+  ReferenceCursor unchanged(reference, format_);
+  const auto is_plain = [&](const RawTreeEntry& entry) {
+    const std::string name(entry.name);
+    if (entry.mode == static_cast<uint32_t>(EntryMode::kSymlink)) return IsPlainSymlinkName(name);
+    const bool is_modules = IsDotGitmodules(name);
+    const bool is_attributes = IsDotGitattributes(name);
+    if (!is_modules && !is_attributes) return true;
+    if (!unchanged.Consume(entry)) return false;
+    if (!checked_files_.emplace(entry.bytes).second) return true;
+    const SharedBytes file = ReadStored(TargetOf(entry), ObjectType::kBlob);
+    return file != nullptr && checked_files_.size() <= kCheckedFilesMax &&
+           (!is_modules || IsPlainGitmodules(*file)) &&
+           (!is_attributes || CheckGitattributes(*file).ok());
+  };
+  std::vector<RawTreeEntry> unusual;
+  return CheckNewTree(tree, format_, &unusual).ok() &&
+         std::all_of(unusual.begin(), unusual.end(), is_plain);
 }
 
 void PackConnectivity::NotePlace(const ObjectId& parent, const RawTreeEntry& entry) {

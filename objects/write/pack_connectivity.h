@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "objects/format/raw_tree_entry.h"
@@ -39,8 +40,9 @@ class PackConnectivity {
   using PackedType = absl::FunctionRef<std::optional<ObjectType>(const ObjectId&)>;
 
   // `known` is the repository, or null if there is none. It must outlive this object.
-  PackConnectivity(ObjectFormat format, ObjectLookup* known, int64_t links_max)
-      : format_(format), known_(known), links_max_(links_max) {}
+  // `checks_content` is that of SmallPackLimits.
+  PackConnectivity(ObjectFormat format, ObjectLookup* known, int64_t links_max, bool checks_content)
+      : format_(format), known_(known), links_max_(links_max), checks_content_(checks_content) {}
 
   // `content` must stay valid until Finish() returns.
   bool AddWhole(const ObjectId& oid, ObjectType type, absl::string_view content);
@@ -67,6 +69,7 @@ class PackConnectivity {
   bool AddLink(const ObjectId& oid, ObjectType type);
   bool AddCommit(const ObjectId& oid, absl::string_view content);
   bool AddTree(const ObjectId& oid, absl::string_view tree, absl::string_view reference);
+  bool IsPlainTree(absl::string_view tree, absl::string_view reference);
   void NotePlace(const ObjectId& parent, const RawTreeEntry& entry);
   void KeepDirectories(const ObjectId& oid, std::string entries);
   bool FitsDepthLimit(PackedType packed_type, const ObjectId& stored_parent) const;
@@ -82,6 +85,8 @@ class PackConnectivity {
   const ObjectFormat format_;
   ObjectLookup* const known_;
   const int64_t links_max_;
+  const bool checks_content_;
+  absl::flat_hash_set<std::string> checked_files_;  // Their tree entries.
   absl::flat_hash_map<ObjectId, ObjectType> links_;
   std::vector<ObjectId> parent_commits_;
   absl::flat_hash_map<ObjectId, Place> places_;

@@ -49,7 +49,7 @@ class SmallPack {
         limits_(limits),
         content_left_(limits.content_bytes_max),
         work_left_(std::min(limits.content_bytes_max, INT64_MAX / kWorkPerContentByte) * kWorkPerContentByte),
-        connectivity_(format, known, limits.links_max) {}
+        connectivity_(format, known, limits.links_max, limits.checks_content) {}
 
   bool Judge() { return HasSoundFrame() && ReadEntries() && ResolveWhole() && ResolveThin() && IsConnected(); }
   std::optional<IndexedPack> Build();

@@ -11,7 +11,7 @@
 //       type that the name says (objects/write/pack_connectivity.h).
 //
 // With the closure of what was there before, (4) gives closure of the result. Parents of shallow commits are looked for too: a
-// pack for a shallow repository is for the child. Content is not checked (fsck).
+// pack for a shallow repository is for the child. Content is checked (fsck) only on request.
 //
 // The result (objects/format/indexed_pack.h) has the indexes that Git writes for that pack. A base that is stored whole is appended
 // as it is. The others are compressed at the fastest level, because merging packs drops most of them.
@@ -40,6 +40,8 @@ struct SmallPackLimits {
   int64_t content_bytes_max = 16 << 20;
   // Distinct objects whose existence is checked.
   int64_t links_max = 50'000;
+  // Takes only what `git index-pack --strict` accepts without a warning, and no new or changed .gitmodules or .gitattributes.
+  bool checks_content = false;
 };
 
 // `known` answers for the repository and all that it borrows from; null: there is none. Nothing: not taken. Bases that were

@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/config/config_rules.h"
@@ -93,6 +94,26 @@ bool IsSafeSubmoduleUrl(absl::string_view url) {
   return !HasEncodedNewline(url);
 }
 
+// Recent versions of Git also refuse an HTTP or FTP URL that they cannot normalize.
+bool IsPlainSubmoduleUrl(absl::string_view url) {
+  if (!absl::ConsumePrefix(&url, "https://") && !absl::ConsumePrefix(&url, "http://"))
+    return !absl::StartsWith(url, "http") && !absl::StartsWith(url, "ftp");
+  if (url.find_first_of("%?#") != url.npos || absl::StrContains(url, "/..")) return false;
+  absl::string_view host = url.substr(0, url.find('/'));
+  if (const size_t at = host.find('@'); at != host.npos) host.remove_prefix(at + 1);
+  if (const size_t colon = host.find(':'); colon != host.npos) {
+    const absl::string_view digits = host.substr(colon + 1);
+    int port = 0;
+    if (!absl::c_all_of(digits, absl::ascii_isdigit) || !absl::SimpleAtoi(digits, &port) ||
+        port == 0 || port > 65535)
+      return false;
+    host = host.substr(0, colon);
+  }
+  return !host.empty() && absl::c_all_of(host, [](unsigned char c) {
+    return absl::ascii_isalnum(c) || c == '.' || c == '-';
+  });
+}
+
 absl::Status CheckSubmoduleName(absl::string_view name) {
   if (name.size() > kEntryNameBytesMax)
     return InvalidInput(".gitmodules name", name, "at most 4096 bytes");
@@ -164,6 +185,23 @@ absl::Status CheckGitattributes(absl::string_view content) {
     return absl::OkStatus();
   return absl::InvalidArgumentError(
       "invalid .gitattributes: expected at most 100 MiB, in lines of at most 2047 bytes");
+}
+
+bool IsPlainSymlinkName(const std::string& name) {
+  for (const char* special : {".gitattributes", ".gitignore", ".mailmap"}) {
+    if (absl::StartsWithIgnoreCase(name, special) || EqualsOnHfs(name, special)) return false;
+  }
+  // Every short name of NTFS has a tilde.
+  return !absl::StrContains(name, '~') && !IsDotGitmodules(name);
+}
+
+bool IsPlainGitmodules(absl::string_view content) {
+  // Git skips a byte order mark in a file, but not in a blob.
+  bool is_plain = !absl::StartsWith(content, "\xef") && CheckGitmodules(content).ok();
+  const auto check = [&](absl::string_view, const ConfigEntry& entry) {
+    if (entry.key == "url" && !IsPlainSubmoduleUrl(entry.value)) is_plain = false;
+  };
+  return VisitConfigEntries(content, check).ok() && is_plain;
 }
 
 }  // namespace repotxn::objects

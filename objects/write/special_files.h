@@ -22,6 +22,10 @@ bool IsDotGitattributes(const std::string& name);
 absl::Status CheckGitmodules(absl::string_view content);
 absl::Status CheckGitattributes(absl::string_view content);
 
+// These are stricter: true only if no supported version of Git even warns, and false in doubt.
+bool IsPlainSymlinkName(const std::string& name);
+bool IsPlainGitmodules(absl::string_view content);
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_SPECIAL_FILES_H_
