@@ -16,12 +16,15 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       const auto request = protocol::ParseFetchRequest(input, version, format, true);
       if (!request) continue;
       const auto again = protocol::ParseFetchRequest(request->canonical, version, format, false);
-      if (!again || again->canonical != request->canonical || again->wants != request->wants ||
-          again->haves != request->haves || again->is_plain != request->is_plain ||
-          again->shallows != request->shallows || again->depth != request->depth ||
-          again->omits_blobs != request->omits_blobs) {
-        std::abort();
-      }
+      if (again != request) std::abort();
+      if (!request->is_plain) continue;
+      // The response to a round for the shallow list would be empty without a depth.
+      const bool lists_shallows = request->round == protocol::FetchRound::kShallowList;
+      if (lists_shallows && (request->depth <= 0 || !request->haves.empty())) std::abort();
+      // Nothing may follow a whole request. Only that round can be continued.
+      const auto longer =
+          protocol::ParseFetchRequest(request->canonical + "0009done\n", version, format, false);
+      if ((longer && longer->is_plain) != lists_shallows) std::abort();
     }
   }
   const std::string advertised = protocol::WithSidebandAll(input);

@@ -3,25 +3,39 @@
 #ifndef REPOTXN_PROTOCOL_FETCH_REQUEST_H_
 #define REPOTXN_PROTOCOL_FETCH_REQUEST_H_
 
+#include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/strings/string_view.h"
 #include "protocol/request.h"
+#include "protocol/wire/pkt_line.h"
 #include "storage/object_id.h"
 
 namespace repotxn::protocol {
 
+// What a request asks for.
+enum class FetchRound : uint8_t {
+  kShallowList,  // Only where its history will end. Version 2 has no such round.
+  kHaves,        // Acknowledgments, and perhaps the pack if the haves suffice.
+  kDone,         // The pack.
+};
+
+// The default of version 0, and its capabilities multi_ack and multi_ack_detailed.
+enum class AckMode : uint8_t { kSingle, kMultiple, kDetailed };
+
 struct FetchRequest {
+  Version version = Version::kV2;
   // The request without the client's agent and session id, which do not affect the response.
   std::string canonical;
   std::vector<ObjectId> wants;
 
-  // Whether it is a version 2 request that the fields of this struct describe completely.
+  // Whether the fields of this struct describe the request completely.
   bool is_plain = false;
   std::vector<ObjectId> haves;
-  bool is_done = false;
+  FetchRound round = FetchRound::kHaves;
   bool accepts_thin_pack = false;
   bool accepts_offset_deltas = false;
   bool includes_tags = false;
@@ -30,6 +44,12 @@ struct FetchRequest {
   int depth = 0;             // 0 if the client asks for none.
   std::vector<ObjectId> shallows;
 
+  // Only a client of version 0 or 1 chooses these.
+  AckMode acks = AckMode::kSingle;
+  bool skips_done = false;                       // The capability no-done.
+  size_t band_bytes_max = kBandPayloadBytesMax;  // Of one packet; 0 without side bands.
+
+  bool operator==(const FetchRequest&) const = default;
   bool is_shallow() const { return depth > 0 || !shallows.empty(); }
 };
 

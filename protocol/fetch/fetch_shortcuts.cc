@@ -3,14 +3,17 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/fetch/fetch_request.h"
+#include "protocol/wire/ref_completer.h"
 #include "storage/base/checksum.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
 #include "txn/stored_objects.h"
 
@@ -24,6 +27,29 @@ PackCache::Limits PackCacheLimits(const UploadPackOptions& options) {
   limits.entries_max =
       std::min(limits.entries_max, static_cast<size_t>(storage::DescriptorsMax() / 16));
   return limits;
+}
+
+// Whether each want is the value of a ref that the client may see.
+absl::StatusOr<bool> AreVisibleTips(txn::Transaction& transaction, const RepositoryId& id,
+                                    const FetchPolicy& policy, const std::vector<ObjectId>& wants) {
+  absl::flat_hash_set<std::string> missing;
+  for (const ObjectId& want : wants) missing.insert(want.ToHex());
+  const auto visit = [&](const refs::RefList::Ref& ref) {
+    if (missing.contains(ref.hex) && !objects::IsRefHidden(policy.hidden(), ref.name))
+      missing.erase(ref.hex);
+    return !missing.empty();
+  };
+  refs::RefList::Override head{"HEAD", {}};
+  REPOTXN_ASSIGN_OR_RETURN(head.value, transaction.ReadRef(id, refs::RefName::Head()));
+  REPOTXN_RETURN_IF_ERROR(RefCompleter(transaction, id, /*peel=*/false).Complete(&head));
+  if (head.value.is_object()) visit({head.name, head.value.oid().ToHex(), "", ""});
+  // Most wants are branches or tags, while most refs of a large repository are neither.
+  for (const char* const prefix : {"refs/heads/", "refs/tags/", "refs/"}) {
+    if (missing.empty()) break;
+    REPOTXN_ASSIGN_OR_RETURN(const auto selection, transaction.SelectRefs(id, {prefix}));
+    selection.refs.ForEach(visit);
+  }
+  return missing.empty();
 }
 
 // The server's own response, or Git's if that fails before its first byte. Nothing happens before
@@ -126,6 +152,12 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
 
   if (policy.needs_git() || (fetch->omits_blobs && !policy.allows_all_filters()))
     fetch->is_plain = false;
+  // Version 2 may want any object. Before it, Git accepts a visible tip under all settings, and is
+  // left to judge the other wants. This precedes the cache, whose plain responses outlast the refs.
+  if (fetch->is_plain && request.version != Version::kV2) {
+    REPOTXN_ASSIGN_OR_RETURN(fetch->is_plain,
+                             AreVisibleTips(*view.transaction, view.id, policy, fetch->wants));
+  }
   if (auto resolved = ResolvedFetch::Of(*view.transaction, view.id, *fetch); resolved.ok()) {
     if (auto response = own_.Answer(*resolved); response.ok()) {
       shortcut->response = *std::move(response);

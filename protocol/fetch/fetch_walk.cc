@@ -46,14 +46,17 @@ absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackP
 absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
   if (const auto it = commits_.find(oid); it != commits_.end()) return &it->second;
   REPOTXN_ASSIGN_OR_RETURN(CommitMemo::Entry entry, reader_->ReadCommit(oid));
+  if (cut_.contains(oid)) entry.parents.clear();
   return &commits_.emplace(oid, Commit{std::move(entry), oid}).first->second;
 }
 
-absl::Status FetchWalk::AddWant(const ObjectId& oid) {
-  if (wants_.size() >= kFetchNewCommitsMax) return FetchIsLarge();
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, &plan_));
-  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
-  wants_.push_back(commit);
+absl::Status FetchWalk::AddWants(const std::vector<ObjectId>& ids) {
+  if (wants_.size() + ids.size() > kFetchNewCommitsMax) return FetchIsLarge();
+  for (const ObjectId& oid : ids) {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, &plan_));
+    REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
+    wants_.push_back(commit);
+  }
   return absl::OkStatus();
 }
 
@@ -61,6 +64,8 @@ absl::Status FetchWalk::AddHave(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(oid));
   commit->is_common = true;
   haves_.push_back(commit);
+  implied_.insert(oid);
+  implied_.insert(commit->parents.begin(), commit->parents.end());
   return absl::OkStatus();
 }
 
@@ -68,13 +73,8 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
   if (haves_.empty()) return false;
   absl::flat_hash_set<ObjectId> goals;
   int64_t oldest = std::numeric_limits<int64_t>::max();
-  for (const Commit* have : haves_) {
-    goals.insert(have->oid);
-    goals.insert(have->parents.begin(), have->parents.end());
-    oldest = std::min(oldest, have->time);
-  }
-  const auto is_goal = [&goals](const ObjectId& oid) { return goals.contains(oid); };
-  int steps = 0;
+  for (const Commit* have : haves_) oldest = std::min(oldest, have->time);
+  const auto is_goal = [&](const ObjectId& oid) { return IsImplied(oid) || goals.contains(oid); };
   // A want that reaches a goal becomes one, so like Git this takes the oldest first.
   std::vector<const Commit*> wants(wants_.begin(), wants_.end());
   absl::c_stable_sort(wants, [](const Commit* a, const Commit* b) { return a->time < b->time; });
@@ -84,7 +84,7 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
     absl::flat_hash_set<const Commit*> seen;
     for (size_t i = 0; !is_goal(want->oid); ++i) {
       if (i == reached.size()) return false;
-      if (++steps > kNegotiationStepsMax) return FetchIsLarge();
+      if (++negotiation_steps_ > kNegotiationStepsMax) return FetchIsLarge();
       const Commit* const commit = reached[i];
       if (absl::c_any_of(commit->parents, is_goal)) goals.insert(want->oid);
       for (const ObjectId& oid : commit->parents) {

@@ -57,10 +57,14 @@ class FetchWalk {
   // The reader must outlive the walk.
   explicit FetchWalk(FetchObjectReader* reader) : reader_(reader) {}
 
-  // A commit, or a tag of one.
-  absl::Status AddWant(const ObjectId& oid);
+  // Treats these commits as having no parents. Call it first.
+  void CutAt(const std::vector<ObjectId>& commits) { cut_.insert(commits.begin(), commits.end()); }
+  // Commits, or tags of commits.
+  absl::Status AddWants(const std::vector<ObjectId>& ids);
   // A commit that the repository has.
   absl::Status AddHave(const ObjectId& oid);
+  // Whether it is a have so far, or a parent of one.
+  bool IsImplied(const ObjectId& oid) const { return implied_.contains(oid); }
   // Whether negotiation can end, because every want reaches a commit that the client has.
   absl::StatusOr<bool> IsReady();
   // Call these two once, last and in this order. The first returns the number of commits.
@@ -96,6 +100,8 @@ class FetchWalk {
   absl::node_hash_map<ObjectId, Commit> commits_;
   std::vector<Commit*> wants_;
   std::vector<Commit*> haves_;
+  absl::flat_hash_set<ObjectId> cut_, implied_;
+  int negotiation_steps_ = 0;         // Of all calls of IsReady().
   std::vector<Commit*> new_commits_;  // From new to old.
   PackPlan plan_;
 };

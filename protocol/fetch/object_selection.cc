@@ -124,28 +124,39 @@ absl::Status ObjectSelection::ReachHistory(const std::vector<ObjectId>& tips) {
   return absl::OkStatus();
 }
 
-absl::Status ObjectSelection::Deepen(const FetchRequest& request, std::vector<ObjectId>* wants) {
+absl::StatusOr<ShallowUpdate> FindShallowUpdate(FetchObjectReader& reader,
+                                                const FetchRequest& request) {
+  ShallowUpdate update;
+  if (request.depth == 0) return update;
+  std::vector<ObjectId> level;
+  for (const ObjectId& want : request.wants) {
+    PackPlan tags;
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, PlanTags(reader, want, &tags));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, reader.lookup().Type(oid));
+    if (type == objects::ObjectType::kCommit) level.push_back(oid);
+  }
+  const absl::flat_hash_set<ObjectId> cut(request.shallows.begin(), request.shallows.end());
   // Breadth first, because the shortest path from a want gives a commit its depth.
   absl::flat_hash_set<ObjectId> seen;
-  std::vector<ObjectId> level = *wants;
   for (int64_t depth = 1; !level.empty(); ++depth) {
     for (const ObjectId& oid : std::exchange(level, {})) {
       if (!seen.insert(oid).second) continue;
       if (depth == request.depth) {
-        if (!cut_.contains(oid)) shallow_.push_back(oid);
+        if (!cut.contains(oid)) update.shallow.push_back(oid);
         continue;
       }
-      REPOTXN_ASSIGN_OR_RETURN(const CommitMemo::Entry commit, reader_.ReadCommit(oid));
+      REPOTXN_ASSIGN_OR_RETURN(const CommitMemo::Entry commit, reader.ReadCommit(oid));
       level.insert(level.end(), commit.parents.begin(), commit.parents.end());
-      if (!cut_.contains(oid)) continue;
-      unshallow_.push_back(oid);
-      wants->insert(wants->end(), commit.parents.begin(), commit.parents.end());
+      if (!cut.contains(oid)) continue;
+      update.unshallow.push_back(oid);
+      for (const ObjectId& parent : commit.parents) update.gained_parents.push_back(parent);
     }
   }
-  return absl::OkStatus();
+  return update;
 }
 
-absl::Status ObjectSelection::Select(const FetchRequest& request, bool finds_versions) {
+absl::Status ObjectSelection::Select(const FetchRequest& request, const ShallowUpdate& update,
+                                     bool finds_versions) {
   using objects::ObjectType;
   omits_blobs_ = request.omits_blobs;
   PackPlan tags;
@@ -158,10 +169,10 @@ absl::Status ObjectSelection::Select(const FetchRequest& request, bool finds_ver
     if (type == ObjectType::kBlob) blobs.push_back(oid);
   }
   cut_.insert(request.shallows.begin(), request.shallows.end());
-  if (request.depth > 0) REPOTXN_RETURN_IF_ERROR(Deepen(request, &commits));
+  commits.insert(commits.end(), update.gained_parents.begin(), update.gained_parents.end());
 
   std::vector<ObjectId> haves = request.haves;
-  haves.insert(haves.end(), unshallow_.begin(), unshallow_.end());
+  haves.insert(haves.end(), update.unshallow.begin(), update.unshallow.end());
   REPOTXN_RETURN_IF_ERROR(ReachHistory(haves));
   known_ = reached_;
   rest_.known_to_client = std::exchange(rest_.planned, {});
@@ -169,7 +180,7 @@ absl::Status ObjectSelection::Select(const FetchRequest& request, bool finds_ver
   rest_.stored_versions.clear();
 
   finds_versions_ = finds_versions;
-  cut_.insert(shallow_.begin(), shallow_.end());
+  cut_.insert(update.shallow.begin(), update.shallow.end());
   REPOTXN_RETURN_IF_ERROR(ReachHistory(commits));
   for (const ObjectId& tree : trees)
     REPOTXN_RETURN_IF_ERROR(ReachContents(tree, {}, /*is_tree=*/true, 0));

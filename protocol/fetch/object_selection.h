@@ -21,6 +21,16 @@
 
 namespace repotxn::protocol {
 
+struct ShallowUpdate {
+  // The commits at which the client's history ends from now on, and no longer ends.
+  std::vector<ObjectId> shallow, unshallow;
+  std::vector<ObjectId> gained_parents;  // Those of `unshallow`.
+};
+
+// Cuts the history at the requested depth. Without one, nothing changes.
+absl::StatusOr<ShallowUpdate> FindShallowUpdate(FetchObjectReader& reader,
+                                                const FetchRequest& request);
+
 class ObjectSelection {
  public:
   // `packs` may be null. The arguments must outlive the selection.
@@ -30,16 +40,14 @@ class ObjectSelection {
 
   // Call it once. The repository must have the request's haves and shallow commits.
   // `finds_versions` walks all new commits, to tell the earlier version of each object.
-  absl::Status Select(const FetchRequest& request, bool finds_versions);
+  absl::Status Select(const FetchRequest& request, const ShallowUpdate& update,
+                      bool finds_versions);
   // Adds one object without what it refers to, unless it is selected or the client has it.
   void Add(const ObjectId& oid);
   bool IsSelected(const ObjectId& oid) const;
 
   // Call it last.
   PackPlan TakePlan();
-  // The commits at which the client's history ends from now on, and no longer ends.
-  const std::vector<ObjectId>& shallow() const { return shallow_; }
-  const std::vector<ObjectId>& unshallow() const { return unshallow_; }
 
  private:
   struct LastAtPath {
@@ -51,8 +59,6 @@ class ObjectSelection {
   bool IsReached(const ObjectId& oid) const;
   // False if it was reached before.
   bool Reach(const PackPlan::Object& object);
-  // Cuts the history at the requested depth, and appends the parents that the client gains.
-  absl::Status Deepen(const FetchRequest& request, std::vector<ObjectId>* wants);
   absl::Status ReachHistory(const std::vector<ObjectId>& tips);
   // Reaches the tree or blob at `path_` and all that it contains. `before` is the object that the
   // parent commit has there, or is empty.
@@ -66,7 +72,6 @@ class ObjectSelection {
   // While the wants are walked, `reached_` includes `known_`.
   objects::ObjectBits reached_, known_;
   PackPlan rest_;
-  std::vector<ObjectId> shallow_, unshallow_;
   std::string path_;
   absl::flat_hash_map<std::string, LastAtPath> last_;
 };

@@ -5,9 +5,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "protocol/fetch/object_selection.h"
+#include "protocol/fetch/negotiation.h"
 #include "protocol/fetch/pack_writer.h"
-#include "protocol/wire/pkt_line.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "txn/stored_objects.h"
@@ -56,33 +55,6 @@ absl::Status KeepExisting(objects::ObjectLookup& lookup, std::vector<ObjectId>* 
   return absl::OkStatus();
 }
 
-// Appends the acknowledgments, if the client expects any, and returns whether a pack follows.
-absl::StatusOr<bool> Acknowledge(const ResolvedFetch& fetch, FetchWalk& walk,
-                                 std::string* response) {
-  if (!fetch.request.haves.empty()) {
-    for (const ObjectId& want : fetch.request.wants) REPOTXN_RETURN_IF_ERROR(walk.AddWant(want));
-    for (const ObjectId& have : fetch.request.haves) REPOTXN_RETURN_IF_ERROR(walk.AddHave(have));
-  }
-  if (!fetch.negotiates) return true;
-  AppendPkt("acknowledgments\n", response);
-  if (fetch.request.haves.empty()) AppendPkt("NAK\n", response);
-  for (const ObjectId& have : fetch.request.haves)
-    AppendPkt(absl::StrCat("ACK ", have.ToHex(), "\n"), response);
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_ready, walk.IsReady());
-  if (is_ready) AppendPkt("ready\n", response);
-  is_ready ? AppendDelimiter(response) : AppendFlush(response);
-  return is_ready;
-}
-
-void AppendShallowSection(const ObjectSelection& selection, std::string* response) {
-  AppendPkt("shallow-info\n", response);
-  for (const ObjectId& oid : selection.shallow())
-    AppendPkt(absl::StrCat("shallow ", oid.ToHex()), response);
-  for (const ObjectId& oid : selection.unshallow())
-    AppendPkt(absl::StrCat("unshallow ", oid.ToHex()), response);
-  AppendDelimiter(response);
-}
-
 absl::StatusOr<std::string> WholeResponse(absl::StatusOr<std::unique_ptr<FetchOutput>> output) {
   REPOTXN_RETURN_IF_ERROR(output.status());
   std::string response;
@@ -112,7 +84,7 @@ absl::StatusOr<ResolvedFetch> ResolvedFetch::Of(txn::Transaction& transaction,
   if (!request.is_plain || request.wants.empty()) return FetchNeedsGit();
   REPOTXN_RETURN_IF_ERROR(CheckNoFileNeedsGit(transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored, txn::StoredObjects::Of(transaction, id));
-  ResolvedFetch fetch = {request, !request.is_done && !request.haves.empty(), {}, nullptr};
+  ResolvedFetch fetch = {request, request.haves, {}, nullptr};
   REPOTXN_ASSIGN_OR_RETURN(fetch.lookup, stored->Lookup());
   for (const ObjectId& want : request.wants) {
     if (!fetch.lookup->Exists(want).value_or(false)) return FetchNeedsGit();
@@ -168,12 +140,14 @@ absl::Status OwnFetches::IncludeTags(const ResolvedFetch& fetch, FetchObjectRead
 
 absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   const FetchRequest& request = fetch.request;
+  const bool is_streamed = request.haves.empty() || request.is_shallow() || request.omits_blobs;
+  if (is_streamed && request.round == FetchRound::kDone) return FetchIsLarge();
   FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_, kSmallFetchBudget);
   FetchWalk walk(&reader);
-  std::string response;
-  REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &response));
-  if (!has_pack) return response;
-  if (request.haves.empty() || request.is_shallow() || request.omits_blobs) return FetchIsLarge();
+  REPOTXN_ASSIGN_OR_RETURN(const Negotiation agreed,
+                           NegotiateFetch(request, fetch.offered, reader, walk));
+  if (!agreed.has_pack) return agreed.head;
+  if (is_streamed) return FetchIsLarge();
 
   REPOTXN_ASSIGN_OR_RETURN(const size_t commits, walk.FindNewCommits());
   if (commits > kComparedCommitsMax &&
@@ -187,11 +161,11 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   const size_t whole = WholeFileBytes(entries);
   REPOTXN_ASSIGN_OR_RETURN(
       std::string quick,
-      WholeResponse(StreamPack(response, std::move(entries), nullptr, request, *fetch.lookup)));
+      WholeResponse(StreamPack(agreed.head, std::move(entries), nullptr, request, *fetch.lookup)));
   if (whole <= kUncheckedWholeBytes || whole <= quick.size() / 4) return quick;
   const auto demand =
       whole > kWholeBytesWorthBitmap ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch;
-  REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, demand, response));
+  REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, demand, agreed.head));
   return std::move(exact.size() < quick.size() ? exact : quick);
 }
 
@@ -208,7 +182,7 @@ absl::StatusOr<std::string> OwnFetches::AnswerExactly(const ResolvedFetch& fetch
     request.haves = request.shallows = walk.Boundary();
   }
   REPOTXN_ASSIGN_OR_RETURN(const PackPlan plan, Select(fetch, request, reader, packs.get(),
-                                                       /*finds_versions=*/true, &head));
+                                                       /*shallows=*/{}, /*finds_versions=*/true));
   REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
   return WholeResponse(
       StreamPack(std::move(head), std::move(entries), packs, request, *fetch.lookup));
@@ -217,14 +191,13 @@ absl::StatusOr<std::string> OwnFetches::AnswerExactly(const ResolvedFetch& fetch
 absl::StatusOr<PackPlan> OwnFetches::Select(const ResolvedFetch& fetch, const FetchRequest& request,
                                             FetchObjectReader& reader,
                                             const objects::BitmappedPacks* packs,
-                                            bool finds_versions, std::string* head) {
+                                            const ShallowUpdate& shallows, bool finds_versions) {
   ObjectSelection selection(&reader, packs);
-  REPOTXN_RETURN_IF_ERROR(selection.Select(request, finds_versions));
+  REPOTXN_RETURN_IF_ERROR(selection.Select(request, shallows, finds_versions));
   PackPlan tags;
   const auto is_sent = [&selection](const ObjectId& oid) { return selection.IsSelected(oid); };
   REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &tags));
   for (const PackPlan::Object& tag : tags.objects) selection.Add(tag.oid);
-  if (fetch.request.is_shallow()) AppendShallowSection(selection, head);
   PackPlan plan = selection.TakePlan();
   // Even in a searched pack, the newest versions are whole although the client has earlier ones.
   plan.trusts_first_pack =
@@ -246,20 +219,21 @@ absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFe
                            packs == nullptr ? kSmallFetchBudget : kStreamedFetchBudget);
   if (packs != nullptr) REPOTXN_RETURN_IF_ERROR(reader.Prefer(packs.get()));
   FetchWalk walk(&reader);
-  std::string head;
-  REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &head));
-  if (!has_pack) return FetchNeedsGit();
+  REPOTXN_ASSIGN_OR_RETURN(Negotiation agreed,
+                           NegotiateFetch(request, fetch.offered, reader, walk));
+  if (!agreed.has_pack) return FetchNeedsGit();
 
   const bool has_bases = !request.haves.empty();
-  REPOTXN_ASSIGN_OR_RETURN(PackPlan plan, Select(fetch, request, reader, packs.get(),
-                                                 has_bases && request.is_shallow(), &head));
+  REPOTXN_ASSIGN_OR_RETURN(PackPlan plan,
+                           Select(fetch, request, reader, packs.get(), agreed.shallows,
+                                  has_bases && request.is_shallow()));
   // A bitmap does not tell which of the client's objects are earlier versions of the new ones.
   if (has_bases && !request.is_shallow() && HasMuchToSearch(plan)) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        plan, Select(fetch, request, reader, packs.get(), /*finds_versions=*/true, &head));
+    REPOTXN_ASSIGN_OR_RETURN(plan, Select(fetch, request, reader, packs.get(), agreed.shallows,
+                                          /*finds_versions=*/true));
   }
   REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
-  return StreamPack(std::move(head), std::move(entries), packs, request, *fetch.lookup);
+  return StreamPack(std::move(agreed.head), std::move(entries), packs, request, *fetch.lookup);
 }
 
 }  // namespace repotxn::protocol

@@ -1,7 +1,8 @@
-// Answers fetches of protocol version 2 without a subprocess. Private to protocol/. Thread-safe.
+// Answers fetches without a subprocess. Private to protocol/. Thread-safe.
 //
-// As in Git, a version 2 client may want any object that the repository or its pools have. Any
-// error means that the request is too large, unusual or invalid, and that Git has to answer it.
+// It sends any object that the repository or its pools have, so the caller decides what a client
+// may want. Any error means that the request is too large, unusual or invalid, and that Git has to
+// answer it.
 #ifndef REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
 #define REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
 
@@ -18,6 +19,7 @@
 #include "protocol/fetch/fetch_request.h"
 #include "protocol/fetch/fetch_walk.h"
 #include "protocol/fetch/missed_deltas.h"
+#include "protocol/fetch/object_selection.h"
 #include "storage/base/sync.h"
 #include "storage/object_id.h"
 #include "txn/transaction.h"
@@ -36,7 +38,8 @@ struct ResolvedFetch {
 
   // Without the haves and shallow commits that the repository lacks.
   FetchRequest request;
-  bool negotiates = false;
+  // All the haves, in their order.
+  std::vector<ObjectId> offered;
   // The values of refs/tags/, if the request includes tags.
   std::vector<ObjectId> tags;
   std::shared_ptr<objects::ObjectLookup> lookup;
@@ -44,7 +47,7 @@ struct ResolvedFetch {
 
 class OwnFetches {
  public:
-  // Returns the whole response: acknowledgments, a small pack, or both.
+  // Returns the whole response: a round of the negotiation, a small pack, or both.
   absl::StatusOr<std::string> Answer(const ResolvedFetch& fetch);
   // For the others. The output holds its packs open, and depends on nothing else.
   absl::StatusOr<std::unique_ptr<FetchOutput>> Stream(const ResolvedFetch& fetch);
@@ -53,11 +56,10 @@ class OwnFetches {
   MissedDeltas& missed_deltas() { return missed_deltas_; }
 
  private:
-  // Plans `request` with an ObjectSelection. Appends the section "shallow-info" to `head` if the
-  // client's own request calls for it.
+  // Plans `request` with an ObjectSelection.
   absl::StatusOr<PackPlan> Select(const ResolvedFetch& fetch, const FetchRequest& request,
                                   FetchObjectReader& reader, const objects::BitmappedPacks* packs,
-                                  bool finds_versions, std::string* head);
+                                  const ShallowUpdate& shallows, bool finds_versions);
   // Answers a small fetch without the objects that the client has at other paths or, given a
   // bitmap, in older commits.
   absl::StatusOr<std::string> AnswerExactly(const ResolvedFetch& fetch, const FetchWalk& walk,

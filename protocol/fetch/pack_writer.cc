@@ -40,11 +40,9 @@ class PackOutput final : public FetchOutput {
     }
     if (count > 0) offsets_.resize(entries_.slots.back() + size_t{1});
     uses_offsets_ = request.accepts_offset_deltas;
-    AppendPkt("packfile\n", &framed_);
-    if (request.shows_progress) {
-      AppendBand(Band::kProgress, absl::StrCat("Enumerating objects: ", count, ", done.\n"),
-                 &framed_);
-    }
+    band_bytes_max_ = request.band_bytes_max;
+    if (request.shows_progress)
+      Frame(Band::kProgress, absl::StrCat("Enumerating objects: ", count, ", done.\n"));
     piece_ = objects::StartPackOf(count);
     return absl::OkStatus();
   }
@@ -57,8 +55,7 @@ class PackOutput final : public FetchOutput {
       if (const absl::Status status = FrameNextPiece(); !status.ok()) {
         failure_ = absl::UnknownError(absl::StrCat("cannot read a pack: ", status.message()));
         if (position_ == 0) return failure_;
-        AppendBand(Band::kFatal, "aborting: a pack on the server is damaged or unreadable",
-                   &framed_);
+        Frame(Band::kFatal, "aborting: a pack on the server is damaged or unreadable");
         is_finished_ = true;
       }
     }
@@ -73,6 +70,12 @@ class PackOutput final : public FetchOutput {
 
   const objects::PackTable& table() const { return packs_->table(); }
 
+  // A client without side bands gets the bare pack, and no messages.
+  void Frame(Band band, absl::string_view bytes) {
+    if (band_bytes_max_ > 0) return AppendBand(band, bytes, &framed_, band_bytes_max_);
+    if (band == Band::kData) absl::StrAppend(&framed_, bytes);
+  }
+
   absl::Status FrameNextPiece() {
     while (next_ < entries_.slots.size() && piece_.size() < kStoredPieceBytes)
       REPOTXN_RETURN_IF_ERROR(AppendNext());
@@ -82,8 +85,8 @@ class PackOutput final : public FetchOutput {
       REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum_.Digest());
       piece_ += digest;
     }
-    AppendBand(Band::kData, piece_, &framed_);
-    if (is_finished_) AppendFlush(&framed_);
+    Frame(Band::kData, piece_);
+    if (is_finished_ && band_bytes_max_ > 0) AppendFlush(&framed_);
     position_ += piece_.size();
     piece_.clear();
     return absl::OkStatus();
@@ -197,6 +200,7 @@ class PackOutput final : public FetchOutput {
   std::string piece_;
   size_t position_ = 0;  // Of `piece_` in the new pack.
   objects::Checksum checksum_;
+  size_t band_bytes_max_ = 0;
   std::string framed_;
   size_t framed_read_ = 0;
   bool is_finished_ = false;

@@ -16,7 +16,7 @@
 
 namespace repotxn::protocol {
 
-// `head` is the response up to the section "packfile". `packs` own the table of `entries`, if they
+// `head` is the response up to the pack. `packs` own the table of `entries`, if they
 // have one. The output does not refer to the last two arguments. Errors: those of opening a pack.
 absl::StatusOr<std::unique_ptr<FetchOutput>> StreamPack(
     std::string head, PackEntries entries, std::shared_ptr<const objects::BitmappedPacks> packs,

@@ -34,9 +34,10 @@ void AppendPkt(absl::string_view payload, std::string* out) {
 void AppendFlush(std::string* out) { out->append("0000"); }
 void AppendDelimiter(std::string* out) { out->append("0001"); }
 
-void AppendBand(Band band, absl::string_view data, std::string* out) {
+void AppendBand(Band band, absl::string_view data, std::string* out, size_t bytes_max) {
+  REPOTXN_DCHECK(bytes_max > 0 && bytes_max <= kBandPayloadBytesMax);
   while (!data.empty()) {
-    const absl::string_view piece = data.substr(0, kBandPayloadBytesMax);
+    const absl::string_view piece = data.substr(0, bytes_max);
     AppendLength(piece.size() + 1 + kPktHeaderBytes, out);
     out->push_back(static_cast<char>(band));
     out->append(piece.data(), piece.size());

@@ -43,8 +43,9 @@ enum class Band : char { kData = 1, kProgress = 2, kFatal = 3 };
 void AppendPkt(absl::string_view payload, std::string* out);
 void AppendFlush(std::string* out);
 void AppendDelimiter(std::string* out);
-// Appends `data` on `band`, in as many frames as it takes; none for empty data.
-void AppendBand(Band band, absl::string_view data, std::string* out);
+// Appends `data` on `band`, at most `bytes_max` of it in each frame; none for empty data.
+void AppendBand(Band band, absl::string_view data, std::string* out,
+                size_t bytes_max = kBandPayloadBytesMax);
 // An empty frame on band 1: says "still here" to a waiting client.
 void AppendKeepAlive(std::string* out);
 

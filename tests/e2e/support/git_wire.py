@@ -58,8 +58,8 @@ def payloads(data):
         data = data[max(size, 4):]
 
 
-def call(url, service, version, body=None):
-    """GETs the advertisement or POSTs `body`; returns the status and the payloads of a successful response."""
+def exchange(url, service, version, body=None):
+    """GETs the advertisement or POSTs `body`; returns the status and the content of a successful response."""
     place = urllib.parse.urlsplit(url)
     headers = {"Git-Protocol": f"version={version}"} if version else {}
     connection = http.client.HTTPConnection(place.netloc, timeout=60)
@@ -74,9 +74,15 @@ def call(url, service, version, body=None):
             content = response.read()
         except http.client.IncompleteRead as cut:
             content = cut.partial
-        return response.status, list(payloads(content)) if response.status == 200 else []
+        return response.status, content if response.status == 200 else b""
     finally:
         connection.close()
+
+
+def call(url, service, version, body=None):
+    """Like exchange(), but returns the payloads of the content."""
+    status, content = exchange(url, service, version, body)
+    return status, list(payloads(content))
 
 
 def band(number, received):
