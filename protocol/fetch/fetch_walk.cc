@@ -37,7 +37,7 @@ absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackP
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tag, reader.Read(oid));
     REPOTXN_ASSIGN_OR_RETURN(const objects::TagTarget target,
                              objects::ParseTagTarget(tag.content, oid.format()));
-    plan->Add({oid});
+    if (plan != nullptr) plan->Add({oid});
     oid = target.oid;
   }
   return FetchIsLarge();
@@ -61,19 +61,21 @@ absl::Status FetchWalk::AddWants(const std::vector<ObjectId>& ids) {
 }
 
 absl::Status FetchWalk::AddHave(const ObjectId& oid) {
-  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(oid));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, nullptr));
+  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
   commit->is_common = true;
   haves_.push_back(commit);
+  // As in Git, a tag makes the pack smaller but does not end the negotiation.
+  if (peeled != oid) return absl::OkStatus();
+  oldest_have_ = std::min(oldest_have_, commit->time);
   implied_.insert(oid);
   implied_.insert(commit->parents.begin(), commit->parents.end());
   return absl::OkStatus();
 }
 
 absl::StatusOr<bool> FetchWalk::IsReady() {
-  if (haves_.empty()) return false;
+  if (implied_.empty()) return false;
   absl::flat_hash_set<ObjectId> goals;
-  int64_t oldest = std::numeric_limits<int64_t>::max();
-  for (const Commit* have : haves_) oldest = std::min(oldest, have->time);
   const auto is_goal = [&](const ObjectId& oid) { return IsImplied(oid) || goals.contains(oid); };
   // A want that reaches a goal becomes one, so like Git this takes the oldest first.
   std::vector<const Commit*> wants(wants_.begin(), wants_.end());
@@ -90,7 +92,7 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
       for (const ObjectId& oid : commit->parents) {
         if (is_goal(want->oid)) break;
         REPOTXN_ASSIGN_OR_RETURN(const Commit* parent, Load(oid));
-        if (parent->time >= oldest && seen.insert(parent).second) reached.push_back(parent);
+        if (parent->time >= oldest_have_ && seen.insert(parent).second) reached.push_back(parent);
       }
     }
   }

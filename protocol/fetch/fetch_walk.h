@@ -12,6 +12,7 @@
 #define REPOTXN_PROTOCOL_FETCH_WALK_H_
 
 #include <cstdint>
+#include <limits>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
@@ -61,9 +62,9 @@ class FetchWalk {
   void CutAt(const std::vector<ObjectId>& commits) { cut_.insert(commits.begin(), commits.end()); }
   // Commits, or tags of commits.
   absl::Status AddWants(const std::vector<ObjectId>& ids);
-  // A commit that the repository has.
+  // A commit that the repository has, or a tag of one, as go-git offers them.
   absl::Status AddHave(const ObjectId& oid);
-  // Whether it is a have so far, or a parent of one.
+  // Whether it is a commit among the haves so far, or a parent of one.
   bool IsImplied(const ObjectId& oid) const { return implied_.contains(oid); }
   // Whether negotiation can end, because every want reaches a commit that the client has.
   absl::StatusOr<bool> IsReady();
@@ -101,12 +102,14 @@ class FetchWalk {
   std::vector<Commit*> wants_;
   std::vector<Commit*> haves_;
   absl::flat_hash_set<ObjectId> cut_, implied_;
+  int64_t oldest_have_ = std::numeric_limits<int64_t>::max();
   int negotiation_steps_ = 0;         // Of all calls of IsReady().
   std::vector<Commit*> new_commits_;  // From new to old.
   PackPlan plan_;
 };
 
-// Adds the tag `oid` and any tags that it points to, and returns the object behind them.
+// Adds the tag `oid` and any tags that it points to, and returns the object behind them. Without a
+// `plan` it only peels.
 absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackPlan* plan);
 
 }  // namespace repotxn::protocol

@@ -130,8 +130,7 @@ absl::StatusOr<ShallowUpdate> FindShallowUpdate(FetchObjectReader& reader,
   if (request.depth == 0) return update;
   std::vector<ObjectId> level;
   for (const ObjectId& want : request.wants) {
-    PackPlan tags;
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, PlanTags(reader, want, &tags));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, PlanTags(reader, want, nullptr));
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, reader.lookup().Type(oid));
     if (type == objects::ObjectType::kCommit) level.push_back(oid);
   }
@@ -172,6 +171,9 @@ absl::Status ObjectSelection::Select(const FetchRequest& request, const ShallowU
   commits.insert(commits.end(), update.gained_parents.begin(), update.gained_parents.end());
 
   std::vector<ObjectId> haves = request.haves;
+  for (ObjectId& have : haves) {
+    REPOTXN_ASSIGN_OR_RETURN(have, PlanTags(reader_, have, nullptr));
+  }
   haves.insert(haves.end(), update.unshallow.begin(), update.unshallow.end());
   REPOTXN_RETURN_IF_ERROR(ReachHistory(haves));
   known_ = reached_;
