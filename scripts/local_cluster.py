@@ -6,6 +6,7 @@
 
 Every process gets ports that were free a moment ago, and dies with this one.
 """
+import contextlib
 import ctypes
 import http.client
 import json
@@ -88,6 +89,11 @@ class Process:
     def signal(self, number):
         if self.is_running():
             self.child.send_signal(number)
+            if number in (signal.SIGSTOP, signal.SIGKILL):
+                # Threads may still answer requests until the kernel reports the whole process. Popen may have reaped it.
+                states = os.WEXITED | (os.WSTOPPED if number == signal.SIGSTOP else 0)
+                with contextlib.suppress(ChildProcessError):
+                    os.waitid(os.P_PID, self.pid, states | os.WNOWAIT)
 
     def kill(self):
         self.signal(signal.SIGKILL)

@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <utility>
@@ -39,6 +40,15 @@ bool IsFree(int port) {
 // The older version answers in one piece.
 std::string Get(int port, const std::string& path) {
   return RawExchange(port, absl::StrCat("GET ", path, " HTTP/1.0\r\n\r\n"));
+}
+
+bool AreAllThreadsStopped(int pid) {
+  std::error_code gone;
+  for (const auto& thread : std::filesystem::directory_iterator(absl::StrCat("/proc/", pid, "/task"), gone)) {
+    std::string line;
+    if (std::getline(std::ifstream(thread.path() / "stat"), line) && !absl::StrContains(line, ") T ")) return false;
+  }
+  return true;
 }
 
 std::string Url(int port) { return absl::StrCat("http://127.0.0.1:", port); }
@@ -153,7 +163,14 @@ void EtcdCluster::Kill(size_t member) {
 }
 
 void EtcdCluster::Pause(size_t member) {
-  kill(members_[member].process->pid(), SIGSTOP);
+  storage::ChildProcess& process = *members_[member].process;
+  kill(process.pid(), SIGSTOP);
+  // The other threads go on until the one that takes the signal is scheduled. The member is not our own child, so waitid()
+  // cannot tell when they have stopped.
+  const absl::Duration deadline = storage::Clock::System()->Monotonic() + kPatience;
+  while (!AreAllThreadsStopped(process.pid()) && !process.Wait(absl::Milliseconds(1)).ok()) {
+    if (storage::Clock::System()->Monotonic() > deadline) std::abort();
+  }
   members_[member].is_paused = true;
 }
 

@@ -50,7 +50,7 @@ class EtcdCluster {
   // Starts a killed member on its old data; does not wait until it answers.
   absl::Status Restart(size_t member);
   absl::Status AwaitHealth();
-  // SIGSTOP and SIGCONT: connections stay, nobody answers.
+  // SIGSTOP and SIGCONT: connections stay, nobody answers. Pause() returns once every thread has stopped.
   void Pause(size_t member);
   void Resume(size_t member);
 
