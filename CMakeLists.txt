@@ -85,21 +85,12 @@ if(REPOTXN_CLUSTER)
   repotxn_grpc(cluster etcd.proto peer.proto promise.proto)
 endif()
 # The C library takes its admin API and its cluster nodes from the server.
-if(REPOTXN_PROGRAMS)
-  find_package(CLI11 2.1 REQUIRED)
-elseif(REPOTXN_CLUSTER)
-  find_package(CLI11 2.1)
-endif()
-if(REPOTXN_PROGRAMS OR (REPOTXN_CLUSTER AND CLI11_FOUND))
+if(REPOTXN_PROGRAMS OR REPOTXN_CLUSTER)
   repotxn_library(http DEPS storage LINK Boost::headers OpenSSL::SSL)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
   # arrives in pieces.
   target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
   repotxn_library(admin COLD admin DEPS protocol LINK nlohmann_json::nlohmann_json)
-  target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
-  # The only file that includes CLI11, which is slow to compile.
-  set_source_files_properties(admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
-    SKIP_PRECOMPILE_HEADERS ON)
   repotxn_library(cli COLD cli DEPS admin http)
   if(REPOTXN_CLUSTER)
     set(cluster_support DEPS cluster)
@@ -114,9 +105,17 @@ if(REPOTXN_PROGRAMS OR (REPOTXN_CLUSTER AND CLI11_FOUND))
   endforeach()
   include(cmake/status_page.cmake)
   if(REPOTXN_PROGRAMS)
+    find_package(CLI11 2.1 REQUIRED)
+    target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
+    # The only file that includes CLI11, which is slow to compile.
+    set_source_files_properties(admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+      SKIP_PRECOMPILE_HEADERS ON)
     repotxn_program(repotxn cli)
     repotxn_program(repotxnd daemon)
   else()
+    # The C library reads no command line, and must build without CLI11.
+    set_source_files_properties(admin/base/arguments.cc daemon/server.cc daemon/options/option_table.cc
+      daemon/options/server_options.cc PROPERTIES HEADER_FILE_ONLY ON)
     set_target_properties(repotxn_http repotxn_admin repotxn_cli repotxn_daemon PROPERTIES EXCLUDE_FROM_ALL ON)
   endif()
 endif()

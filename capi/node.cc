@@ -107,8 +107,7 @@ absl::StatusOr<std::shared_ptr<OpenStore>> OpenNode(const std::string& root,
 #else
 absl::StatusOr<std::shared_ptr<OpenStore>> OpenNode(const std::string&, const txn::StoreOptions&,
                                                     const repotxn_node_options&) {
-  return absl::UnimplementedError(
-      "cannot open a node: expected a build with REPOTXN_CLUSTER=ON and CLI11");
+  return absl::UnimplementedError("cannot open a node: expected a build with REPOTXN_CLUSTER=ON");
 }
 #endif
 

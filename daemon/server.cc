@@ -20,6 +20,7 @@
 #include "daemon/events/webhook.h"
 #include "daemon/http/access_log.h"
 #include "daemon/http/http_server.h"
+#include "daemon/options/config_file.h"
 #include "daemon/routes/request_handler.h"
 #include "objects/git_child.h"
 #include "services/backup.h"

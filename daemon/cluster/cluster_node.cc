@@ -12,6 +12,7 @@
 #include "daemon/cluster/read_router.h"
 #include "daemon/cluster/starting_server.h"
 #include "daemon/cluster/tunnel.h"
+#include "daemon/options/config_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {

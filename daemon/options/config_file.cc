@@ -1,8 +1,10 @@
 #include "daemon/options/config_file.h"
 
 #include <algorithm>
+#include <fstream>
 #include <initializer_list>
 #include <map>
+#include <sstream>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -10,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "storage/base/clean_text.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
 #include "storage/text/text_file.h"
@@ -257,6 +260,17 @@ absl::StatusOr<std::string> ConfigPath(absl::string_view written) {
         absl::StrCat("the path ", doubt, "; put it in single quotes if it is meant as written"));
   }
   return storage::ExpandHome(path);
+}
+
+absl::StatusOr<std::string> ReadTextFile(const std::string& path) {
+  std::ifstream stream(path, std::ios::binary);
+  std::ostringstream text;
+  // An empty file cannot be copied, and is none that anybody means.
+  if (!stream || !(text << stream.rdbuf())) {
+    return absl::NotFoundError(storage::CleanLine(
+        absl::StrCat("the configuration file ", path, " cannot be read, or is empty")));
+  }
+  return text.str();
 }
 
 }  // namespace repotxn::daemon

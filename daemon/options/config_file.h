@@ -40,6 +40,9 @@ absl::StatusOr<std::string> ConfigPath(absl::string_view written);
 // Returns kInvalidArgument about a line.
 absl::Status ConfigError(int line, absl::string_view what);
 
+// The content of a configuration file. kNotFound when it cannot be read, or is empty.
+absl::StatusOr<std::string> ReadTextFile(const std::string& path);
+
 }  // namespace repotxn::daemon
 
 #endif  // REPOTXN_DAEMON_CONFIG_FILE_H_

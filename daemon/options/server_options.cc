@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <fstream>
-#include <sstream>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -245,17 +243,6 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
   REPOTXN_RETURN_IF_ERROR(CheckDraft(draft));
   line.options = draft.options;
   return line;
-}
-
-absl::StatusOr<std::string> ReadTextFile(const std::string& path) {
-  std::ifstream stream(path, std::ios::binary);
-  std::ostringstream text;
-  // An empty file cannot be copied, and is none that anybody means.
-  if (!stream || !(text << stream.rdbuf())) {
-    return absl::NotFoundError(storage::CleanLine(
-        absl::StrCat("the configuration file ", path, " cannot be read, or is empty")));
-  }
-  return text.str();
 }
 
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& words) {

@@ -78,9 +78,6 @@ absl::StatusOr<ServerOptions> ReadServerConfig(const std::string& path);
 // kInvalidArgument if the backup directory is inside the store, or is missing for the archive.
 absl::Status CheckBackupOptions(const ServerOptions& options);
 
-// The content of a configuration file. kNotFound when it cannot be read, or is empty.
-absl::StatusOr<std::string> ReadTextFile(const std::string& path);
-
 // HOST:PORT, [IPv6]:PORT; port 0 to 65535.
 absl::Status ParseListenAddress(absl::string_view text, std::string* host, int* port);
 // As it stands in a URL: brackets around IPv6.

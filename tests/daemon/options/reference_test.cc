@@ -15,6 +15,7 @@
 #include "absl/strings/strip.h"
 #include "cluster/node_options.h"
 #include "daemon/base/metrics.h"
+#include "daemon/options/config_file.h"
 #include "daemon/options/option_table.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
