@@ -1,8 +1,6 @@
 #include "services/backup/directory_index.h"
 
 #include <algorithm>
-#include <atomic>
-#include <future>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -10,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/frame_io.h"
-#include "storage/bucket/long_command.h"
+#include "services/cache/bundle_transfer.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -71,23 +69,13 @@ absl::StatusOr<Descriptor> ReadDescriptor(Directory* directory, const std::strin
 // Completes `files`, which have only their names.
 absl::Status LoadSegmentFiles(Directory* directory, const StoreId& incarnation,
                               std::vector<SegmentFile>& files) {
-  std::atomic<size_t> next = 0;
-  const auto load = [&, is_patient = storage::LongCommand::IsPatient()]() -> absl::Status {
-    std::optional<storage::LongCommand> patient;
-    if (is_patient) patient.emplace(true);
-    for (size_t i = next++; i < files.size(); i = next++) {
-      REPOTXN_ASSIGN_OR_RETURN(files[i], LoadSegmentFile(directory, incarnation, files[i].name));
-    }
+  const size_t threads = directory->is_bucket() ? std::min(kSegmentReadersMax,
+                                                           1 + files.size() / kSegmentsPerReaderMin)
+                                                : 1;
+  return cache::ForEachInParallel(files.size(), threads, [&](size_t i) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(files[i], LoadSegmentFile(directory, incarnation, files[i].name));
     return absl::OkStatus();
-  };
-  std::vector<std::future<absl::Status>> helpers(
-      directory->is_bucket()
-          ? std::min(kSegmentReadersMax - 1, files.size() / kSegmentsPerReaderMin)
-          : 0);
-  for (auto& helper : helpers) helper = std::async(std::launch::async, load);
-  absl::Status status = load();
-  for (auto& helper : helpers) status.Update(helper.get());
-  return status;
+  });
 }
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/bucket/bucket_file.h"
+#include "storage/bucket/long_command.h"
 #include "storage/fs/file_digest.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -272,9 +273,14 @@ absl::Status ForEachInParallel(size_t count, size_t threads,
       if (!results[i].ok()) next = count;
     }
   };
+  const auto help = [&run, is_patient = storage::LongCommand::IsPatient()] {
+    std::optional<storage::LongCommand> patient;
+    if (is_patient) patient.emplace(true);
+    run();
+  };
   {
     std::vector<std::jthread> helpers;
-    while (helpers.size() + 1 < std::min(count, threads)) helpers.emplace_back(run);
+    while (helpers.size() + 1 < std::min(count, threads)) helpers.emplace_back(help);
     run();
   }
   for (const absl::Status& result : results) REPOTXN_RETURN_IF_ERROR(result);

@@ -87,7 +87,8 @@ absl::StatusOr<std::vector<storage::StorePath>> LinkBundle(storage::FileSystem& 
                                                            absl::Time now);
 
 // Calls `work` with each number below `count`, on at most `threads` threads including this one.
-// Returns the first error, after which no further call begins.
+// They share its storage::LongCommand patience. Returns the first error, after which no further
+// call begins.
 absl::Status ForEachInParallel(size_t count, size_t threads,
                                absl::FunctionRef<absl::Status(size_t)> work);
 

@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "storage/bucket/bucket_file.h"
-#include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -207,10 +206,7 @@ absl::Status Downloader::Download(const RepositoryId& id, DownloadProgress* prog
   REPOTXN_RETURN_IF_ERROR(evictor_->Reserve(progress->total, cancel));
   const size_t threads =
       records_->root().options().background_thread ? kBundlesDownloadedAtOnce : 1;
-  const bool is_patient = storage::LongCommand::IsPatient();
   absl::Status status = ForEachInParallel(wanted.size(), threads, [&](size_t i) {
-    std::optional<storage::LongCommand> patient;
-    if (is_patient) patient.emplace(true);
     const absl::Status brought =
         Bring(state.get(), wanted[i], Purpose::kUse, &progress->done, cancel);
     return DoWithout(state.get(), wanted[i].front().stem(), brought);
