@@ -147,6 +147,16 @@ absl::StatusOr<std::vector<ObjectId>> ParseObjectLinks(ObjectType type, absl::st
   return ids;
 }
 
+bool IsCompleteTag(absl::string_view tag, ObjectFormat format) {
+  constexpr size_t kBytesBesideIdMin = 24;
+  if (tag.size() < 2 * ObjectIdBytes(format) + kBytesBesideIdMin) return false;
+  const size_t object_line = tag.find('\n');
+  const size_t type_line = tag.find('\n', object_line + 1);
+  if (type_line == absl::string_view::npos) return false;
+  const absl::string_view rest = tag.substr(type_line + 1);
+  return absl::StartsWith(rest, "tag ") && absl::StrContains(rest, '\n');
+}
+
 absl::StatusOr<ShallowCommits> ReadShallow(storage::FileSystem& fs,
                                            const storage::StorePath& repository,
                                            ObjectFormat format) {

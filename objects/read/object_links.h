@@ -44,6 +44,9 @@ absl::StatusOr<std::vector<ObjectId>> ParseObjectLinks(ObjectType type, absl::st
 
 absl::StatusOr<std::vector<ObjectLink>> ParseTypedLinks(ObjectType type, absl::string_view content, ObjectFormat format);
 
+// Whether a tag has the name and the minimum size that Git wants. The parsers above read only its first two lines.
+bool IsCompleteTag(absl::string_view tag, ObjectFormat format);
+
 // Commits that the repository's `shallow` lists; none without that file. kDataLoss when malformed.
 absl::StatusOr<ShallowCommits> ReadShallow(storage::FileSystem& fs,
                                            const storage::StorePath& repository,

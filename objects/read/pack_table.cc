@@ -208,8 +208,9 @@ std::optional<uint32_t> PackTable::Find(absl::string_view id) const {
   return *found;
 }
 
-absl::StatusOr<std::string> PackTable::Reader::Inflate(const Entry& entry,
-                                                       int64_t bytes_max) const {
+absl::StatusOr<std::string> PackTable::Reader::ReadEntry(const Entry& entry, absl::string_view base,
+                                                         int64_t bytes_max) const {
+  REPOTXN_RETURN_IF_ERROR(table_->limit_.Check());
   if (std::max(entry.size, entry.end - entry.offset) > bytes_max) {
     return absl::OutOfRangeError("object exceeds the size limit");
   }
@@ -219,6 +220,7 @@ absl::StatusOr<std::string> PackTable::Reader::Inflate(const Entry& entry,
   size_t used = 0;
   std::optional<std::string> content = InflateWhole(packed, static_cast<size_t>(entry.size), &used);
   if (!content || used != packed.size()) return MalformedPack();
+  if (entry.is_delta) return ApplyDelta(base, *content, bytes_max);
   return *std::move(content);
 }
 
@@ -236,6 +238,10 @@ absl::StatusOr<PackTable::Content> PackTable::Read(uint32_t object) {
   return reader_.Read(object, kTableObjectBytesMax);
 }
 
+absl::StatusOr<std::string> PackTable::ReadWithBase(uint32_t object, absl::string_view base) const {
+  return reader_.ReadEntry(EntryOf(object), base, kTableObjectBytesMax);
+}
+
 absl::StatusOr<PackTable::Content> PackTable::Reader::Read(uint32_t object, int64_t bytes_max) {
   const std::vector<Entry>& entries = table_->entries_;
   std::vector<uint32_t> chain;
@@ -249,11 +255,8 @@ absl::StatusOr<PackTable::Content> PackTable::Reader::Read(uint32_t object, int6
     if (!entries[at].is_delta) break;
   }
   for (; !chain.empty(); chain.pop_back()) {
-    REPOTXN_RETURN_IF_ERROR(table_->limit_.Check());
-    REPOTXN_ASSIGN_OR_RETURN(std::string bytes, Inflate(entries[chain.back()], bytes_max));
-    if (content != nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(bytes, ApplyDelta(*content, bytes, bytes_max));
-    }
+    const absl::string_view base = content != nullptr ? *content : absl::string_view();
+    REPOTXN_ASSIGN_OR_RETURN(std::string bytes, ReadEntry(entries[chain.back()], base, bytes_max));
     content = Remember(chain.back(), std::move(bytes));
   }
   return content;

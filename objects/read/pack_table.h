@@ -59,9 +59,11 @@ class PackTable {
     const storage::ReadableFile& file(uint32_t pack) const { return *files_[pack]; }
     // As PackTable::Read(), with another limit.
     absl::StatusOr<Content> Read(uint32_t object, int64_t bytes_max);
+    // As PackTable::ReadWithBase(), for any copy.
+    absl::StatusOr<std::string> ReadEntry(const Entry& entry, absl::string_view base,
+                                          int64_t bytes_max) const;
 
    private:
-    absl::StatusOr<std::string> Inflate(const Entry& entry, int64_t bytes_max) const;
     Content Remember(uint32_t entry, std::string content);
 
     const PackTable* table_;
@@ -101,6 +103,8 @@ class PackTable {
 
   // The content is not hashed. Errors: kDataLoss, kCancelled, and kOutOfRange above 64 MiB.
   absl::StatusOr<Content> Read(uint32_t object);
+  // The same without the cache. `base` is the content of the delta base, if the object has one.
+  absl::StatusOr<std::string> ReadWithBase(uint32_t object, absl::string_view base) const;
 
  private:
   PackTable();

@@ -11,8 +11,6 @@
 namespace repotxn::objects {
 namespace {
 
-// Bounds the memory of a walk, since a small pack of deltas can describe many very wide trees.
-constexpr size_t kWaitingSubtreesMax = 4'000'000;
 constexpr size_t kKeptReferenceBytesMax = 16 << 20;
 
 }  // namespace

@@ -25,6 +25,8 @@ namespace repotxn::objects {
 // Levels of directories below a tree. This is the default of core.maxTreeDepth since Git 2.43, so
 // a client could not clone a deeper tree even if the server sent it.
 inline constexpr int kTreeDepthMax = 2048;
+// Bounds the memory of a walk, since a small pack of deltas can describe many very wide trees.
+inline constexpr size_t kWaitingSubtreesMax = 4'000'000;
 
 // The entries of `tree` that are directories, up to the first malformed entry.
 std::string DirectoryEntriesOf(absl::string_view tree, ObjectFormat format);

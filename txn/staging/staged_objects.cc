@@ -12,7 +12,6 @@
 #include "objects/read/object_links.h"
 #include "objects/repack/pack_filter.h"
 #include "objects/write/pack_indexer.h"
-#include "objects/write/pack_limits.h"
 #include "objects/write/quarantine.h"
 #include "objects/write/repository_skeleton.h"
 #include "objects/write/small_pack.h"
@@ -164,22 +163,12 @@ absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& 
     given += n;
     return n;
   };
+  REPOTXN_ASSIGN_OR_RETURN(const auto stored, known != nullptr ? known : StoredObjects());
   REPOTXN_ASSIGN_OR_RETURN(const std::string name,
-                           objects::IndexWithoutDuplicates(*context_.fs, directory_, format_, whole, indexer));
+                           objects::IndexPushedPack(*context_.fs, directory_, format_, whole, indexer, stored));
   if (name.empty()) return absl::OkStatus();
   pack_name_ = name;
-  if (absl::Status checked = CheckLimits(known); !checked.ok()) {
-    pack_name_.clear();
-    return checked;
-  }
   return CopyPackForHooks();
-}
-
-absl::Status StagedObjects::CheckLimits(const std::shared_ptr<objects::ObjectLookup>& known) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto table,
-                           objects::PackTable::Open(*context_.fs, directory_ / objects::kPackDirectory, {pack_name_}, format_, {}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, known != nullptr ? Lookup(known) : AllObjects());
-  return objects::CheckPackLimits(*table, *lookup);
 }
 
 absl::Status StagedObjects::CopyPackForHooks() {
@@ -317,6 +306,11 @@ std::shared_ptr<objects::ObjectLookup> StagedObjects::Lookup(
 }
 
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StagedObjects::AllObjects() {
+  REPOTXN_ASSIGN_OR_RETURN(auto stored, StoredObjects());
+  return Lookup(std::move(stored));
+}
+
+absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StagedObjects::StoredObjects() const {
   std::shared_ptr<objects::ObjectLookup> known;
   if (live_ != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(known, live_->Objects());
@@ -326,7 +320,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StagedObjects::AllObjects
   for (const storage::StorePath& borrowed : context_.options.borrowed) {
     known = objects::ObjectLookup::WithQuarantine(std::move(known), context_.fs, borrowed, options);
   }
-  return Lookup(std::move(known));
+  return known;
 }
 
 wal::AddPack StagedObjects::AddPackTo(const RepositoryId& repository) const {

@@ -151,7 +151,8 @@ class StagedObjects final : public ObjectStaging {
   absl::Status Hold(objects::IndexedPack pack);
   absl::Status WritePackFiles(absl::string_view name, absl::string_view pack, absl::string_view index,
                               absl::string_view reverse_index) const;
-  absl::Status CheckLimits(const std::shared_ptr<objects::ObjectLookup>& known);
+  // The live and the borrowed objects; null if there are neither.
+  absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StoredObjects() const;
   // Indexes `pack` here, without a child; false: it is for the child to judge.
   absl::StatusOr<bool> IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
                                  const IndexPackOptions& options);
