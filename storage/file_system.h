@@ -44,6 +44,10 @@ struct FileInfo {
   int64_t link_count = 0;
   uint64_t inode = 0;
   absl::Time modified;
+
+  bool LooksLike(const FileInfo& other) const {
+    return kind == other.kind && inode == other.inode && size == other.size && mode == other.mode && modified == other.modified;
+  }
 };
 
 struct DirectoryEntry {
@@ -149,6 +153,12 @@ class FileSystem {
   virtual absl::StatusOr<int64_t> FreeBytes() = 0;
   // Absolute path for a child process; kUnimplemented where the tree is not on a real disk.
   virtual absl::StatusOr<std::string> AbsolutePath(const StorePath& path) = 0;
+  // Whether Stat() would still find what it has `seen`, which may cost less than asking it. False on any error. A change
+  // within one tick of the file system's clock can go unnoticed.
+  virtual bool LooksUnchanged(const StorePath& path, const FileInfo& seen) {
+    const absl::StatusOr<FileInfo> now = Stat(path);
+    return now.ok() && now->LooksLike(seen);
+  }
 };
 
 // Whole small files and trees, composed of the calls above (storage/fs/file_util.cc).

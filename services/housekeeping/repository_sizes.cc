@@ -9,6 +9,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "refs/ref_backend.h"
+#include "storage/fs/directory_scope.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -99,6 +100,7 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
   if (backend->traits().needs_packing) {
     REPOTXN_RETURN_IF_ERROR(CountFiles(fs, directory / "refs", loose_refs_max, &sizes.loose_refs));
   }
+  const storage::DirectoryScope directories;
   std::vector<absl::Time> added;
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, object_directory / "pack", kGoneMeanwhile));
   for (const storage::DirectoryEntry& entry : entries) {

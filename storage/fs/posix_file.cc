@@ -255,8 +255,8 @@ std::unique_ptr<ReadableFile> NewDirectReadableFile(OwnedDescriptor fd, const St
 }
 
 absl::StatusOr<std::unique_ptr<WritableFile>> NewPosixWritableFile(OwnedDescriptor fd,
-                                                                   const StorePath& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const int64_t size, SizeOf(fd.get(), path));
+                                                                   const StorePath& path, bool is_empty) {
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t size, is_empty ? 0 : SizeOf(fd.get(), path));
   return std::make_unique<PosixWritableFile>(std::move(fd), path, size);
 }
 

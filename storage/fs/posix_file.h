@@ -19,7 +19,7 @@ std::unique_ptr<ReadableFile> NewPosixReadableFile(OwnedDescriptor fd, const Sto
 std::unique_ptr<ReadableFile> NewDirectReadableFile(OwnedDescriptor fd, const StorePath& path);
 // Append() goes to the end of the file as it is now.
 absl::StatusOr<std::unique_ptr<WritableFile>> NewPosixWritableFile(OwnedDescriptor fd,
-                                                                   const StorePath& path);
+                                                                   const StorePath& path, bool is_empty);
 // Of a descriptor that was opened with O_DSYNC, and O_DIRECT where that is to be had: see FileSystem::OpenLog.
 absl::StatusOr<std::unique_ptr<WritableFile>> NewPosixLogFile(OwnedDescriptor fd, const StorePath& path);
 

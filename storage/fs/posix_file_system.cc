@@ -24,6 +24,7 @@
 #include "storage/base/critical_section.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/sync.h"
+#include "storage/fs/directory_scope.h"
 #include "storage/fs/posix_file.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/lock_holders.h"
@@ -70,10 +71,18 @@ FileInfo InfoOf(const struct stat& st) {
   return info;
 }
 
+// An empty name stands for `fd` itself.
+absl::StatusOr<FileInfo> StatAt(int fd, const char* name, const StorePath& path) {
+  REPOTXN_OUTSIDE_CRITICAL_SECTION();
+  struct stat st = {};
+  if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) return ErrnoStatus(errno, "stat", path);
+  return InfoOf(st);
+}
+
 // The directory that holds a path, and the last component for the *at calls. The root itself is "."
 // of the root.
 struct Place {
-  OwnedDescriptor owned;  // not open when the directory is the root
+  DirectoryScope::Directory owned;  // null when the directory is the root
   int directory = -1;
   std::string name;
 };
@@ -116,6 +125,11 @@ class PosixFileSystem final : public FileSystem {
                                                  absl::string_view holder_note) override;
   absl::StatusOr<int64_t> FreeBytes() override;
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override;
+  bool LooksUnchanged(const StorePath& path, const FileInfo& seen) override {
+    // This may follow a symlink among the parents, but only the same file can pass.
+    const absl::StatusOr<FileInfo> now = StatAt(root_.get(), path.text().c_str(), path);
+    return now.ok() && now->LooksLike(seen);
+  }
 
  private:
   absl::StatusOr<Place> Locate(const StorePath& path, absl::string_view operation) const;
@@ -150,9 +164,14 @@ absl::StatusOr<Place> PosixFileSystem::Locate(const StorePath& path,
   place.name = path.IsRoot() ? "." : std::string(path.Name().data(), path.Name().size());
   const StorePath parent = path.Parent();
   if (parent.IsRoot()) return place;
-  place.owned.Reset(OpenBeneath(root_.get(), parent.text().c_str(), O_PATH | O_DIRECTORY, 0));
-  if (!place.owned.is_open()) return ErrnoStatus(errno, operation, path);
-  place.directory = place.owned.get();
+  place.owned = DirectoryScope::Find(this, parent);
+  if (place.owned == nullptr) {
+    OwnedDescriptor opened(OpenBeneath(root_.get(), parent.text().c_str(), O_PATH | O_DIRECTORY, 0));
+    if (!opened.is_open()) return ErrnoStatus(errno, operation, path);
+    place.owned = std::make_shared<const OwnedDescriptor>(std::move(opened));
+    DirectoryScope::Keep(this, parent, place.owned);
+  }
+  place.directory = place.owned->get();
   return place;
 }
 
@@ -203,7 +222,8 @@ absl::StatusOr<OwnedDescriptor> PosixFileSystem::Create(const StorePath& path,
   constexpr uint64_t kFlags = O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW;
   OwnedDescriptor fd(OpenBeneath(root_.get(), path.text().c_str(), kFlags, permissions & 07777));
   if (!fd.is_open()) return ErrnoStatus(errno, "create", path);
-  // The process's umask is the embedder's business, not ours.
+  // The process's umask is the embedder's business, not ours. Looking costs less than a change of the inode.
+  if (struct stat st = {}; fstat(fd.get(), &st) == 0 && (st.st_mode & 07777) == (permissions & 07777)) return fd;
   if (fchmod(fd.get(), permissions & 07777) != 0 && !ToleratesChmodError(errno)) {
     return ErrnoStatus(errno, "create", path);
   }
@@ -233,7 +253,7 @@ absl::StatusOr<std::unique_ptr<WritableFile>> PosixFileSystem::OpenForWrite(cons
                                                                             uint32_t permissions) {
   if (path.IsRoot()) return ErrnoStatus(EISDIR, "open", path);
   REPOTXN_ASSIGN_OR_RETURN(OwnedDescriptor fd, OpenOrCreate(path, mode, permissions));
-  return NewPosixWritableFile(std::move(fd), path);
+  return NewPosixWritableFile(std::move(fd), path, mode == OpenMode::kCreateNew || mode == OpenMode::kCreateTruncate);
 }
 
 absl::StatusOr<std::unique_ptr<WritableFile>> PosixFileSystem::OpenLog(const StorePath& path) {
@@ -245,12 +265,14 @@ absl::StatusOr<std::unique_ptr<WritableFile>> PosixFileSystem::OpenLog(const Sto
 }
 
 absl::StatusOr<FileInfo> PosixFileSystem::Stat(const StorePath& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, "stat"));
-  struct stat st = {};
-  if (fstatat(place.directory, place.name.c_str(), &st, AT_SYMLINK_NOFOLLOW) != 0) {
-    return ErrnoStatus(errno, "stat", path);
+  if (const auto directory = DirectoryScope::Find(this, path)) return StatAt(directory->get(), "", path);
+  if (DirectoryScope::IsActive() || path.Parent().IsRoot()) {
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, "stat"));
+    return StatAt(place.directory, place.name.c_str(), path);
   }
-  return InfoOf(st);
+  // In this way a missing file takes one system call.
+  REPOTXN_ASSIGN_OR_RETURN(const OwnedDescriptor file, Open(path, O_PATH | O_NOFOLLOW, "stat"));
+  return StatAt(file.get(), "", path);
 }
 
 // Kind from what readdir told, or from a stat where the file system does not tell. False when the
@@ -309,6 +331,7 @@ absl::Status PosixFileSystem::RemoveAt(const StorePath& path, int flags,
                                        absl::string_view operation) const {
   if (path.IsRoot()) return ErrnoStatus(EBUSY, operation, path);
   REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, operation));
+  DirectoryScope::Forget(path);
   if (unlinkat(place.directory, place.name.c_str(), flags) != 0) {
     return ErrnoStatus(errno, operation, path);
   }
@@ -325,6 +348,8 @@ absl::Status PosixFileSystem::Rename(const StorePath& from, const StorePath& to)
   if (from.IsRoot() || to.IsRoot()) return ErrnoStatus(EBUSY, "rename", to);
   REPOTXN_ASSIGN_OR_RETURN(const Place source, Locate(from, "rename"));
   REPOTXN_ASSIGN_OR_RETURN(const Place target, Locate(to, "rename"));
+  DirectoryScope::Forget(from);
+  DirectoryScope::Forget(to);
   if (renameat(source.directory, source.name.c_str(), target.directory, target.name.c_str()) != 0) {
     return ErrnoStatus(errno, "rename", to);
   }
@@ -439,7 +464,7 @@ absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath&
   }
   REPOTXN_ASSIGN_OR_RETURN(OwnedDescriptor note_fd, OpenRegular(path, O_RDWR | O_TRUNC, "lock"));
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<WritableFile> note,
-                           NewPosixWritableFile(std::move(note_fd), path));
+                           NewPosixWritableFile(std::move(note_fd), path, /*is_empty=*/true));
   // The note is for people. A store has to open on a full disk, so that something can be deleted.
   if (absl::Status noted = note->Append(holder_note); !IsOutOfSpace(noted)) REPOTXN_RETURN_IF_ERROR(noted);
   REPOTXN_RETURN_IF_ERROR(note->Close());

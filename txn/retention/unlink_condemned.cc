@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "objects/format/git_path.h"
+#include "storage/fs/directory_scope.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -33,6 +34,7 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
   // Until the rows are gone: whoever adds one of them again waits, and his row, when it is removed again, comes after.
   const storage::MutexLock latch(state->latch());
+  const storage::DirectoryScope directories;
   std::vector<std::string> unlinked;
   for (const CondemnedFiles::Pack& pack : packs) {
     // Added again meanwhile; and perhaps removed once more, for which others are still there.

@@ -32,14 +32,6 @@ absl::Status UnlessNotFound(absl::Status status) {
   return absl::IsNotFound(status) ? absl::OkStatus() : std::move(status);
 }
 
-// Each push asks about several packs that are not there. A failed open takes one system call, and
-// a Stat() takes three.
-absl::StatusOr<bool> HasMarker(storage::FileSystem& disk, const storage::StorePath& marker) {
-  const absl::Status opened = disk.OpenForRead(marker).status();
-  if (opened.ok() || absl::IsNotFound(opened)) return opened.ok();
-  return storage::Exists(disk, marker);
-}
-
 // The stem for which `name`, a path in a repository, is the marker. Otherwise empty.
 std::string StemOfMarker(absl::string_view name) {
   return absl::ConsumeSuffix(&name, kMarkerSuffix) && !FilesOfStem(name).empty() ? std::string(name)
@@ -76,7 +68,7 @@ auto EvictableFileSystem::UseFile(const StorePath& path, Use use) -> decltype(us
   const std::optional<Place> place = PlaceOf(path);
   if (!place) return result;
   REPOTXN_ASSIGN_OR_RETURN(const bool has_marker,
-                           HasMarker(*disk_, MarkerPath(place->id, place->stem)));
+                           storage::Exists(*disk_, MarkerPath(place->id, place->stem)));
   // The file may have returned, and its marker may have gone, since the first attempt.
   if (has_marker || unmarkings != unmarkings_.load()) result = use();
   if (!has_marker || !absl::IsNotFound(result.status())) return result;

@@ -120,6 +120,9 @@ class EvictableFileSystem final : public storage::FileSystem {
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
     return disk_->AbsolutePath(path);
   }
+  bool LooksUnchanged(const StorePath& path, const storage::FileInfo& seen) override {
+    return disk_->LooksUnchanged(path, seen);
+  }
 
  private:
   struct Place {

@@ -8,6 +8,7 @@
 #include "gtest/gtest.h"
 #include "storage/base/errno_status.h"
 #include "storage/file_system.h"
+#include "storage/fs/directory_scope.h"
 #include "storage/posix_file_system.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_file_system.h"
@@ -28,12 +29,19 @@ struct Subject {
   std::unique_ptr<repotxn::testing::TempDirectory> directory;
   std::unique_ptr<FileSystem> base;
   std::unique_ptr<FileSystem> fs;
+  std::unique_ptr<DirectoryScope> scope;
 };
 
 Subject MakePosix() {
   Subject subject;
   subject.directory = std::make_unique<repotxn::testing::TempDirectory>();
   subject.fs = *OpenPosixFileSystem(subject.directory->path());
+  return subject;
+}
+
+Subject MakePosixInScope() {
+  Subject subject = MakePosix();
+  subject.scope = std::make_unique<DirectoryScope>();
   return subject;
 }
 
@@ -475,8 +483,24 @@ TEST_P(FileSystemContract, RemoveEmptyParentsStopsAtContentAndAtTheGivenAncestor
   EXPECT_THAT(Names(""), ElementsAre("r"));
 }
 
+TEST_P(FileSystemContract, NoticesAFileWhoseDirectoryWasReplaced) {
+  ASSERT_OK(MakeDirectories(fs_, P("a/b")));
+  ASSERT_OK(Write("a/b/file", "old"));
+  ASSERT_OK_AND_ASSIGN(const FileInfo seen, fs_.Stat(P("a/b/file")));
+  EXPECT_TRUE(fs_.LooksUnchanged(P("a/b/file"), seen));
+
+  ASSERT_OK(fs_.Rename(P("a"), P("moved")));
+  EXPECT_FALSE(fs_.LooksUnchanged(P("a/b/file"), seen));
+  ASSERT_OK(MakeDirectories(fs_, P("a/b")));
+  ASSERT_OK(Write("a/b/file", "new"));
+  EXPECT_FALSE(fs_.LooksUnchanged(P("a/b/file"), seen));
+  ASSERT_OK(fs_.Remove(P("a/b/file")));
+  EXPECT_EQ(Read("moved/b/file"), "old");
+}
+
 INSTANTIATE_TEST_SUITE_P(All, FileSystemContract,
-                         ::testing::Values(Maker{"Posix", MakePosix}, Maker{"Memory", MakeMemory},
+                         ::testing::Values(Maker{"Posix", MakePosix}, Maker{"PosixInScope", MakePosixInScope},
+                                           Maker{"Memory", MakeMemory},
                                            Maker{"Faultless", MakeFaultless}),
                          [](const auto& instance) { return std::string(instance.param.name); });
 
