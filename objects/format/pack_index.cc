@@ -8,7 +8,9 @@
 #include "absl/types/span.h"
 #include "objects/error_detail.h"
 #include "objects/format/big_endian.h"
+#include "objects/format/trailing_checksum.h"
 #include "storage/base/check.h"
+#include "storage/fs/bytes_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -206,6 +208,11 @@ absl::Status PackIndex::ForEach(absl::FunctionRef<absl::Status(const ObjectId&, 
     for (size_t i = 0; i < ids.size(); ++i) REPOTXN_RETURN_IF_ERROR(visit(ids[i], first + static_cast<int64_t>(i)));
   }
   return absl::OkStatus();
+}
+
+absl::Status PackIndex::VerifyChecksum() const {
+  if (file_ != nullptr) return VerifyTrailingChecksum(*file_, name_, format_).status();
+  return VerifyTrailingChecksum(storage::BytesFile(resident_), name_, format_).status();
 }
 
 absl::StatusOr<std::string> PackIndex::PackChecksum() const {

@@ -86,6 +86,8 @@ class PackIndex {
   absl::Status ForEach(absl::FunctionRef<absl::Status(const ObjectId&, int64_t)> visit) const;
   // The pack's checksum as recorded here, which is also the last bytes of the pack.
   absl::StatusOr<std::string> PackChecksum() const;
+  // kDataLoss unless what this object reads ends in its own checksum.
+  absl::Status VerifyChecksum() const;
 
  private:
   PackIndex() = default;

@@ -302,7 +302,7 @@ absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const Obje
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
   }
-  const absl::Status visited = VisitLoose(directory, oid, visit);
+  const absl::Status visited = directory.may_have_loose ? VisitLoose(directory, oid, visit) : NotHere();
   if (IsFinal(visited)) return visited;
   Remember(visited, &fault);
   return fault.ok() ? NotHere() : fault;
@@ -376,6 +376,9 @@ absl::StatusOr<std::shared_ptr<const ObjectLookup::Directory>> ObjectLookup::Lis
     const StorePath& path) {
   auto directory = std::make_shared<Directory>();
   directory->path = path;
+  if (const auto top = fs_->List(path); top.ok()) {
+    directory->may_have_loose = std::ranges::any_of(*top, [](const auto& entry) { return entry.name.size() == 2; });
+  }
   const auto entries = fs_->List(path / "pack");
   if (absl::IsNotFound(entries.status())) return std::shared_ptr<const Directory>(directory);
   if (!entries.ok()) return entries.status();

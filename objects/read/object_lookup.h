@@ -6,7 +6,8 @@
 // commit-graph, which hides holes, nor from a condemned file [hard cases A4, A5]. The empty tree
 // always exists.
 //
-// The list of packs is cached. A miss reads the directories again before it is believed, so packs
+// The list of packs is cached, and so is whether there are loose objects.
+// A miss reads the directories again before it is believed, so packs
 // that are linked behind our back are found; NotePackAdded() spares that. A hit is believed only
 // while the pack's file is there, so a pack that is unlinked behind our back is not answered from;
 // NotePackRemoved() also frees its handle.
@@ -183,6 +184,7 @@ class ObjectLookup {
   struct Directory {
     storage::StorePath path;
     std::vector<std::shared_ptr<const ListedPack>> packs;
+    bool may_have_loose = true;
   };
   using DirectoryList = absl::InlinedVector<std::shared_ptr<const Directory>, 2>;
   // Reads what was found; an error makes the search go on, except kOutOfRange.

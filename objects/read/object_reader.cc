@@ -12,6 +12,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/zlib_stream.h"
+#include "storage/fs/bytes_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -66,13 +67,20 @@ absl::StatusOr<std::shared_ptr<const Pack>> Pack::Open(storage::FileSystem& fs,
                                                        const storage::StorePath& directory,
                                                        absl::string_view name,
                                                        ObjectFormat format) {
+  return OpenWithIndex(fs, directory, name, format, "");
+}
+
+absl::StatusOr<std::shared_ptr<const Pack>> Pack::OpenWithIndex(storage::FileSystem& fs, const storage::StorePath& directory,
+                                                                absl::string_view name, ObjectFormat format, std::string index) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath idx,
                            directory.Child(PackFileName(name, PathKind::kPackIndex)));
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath pack,
                            directory.Child(PackFileName(name, PathKind::kPack)));
-  REPOTXN_ASSIGN_OR_RETURN(auto index, PackIndex::Open(fs, idx, format));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto parsed, index.empty() ? PackIndex::Open(fs, idx, format)
+                                 : PackIndex::FromFile(std::make_unique<storage::BytesFile>(std::move(index)), idx.text(), format));
   REPOTXN_ASSIGN_OR_RETURN(auto file, PackFile::Open(fs, pack, format));
-  REPOTXN_ASSIGN_OR_RETURN(auto opened, FromParts(std::move(index), std::move(file)));
+  REPOTXN_ASSIGN_OR_RETURN(auto opened, FromParts(std::move(parsed), std::move(file)));
   // After its names were noted: it had this one then.
   REPOTXN_RETURN_IF_ERROR(fs.Stat(pack).status());
   return opened;

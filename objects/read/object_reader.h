@@ -47,11 +47,17 @@ class Pack {
                                                           const storage::StorePath& directory,
                                                           absl::string_view name,
                                                           ObjectFormat format);
+  // The same without reading the index file, unless `index`, its content, is empty.
+  static absl::StatusOr<std::shared_ptr<const Pack>> OpenWithIndex(storage::FileSystem& fs, const storage::StorePath& directory,
+                                                                   absl::string_view name, ObjectFormat format,
+                                                                   std::string index);
   // From parts; the index must be the pack's (same number of objects, else kDataLoss).
   static absl::StatusOr<std::shared_ptr<const Pack>> FromParts(std::unique_ptr<PackIndex> index,
                                                                std::unique_ptr<PackFile> file);
 
   const PackIndex& index() const { return *index_; }
+  // For keeping the index without the descriptor of the pack.
+  const std::shared_ptr<const PackIndex>& shared_index() const { return index_; }
   const PackFile& file() const { return *file_; }
   // Whether the file has the names that it was opened with, of which it had at least one.
   absl::StatusOr<bool> HasItsNames() const;
@@ -83,7 +89,7 @@ class Pack {
   absl::StatusOr<Chain> ChainOf(int64_t offset, ObjectCache* cache, bool needs_content) const;
   absl::StatusOr<int64_t> BaseOffset(const Link& link) const;
 
-  const std::unique_ptr<PackIndex> index_;
+  const std::shared_ptr<const PackIndex> index_;
   const std::unique_ptr<PackFile> file_;
   const storage::NameStamp names_;
   const uint64_t cache_scope_ = ObjectCache::NewScope();

@@ -14,7 +14,12 @@ namespace {
 
 class PackCopy {
  public:
-  explicit PackCopy(ObjectFormat format) : format_(format), pack_(StartPack()) {}
+  // The copy will have about so many bytes and objects at most.
+  PackCopy(ObjectFormat format, size_t bytes, size_t objects) : format_(format), pack_(StartPack()) {
+    pack_.reserve(bytes);
+    objects_.reserve(objects);
+    place_of_.reserve(objects);
+  }
 
   // Notes what a source has. False: it is damaged.
   bool Add(const PackSource& source);
@@ -188,7 +193,12 @@ std::optional<IndexedPack> PackCopy::Finish() {
 }  // namespace
 
 std::optional<IndexedPack> CopyPacks(absl::Span<const PackSource> sources, ObjectFormat format) {
-  PackCopy copy(format);
+  size_t bytes = 0, objects = 0;
+  for (const PackSource& source : sources) {
+    bytes += source.file.size();
+    objects += static_cast<size_t>(source.index->count());
+  }
+  PackCopy copy(format, bytes, objects);
   for (const PackSource& source : sources) {
     if (!copy.Add(source)) return std::nullopt;
   }

@@ -27,17 +27,6 @@ constexpr int64_t kDirectoryBytesMax = 16 << 20;
 // So is one with more versions of .gitmodules and .gitattributes to read.
 constexpr size_t kCheckedFilesMax = 64;
 
-// ParseTypedLinks() reads only the first two lines. Git also wants a name and a minimum size.
-bool GitParsesTag(absl::string_view tag, ObjectFormat format) {
-  constexpr size_t kBytesBesideIdMin = 24;
-  if (tag.size() < 2 * ObjectIdBytes(format) + kBytesBesideIdMin) return false;
-  const size_t object_line = tag.find('\n');
-  const size_t type_line = tag.find('\n', object_line + 1);
-  if (type_line == absl::string_view::npos) return false;
-  const absl::string_view rest = tag.substr(type_line + 1);
-  return absl::StartsWith(rest, "tag ") && absl::StrContains(rest, '\n');
-}
-
 ObjectId TargetOf(const RawTreeEntry& entry) { return *ObjectId::FromBytes(entry.id); }
 
 ObjectId FindSubtree(absl::string_view tree, absl::string_view name, ObjectFormat format) {
@@ -71,7 +60,7 @@ bool PackConnectivity::AddDelta(const ObjectId& oid, ObjectType type, absl::stri
   if (type == ObjectType::kCommit) return AddCommit(oid, content);
   if (type == ObjectType::kBlob) return true;
   const auto target = ParseTagTarget(content, format_);
-  return target.ok() && GitParsesTag(content, format_) && AddLink(target->oid, target->type);
+  return target.ok() && IsCompleteTag(content, format_) && AddLink(target->oid, target->type);
 }
 
 bool PackConnectivity::AddCommit(const ObjectId& oid, absl::string_view content) {
