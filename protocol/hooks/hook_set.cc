@@ -107,7 +107,10 @@ absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& i
     return hooks;
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string prefix, HookPrefix(directory));
+  // One listing spares the reads of absent hooks. If it fails, they say why.
+  const auto names = txn.ListDirectory(id, absl::StripSuffix(prefix, "/"));
   for (size_t i = 0; i < kHookNames.size(); ++i) {
+    if (names.ok() && !absl::c_linear_search(*names, kHookNames[i])) continue;
     if (static_cast<Hook>(i) == Hook::kProcReceive && policy.proc_receive_refs.empty()) continue;
     std::string path = absl::StrCat(prefix, kHookNames[i]);
     const absl::StatusOr<txn::FileValue> file = txn.ReadFile(id, path);

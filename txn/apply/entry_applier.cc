@@ -12,6 +12,7 @@
 #include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
+#include "storage/fs/directory_scope.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
@@ -184,6 +185,7 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
 
 absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
                                         absl::Time created_at, wal::Lsn lsn) {
+  const storage::DirectoryScope directories;
   const auto state = state_->repositories()->Find(pack.id);
   if (state != nullptr) {
     auto before = RepositoryState::PackBefore::kNone;
@@ -206,7 +208,8 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     state->NotePackAdded(pack.name, lsn, before);
     state_->repositories()->MarkKeeping(pack.id);
   }
-  const absl::Status linked = materializer_->LinkPack(pack, id, created_at);
+  const auto payload = role_->is_replica() ? nullptr : payloads_->Of(id);
+  const absl::Status linked = materializer_->PlacePack(pack, id, created_at, payload.get());
   // It may have replaced a pack of the same name.
   if (state != nullptr) state->ClosePack(pack.name);
   REPOTXN_RETURN_IF_ERROR(linked);
@@ -215,6 +218,7 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     if (const auto open = state_->repositories()->Find(pack.id)) open->NoteCruftPackAdded();
   }
   if (state == nullptr) return absl::OkStatus();
+  state->NotePackInPlace(pack);
   on_pack_added_(*state);
   return absl::OkStatus();
 }

@@ -352,8 +352,8 @@ absl::Status Materializer::RewriteSkeleton(const wal::CreateRepository& created)
   return absl::OkStatus();
 }
 
-absl::Status Materializer::LinkPack(const wal::AddPack& pack, const TransactionId& transaction_id,
-                                    absl::Time created_at) {
+absl::Status Materializer::PlacePack(const wal::AddPack& pack, const TransactionId& transaction_id,
+                                     absl::Time created_at, TransactionPayload* payload) {
   const storage::StorePath packs = layout::RepositoryDirectory(pack.id) / "objects/pack";
   if (const auto info = fs_->Stat(packs); !info.ok() || info->kind != storage::FileKind::kDirectory) {
     REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::RepositoryDirectory(pack.id), packs));
@@ -369,29 +369,31 @@ absl::Status Materializer::LinkPack(const wal::AddPack& pack, const TransactionI
     const storage::StorePath source =
         wal::PayloadPath(layout::Payload(), transaction_id, file->index);
     const storage::StorePath target = packs / objects::PackFileName(pack.name, kind);
-    absl::Status linked = file->is_inline() ? MovePack(packs, source, file->inline_bytes, target) : fs_->Link(source, target);
-    if (absl::IsAlreadyExists(linked)) linked = RelinkPack(source, target);
-    if (NeedsCopy(linked)) {
-      // EMLINK, EXDEV: an independent copy serves as well.
-      REPOTXN_PROBE("txn.pack_copied");
-      REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                               storage::ReadFile(*fs_, source, file->size));
-      linked = writer_.ReplaceFile(packs, target, content, kRefFilePermissions);
-    }
-    REPOTXN_RETURN_IF_ERROR(linked);
+    REPOTXN_RETURN_IF_ERROR(file->is_inline() ? PlaceInline(*file, payload, target) : PlaceLinked(source, file->size, target));
     REPOTXN_RETURN_IF_ERROR(fs_->SetModified(target, created_at));
   }
   return absl::OkStatus();
 }
 
-absl::Status Materializer::MovePack(const storage::StorePath& packs, const storage::StorePath& source,
-                                    absl::string_view content, const storage::StorePath& target) {
-  absl::Status moved = fs_->Rename(source, target);
-  // It went before, and something behind it failed. Or EXDEV.
-  if (absl::IsNotFound(moved) || absl::IsFailedPrecondition(moved)) {
-    moved = writer_.ReplaceFile(packs, target, content, kRefFilePermissions);
+absl::Status Materializer::PlaceInline(const wal::PayloadFile& file, TransactionPayload* payload,
+                                       const storage::StorePath& target) {
+  if (const auto temporary = payload != nullptr ? payload->TakeTemporary(file) : std::nullopt) {
+    absl::Status moved = writer_.RemoveOnFailure(*temporary, fs_->Rename(*temporary, target));
+    if (!storage::HasVanished(moved)) return moved;
   }
-  return moved;
+  if (REPOTXN_PLANT("txn.skip_payload_restore")) return absl::OkStatus();
+  // In recovery this replaces whatever a crash has left of the file.
+  return writer_.ReplaceFile(target.Parent(), target, file.inline_bytes, kRefFilePermissions);
+}
+
+absl::Status Materializer::PlaceLinked(const storage::StorePath& source, int64_t bytes, const storage::StorePath& target) {
+  absl::Status linked = fs_->Link(source, target);
+  if (absl::IsAlreadyExists(linked)) linked = RelinkPack(source, target);
+  if (!NeedsCopy(linked)) return linked;
+  // EMLINK, EXDEV: an independent copy serves as well.
+  REPOTXN_PROBE("txn.pack_copied");
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(*fs_, source, bytes));
+  return writer_.ReplaceFile(target.Parent(), target, content, kRefFilePermissions);
 }
 
 absl::Status Materializer::LinkPayload(const storage::StorePath& root, const storage::StorePath& source, int64_t bytes,

@@ -28,6 +28,7 @@
 #include "txn/apply/copy_view.h"
 #include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
+#include "txn/apply/transaction_payload.h"
 #include "txn/state/leftovers.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
@@ -79,7 +80,12 @@ class Materializer {
   // Makes the skeleton ahead of the commit, where CreateRepositoryDirectory finds it.
   absl::Status StageSkeleton(const wal::CreateRepository& created);
   void DiscardSkeleton(const RepositoryId& id);
-  absl::Status LinkPack(const wal::AddPack& pack, const TransactionId& transaction_id, absl::Time created_at);
+  absl::Status LinkPack(const wal::AddPack& pack, const TransactionId& transaction_id, absl::Time created_at) {
+    return PlacePack(pack, transaction_id, created_at, nullptr);
+  }
+  // The same with the temporary files of `payload`, which may be null.
+  absl::Status PlacePack(const wal::AddPack& pack, const TransactionId& transaction_id, absl::Time created_at,
+                         TransactionPayload* payload);
   // Puts or removes a file that Git derives. If we die between any two of an entry, a reader finds each name's file there,
   // old or new (objects/format/derived_path.h), and recovery does all of them again.
   absl::Status ReplaceDerived(const wal::ReplaceDerived& derived, const TransactionId& transaction_id);
@@ -120,9 +126,9 @@ class Materializer {
   absl::Status SetAside(const storage::StorePath& directory, const storage::StorePath& trash, absl::string_view path);
   // The target is there already: fine when it is our file, else replaced, since it may be a copy that a crash has torn.
   absl::Status RelinkPack(const storage::StorePath& source, const storage::StorePath& target);
-  // A file of a pack whose `content` is in its entry: nobody needs it at `source` any more.
-  absl::Status MovePack(const storage::StorePath& packs, const storage::StorePath& source, absl::string_view content,
-                        const storage::StorePath& target);
+  // Puts a file of a pack whose content is in its entry at `target`.
+  absl::Status PlaceInline(const wal::PayloadFile& file, TransactionPayload* payload, const storage::StorePath& target);
+  absl::Status PlaceLinked(const storage::StorePath& source, int64_t bytes, const storage::StorePath& target);
   // Makes `target` a link to the payload file `source`, or a copy where there can be no link.
   absl::Status LinkPayload(const storage::StorePath& root, const storage::StorePath& source, int64_t bytes,
                            const storage::StorePath& target);

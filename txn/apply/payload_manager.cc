@@ -80,9 +80,11 @@ absl::Status PayloadManager::RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark,
 }
 
 absl::Status PayloadManager::RestoreInlineFiles(const wal::DecodedEntry& entry) {
-  for (const wal::PayloadFile& file : wal::PayloadFilesOf(entry.manifest)) {
-    if (!file.is_inline() || REPOTXN_PLANT("txn.skip_payload_restore")) continue;
-    REPOTXN_RETURN_IF_ERROR(store_.Restore(entry.transaction_id, file));
+  // Only a derived file is linked from the payload. Others are written straight from the entry.
+  for (const wal::Operation& operation : entry.manifest.operations) {
+    const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
+    if (derived == nullptr || !derived->content.payload.is_inline()) continue;
+    REPOTXN_RETURN_IF_ERROR(store_.Restore(entry.transaction_id, derived->content.payload));
   }
   return absl::OkStatus();
 }

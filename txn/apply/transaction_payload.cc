@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 
@@ -11,6 +13,7 @@ TransactionPayload::~TransactionPayload() {
   if (!is_created_.load()) return;
   {
     const storage::MutexLock lock(&mutex_);
+    for (const auto& [index, path] : temporaries_) RemoveTemporary(store_->file_system(), path, leftovers_);
     if (belongs_to_log_.load()) return;
     RemoveFiles();
   }
@@ -18,17 +21,14 @@ TransactionPayload::~TransactionPayload() {
 }
 
 absl::Status TransactionPayload::EnsureCreated() {
-  if (staged_ != nullptr) return absl::OkStatus();
+  if (staged_ == nullptr) staged_ = store_->Begin(id_);
+  if (staged_->has_directory()) return absl::OkStatus();
   if (leftovers_ != nullptr) REPOTXN_RETURN_IF_ERROR(leftovers_->CheckFree(Directory()));
-  auto created = store_->Create(id_);
-  if (!created.ok()) {
+  if (absl::Status made = staged_->MakeDirectory(); !made.ok()) {
     // The failure may have come after the directory was made.
-    if (leftovers_ != nullptr && !absl::IsAlreadyExists(created.status()) && !store_->Remove(id_).ok()) {
-      leftovers_->Add(Directory());
-    }
-    return created.status();
+    if (leftovers_ != nullptr && !absl::IsAlreadyExists(made) && !store_->Remove(id_).ok()) leftovers_->Add(Directory());
+    return made;
   }
-  staged_ = *std::move(created);
   is_created_.store(true);
   return absl::OkStatus();
 }
@@ -43,6 +43,38 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddSmall(absl::string_view 
   const storage::MutexLock lock(&mutex_);
   REPOTXN_RETURN_IF_ERROR(EnsureCreated());
   return staged_->AddSmall(content);
+}
+
+absl::StatusOr<wal::PayloadFile> TransactionPayload::AddPackFile(absl::string_view content) {
+  const storage::MutexLock lock(&mutex_);
+  if (staged_ == nullptr) staged_ = store_->Begin(id_);
+  if (!staged_->FitsInline(std::ssize(content))) {
+    REPOTXN_RETURN_IF_ERROR(EnsureCreated());
+    return staged_->AddBytes(content);
+  }
+  // An earlier attempt with the same id may have left files.
+  static std::atomic<uint64_t> count{0};
+  const storage::StorePath path = layout::Staging() / absl::StrCat("payload-", id_.ToHex(), "-", count.fetch_add(1));
+  const absl::Status written = storage::WriteFile(store_->file_system(), path, content, wal::kPayloadPermissions);
+  absl::StatusOr<wal::PayloadFile> file = written.ok() ? staged_->AddInline(content) : written;
+  if (!file.ok()) {
+    RemoveTemporary(store_->file_system(), path, leftovers_);
+    return file;
+  }
+  temporaries_[file->index] = path;
+  is_created_.store(true);
+  return file;
+}
+
+std::optional<storage::StorePath> TransactionPayload::TakeTemporary(const wal::PayloadFile& file) {
+  REPOTXN_DCHECK(file.is_inline());
+  if (!is_created_.load()) return std::nullopt;
+  const storage::MutexLock lock(&mutex_);
+  // When deferred work is repeated, this may be another attempt with the same id.
+  if (file.index >= staged_->files().size() || staged_->files()[file.index].sha256 != file.sha256) return std::nullopt;
+  auto temporary = temporaries_.extract(file.index);
+  if (temporary) return std::move(temporary.mapped());
+  return staged_->has_directory() ? std::optional(staged_->path(file)) : std::nullopt;
 }
 
 absl::StatusOr<wal::PayloadFile> TransactionPayload::AddLinked(const storage::StorePath& source) {

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -34,6 +35,11 @@ class TransactionPayload {
 
   absl::StatusOr<wal::PayloadFile> AddBytes(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddSmall(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
+  // For a file of a pack. If it fits into the entry, it does not go to the directory. It is written to staging/, so that a full
+  // disk shows before the commit, after which only a rename is left to do.
+  absl::StatusOr<wal::PayloadFile> AddPackFile(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Where the inline `file` was written, if it is of this payload. The caller moves or removes it.
+  std::optional<storage::StorePath> TakeTemporary(const wal::PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddLinked(const storage::StorePath& source) ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes what was added so far durable; in a cluster, together with AwaitJournal().
   absl::Status Seal() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -56,11 +62,12 @@ class TransactionPayload {
   const std::function<void(const TransactionId&)>* const discarded_;
   Leftovers* const leftovers_;  // may be null
   std::atomic<bool> belongs_to_log_{false};
-  // Whether staged_ is set. Most transactions have no payload and never take the mutex.
+  // Whether staged_ has a directory or a file. Most transactions have no payload and never take the mutex.
   std::atomic<bool> is_created_{false};
   // Held while files are copied and synced: those who add to one transaction wait for one another.
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::unique_ptr<wal::StagedPayload> staged_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<uint32_t, storage::StorePath> temporaries_ ABSL_GUARDED_BY(mutex_);  // in staging/, by index
 };
 
 class TransactionPayloads {

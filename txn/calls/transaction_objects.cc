@@ -95,9 +95,13 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
   absl::flat_hash_map<std::string, std::pair<int64_t, int64_t>> objects_and_bytes;
   for (const std::string& name : names) {
     if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto pack,
-        objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
+    std::shared_ptr<const objects::PackFile> pack;
+    if (const auto open = live.FindOpenPack(name)) {
+      pack = {open, &open->file()};
+    } else {
+      REPOTXN_ASSIGN_OR_RETURN(
+          pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
+    }
     if (may_be_long || pack->size() < kTieredPackBytesMin) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
     objects_and_bytes[name] = {pack->count(), pack->size()};
   }
@@ -158,13 +162,16 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
                                                    int64_t bytes_max) {
   if (packs.bytes > bytes_max) return std::nullopt;
   std::vector<std::string> files;
-  std::vector<std::unique_ptr<objects::PackIndex>> indexes;
+  std::vector<std::shared_ptr<const objects::PackIndex>> indexes;
   for (const std::string& name : packs.names) {
-    auto file = storage::ReadFile(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), bytes_max);
-    auto index = OpenIndexOf(fs, live, name);
-    if (!file.ok() || !index.ok()) return std::nullopt;
-    files.push_back(*std::move(file));
-    indexes.push_back(*std::move(index));
+    std::shared_ptr<const objects::Pack> pack = live.FindOpenPack(name);
+    if (pack == nullptr) {
+      pack = objects::Pack::Open(fs, live.directory() / objects::kPackDirectory, name, live.format()).value_or(nullptr);
+    }
+    if (pack == nullptr || pack->file().size() > bytes_max || !pack->index().VerifyChecksum().ok()) return std::nullopt;
+    std::string& file = files.emplace_back(static_cast<size_t>(pack->file().size()), '\0');
+    if (pack->file().ReadStored(0, absl::MakeSpan(file)).value_or(0) != file.size()) return std::nullopt;
+    indexes.push_back(pack->shared_index());
   }
   std::vector<objects::PackSource> sources;
   for (size_t i = 0; i < files.size(); ++i) sources.push_back({indexes[i].get(), files[i]});
@@ -208,11 +215,6 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   const bool is_long = !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, chosen));
-  // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
-  for (const std::string& name : chosen) {
-    REPOTXN_RETURN_IF_ERROR(
-        objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
-  }
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) copied = CopySmallPacks(*fs, *live, input, bytes_max);
   const StagingOptions staging{.waits_with_directory = copied.has_value(), .keeps_replaced_packs = job == nullptr};
@@ -225,6 +227,11 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     // The commit may prove the pack's links, for which it reads the shallow commits from that directory.
     if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {
+    // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
+    for (const std::string& name : chosen) {
+      REPOTXN_RETURN_IF_ERROR(
+          objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
+    }
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     packing.searches_deltas =
         !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);

@@ -85,6 +85,7 @@ absl::Status StagedObjects::MakeDirectory() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   if (is_directory_made_) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(WritePack());
+  may_have_files_ = true;
   objects::ObjectSnapshotOptions options;
   options.format = format_;
   options.shallow = context_.options.shallow;
@@ -99,7 +100,8 @@ absl::Status StagedObjects::MakeDirectory() {
 }
 
 StagedObjects::~StagedObjects() {
-  if (!directory_.IsRoot()) RemoveTemporary(*context_.fs, directory_, context_.leftovers);
+  const bool is_only_in_memory = held_ && !may_have_files_;
+  if (!directory_.IsRoot() && !is_only_in_memory) RemoveTemporary(*context_.fs, directory_, context_.leftovers);
   if (hook_directory_) RemoveTemporary(*context_.fs, *hook_directory_, context_.leftovers);
 }
 
@@ -179,7 +181,9 @@ absl::Status StagedObjects::CopyPackForHooks() {
 absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
                                               const IndexPackOptions& options) {
   const int64_t bytes_max = std::min(context_.small_pack_bytes_max, options.pack_bytes_max);
-  if (options.fsck_objects || static_cast<int64_t>(pack.size()) > bytes_max) return false;
+  const bool has_fsck_rules =
+      !options.fsck_severities.empty() || !options.fsck_skip_list.empty() || !options.fsck_skip_files.empty();
+  if ((options.fsck_objects && has_fsck_rules) || static_cast<int64_t>(pack.size()) > bytes_max) return false;
   if (context_.options.shallow && !context_.options.shallow->empty()) return false;
   if (live_ != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
@@ -191,6 +195,7 @@ absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLoo
   }
   objects::SmallPackLimits limits;
   limits.pack_bytes_max = bytes_max;
+  limits.checks_content = options.fsck_objects;
   auto indexed = objects::IndexSmallPack(pack, format_, known.get(), limits);
   if (!indexed) return false;
   REPOTXN_PROBE("txn.pack_indexed_here");
@@ -249,6 +254,7 @@ absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::strin
 
 absl::Status StagedObjects::WritePackFiles(absl::string_view name, absl::string_view pack, absl::string_view index,
                                            absl::string_view reverse_index) const {
+  may_have_files_ = true;
   const storage::StorePath packs = directory_ / "objects/pack";
   if (!is_directory_made_) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*context_.fs, packs));
   const std::pair<objects::PathKind, absl::string_view> files[] = {
@@ -285,7 +291,7 @@ absl::Status StagedObjects::Seal() {
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     if (kind == objects::PathKind::kCruftTimes && !is_cruft_) continue;
     REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(operation_, kind),
-                             held_ ? payload_->AddSmall(HeldFile(held_->files, kind))
+                             held_ ? payload_->AddPackFile(HeldFile(held_->files, kind))
                                    : payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind)));
   }
   REPOTXN_RETURN_IF_ERROR(payload_->Seal());

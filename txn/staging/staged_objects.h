@@ -1,7 +1,7 @@
 // ObjectStaging over the store's directories.
 //
 //   staging/objects-<transaction id>/   the object snapshot; wiped at open if we die at any step
-//   payload/<transaction id>/{0,1,2}    pack, rev, idx once sealed; removed at open when its entry is not in the log
+//   payload/<transaction id>/{0,1,2}    pack, rev, idx once sealed, unless they are small (txn/apply/transaction_payload.h)
 #ifndef REPOTXN_TXN_STAGED_OBJECTS_H_
 #define REPOTXN_TXN_STAGED_OBJECTS_H_
 
@@ -172,6 +172,7 @@ class StagedObjects final : public ObjectStaging {
   std::optional<storage::StorePath> hook_directory_;
   std::string absolute_path_;
   bool is_directory_made_ = false;
+  mutable bool may_have_files_ = false;
   std::string pack_name_;
   bool is_cruft_ = false;
   // The pack, until it has files in the directory. Writing them changes nothing that a caller can see.

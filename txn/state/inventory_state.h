@@ -5,11 +5,15 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "storage/base/check.h"
+#include "storage/file_system.h"
+#include "txn/format/entry_effects.h"
 #include "txn/format/inventory.h"
 #include "txn/scrub.h"
 #include "wal/lsn.h"
@@ -80,7 +84,28 @@ class InventoryState {
   }
   void NoteCorrupt(std::vector<FileDamage> corrupt) { corrupt_ = std::move(corrupt); }
 
+  // A small file that was read from the disk and agreed with `item`.
+  struct KnownFile {
+    InventoryItem item;
+    storage::FileInfo info;
+    FileState state;
+  };
+  void KeepFile(const std::string& path, KnownFile file) {
+    // That is enough for `config` and a few hooks, which every push reads.
+    constexpr size_t kFilesMax = 4;
+    if (known_files_.size() == kFilesMax && !known_files_.contains(path)) known_files_.clear();
+    known_files_[path] = std::move(file);
+  }
+  // Null unless the inventory still has that content at `path`.
+  const KnownFile* FindFile(absl::string_view path) const {
+    const auto known = known_files_.find(path);
+    if (known == known_files_.end() || !inventory_ || !is_writable()) return nullptr;
+    const InventoryItem* const item = inventory_->Find(path);
+    return item != nullptr && *item == known->second.item ? &known->second : nullptr;
+  }
+
  private:
+  std::map<std::string, KnownFile, std::less<>> known_files_;
   std::optional<RepositoryInventory> inventory_;
   wal::Lsn stored_lsn_;
   uint64_t starts_ = 0;

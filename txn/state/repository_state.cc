@@ -230,7 +230,7 @@ void RepositoryState::NoteCorruptItems(std::vector<FileDamage> corrupt) {
   AnnounceVerdict();
 }
 
-absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const FileState& found) {
+absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const FileState& found, const storage::FileInfo& info) {
   REPOTXN_RETURN_IF_ERROR(LoadInventory());
   InventoryItem item;
   {
@@ -240,7 +240,10 @@ absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const File
     if (known == nullptr || versions_.files().chains().contains(path)) return absl::OkStatus();
     item = *known;
   }
-  if (found.content != nullptr && InventoryItem::OfContent(*found.content) == item) return absl::OkStatus();
+  if (found.content != nullptr && InventoryItem::OfContent(*found.content) == item) {
+    if (IsReadByComparison(path, item)) Lock(&inventory_)->KeepFile(std::string(path), {item, info, found});
+    return absl::OkStatus();
+  }
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   if (!inventories_->is_caught_up()) return NotCaughtUpError();
   const FileDamage damage = MakeDamage(found.content == nullptr ? DamageKind::kMissing : DamageKind::kChanged, path);
@@ -400,7 +403,21 @@ absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::s
   return best;
 }
 
-absl::StatusOr<FileState> RepositoryState::ReadFileOnDisk(absl::string_view path) {
+std::optional<FileState> RepositoryState::RecallFile(absl::string_view path) {
+  InventoryState::KnownFile known;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const InventoryState::KnownFile* const found = inventory_.FindFile(path);
+    // Without a version, the newest content is that of every snapshot in use.
+    if (found == nullptr || versions_.files().chains().contains(path) || is_purged_.load()) return std::nullopt;
+    known = *found;
+  }
+  // Git and the hooks read the file itself, so its damage has to show at once.
+  if (!fs_->LooksUnchanged(directory_ / path, known.info)) return std::nullopt;
+  return std::move(known.state);
+}
+
+absl::StatusOr<FileState> RepositoryState::ReadFileOnDisk(absl::string_view path, storage::FileInfo* seen) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, directory_.Child(path));
   const auto info = fs_->Stat(file);
   if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) return FileState{};
@@ -411,6 +428,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFileOnDisk(absl::string_view path
   if (info->kind != storage::FileKind::kRegular) {
     return absl::InvalidArgumentError("symlink or special file in a repository");
   }
+  if (seen != nullptr) *seen = *info;
   auto content = storage::ReadFile(*fs_, file);
   if (absl::IsNotFound(content.status())) return FileState{};
   if (!content.ok()) return content.status();
@@ -453,9 +471,11 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   };
   if (auto state = find()) return *std::move(state);
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
+  if (auto state = RecallFile(path)) return *std::move(state);
   absl::StatusOr<FileState> on_disk;
+  storage::FileInfo info;
   if (refs::RefBackend::OwnerOf(path) == nullptr) {
-    on_disk = ReadFileOnDisk(path);
+    on_disk = ReadFileOnDisk(path, &info);
   } else {
     const storage::MutexLock latch(&latch_);
     on_disk = ReadFileUnlessRefStorage(path, at);
@@ -463,7 +483,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  if (on_disk.ok()) REPOTXN_RETURN_IF_ERROR(CheckFileOnDisk(path, *on_disk));
+  if (on_disk.ok()) REPOTXN_RETURN_IF_ERROR(CheckFileOnDisk(path, *on_disk, info));
   return on_disk;
 }
 
@@ -489,16 +509,39 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   }
   const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
   REPOTXN_RETURN_IF_ERROR(LoadInventory());
-  const storage::MutexLock latch(&latch_);  // the disk equals one LSN
-  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  REPOTXN_RETURN_IF_ERROR(CheckCreated());
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto listed, storage::ListOrEmpty(*fs_, directory, storage::Vanished::kMissingOrReplaced));
-  std::set<std::string> names;
-  for (const storage::DirectoryEntry& entry : listed) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name, at));
-    if (!is_hidden) names.insert(entry.name);
+  const auto list = [&]() -> absl::StatusOr<std::set<std::string>> {
+    REPOTXN_RETURN_IF_ERROR(CheckCreated());
+    const auto listed = storage::ListOrEmpty(*fs_, directory, storage::Vanished::kMissingOrReplaced);
+    REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+    REPOTXN_RETURN_IF_ERROR(listed.status());
+    std::set<std::string> found;
+    for (const storage::DirectoryEntry& entry : *listed) found.insert(entry.name);
+    return found;
+  };
+  // Every push lists the hooks, and must not wait for a batch. None writes where there are no versions, and a version that
+  // comes meanwhile stays, because it is newer than `at`.
+  if (!path.empty() && refs::RefBackend::OwnerOf(path) == nullptr && !HasFileVersionsBelow(path)) {
+    if (auto names = list(); names.ok() && !HasFileVersionsBelow(path)) return CompleteListing(path, *std::move(names), at);
   }
+  const storage::MutexLock latch(&latch_);  // the disk equals one LSN
+  REPOTXN_ASSIGN_OR_RETURN(std::set<std::string> names, list());
+  for (auto name = names.begin(); name != names.end();) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + *name, at));
+    name = is_hidden ? names.erase(name) : std::next(name);
+  }
+  return CompleteListing(path, std::move(names), at);
+}
+
+bool RepositoryState::HasFileVersionsBelow(absl::string_view prefix) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto& chains = versions_.files().chains();
+  const auto first = chains.lower_bound(prefix);
+  return first != chains.end() && absl::StartsWith(first->first, prefix);
+}
+
+std::vector<std::string> RepositoryState::CompleteListing(absl::string_view path, std::set<std::string> names,
+                                                          wal::Lsn at) const {
+  const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
   std::set<std::string> present, absent;
   {
     const storage::MutexLock lock(&mutex_);
@@ -642,13 +685,27 @@ void RepositoryState::NotePacksChanged(wal::Lsn lsn) {
 void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) {
   NotePacksChanged(lsn);
   CountAddedPack();
+  Lock(&versions_)->AddPack(name, lsn, before);
+}
+
+void RepositoryState::NotePackInPlace(const wal::AddPack& pack) {
   std::shared_ptr<objects::ObjectLookup> objects;
   {
     const storage::MutexLock lock(&mutex_);
-    versions_.AddPack(name, lsn, before);
     objects = objects_;
   }
-  if (objects != nullptr) objects->NotePackAdded(name);
+  if (objects == nullptr) return;
+  if (pack.index.is_inline() && open_packs_ != nullptr) {
+    // The next push will ask this index. After an error, it opens the pack itself.
+    const storage::StorePath packs = directory_ / objects::kPackDirectory;
+    auto open = objects::Pack::OpenWithIndex(*fs_, packs, pack.name, format_, pack.index.inline_bytes);
+    if (open.ok()) open_packs_->Keep(packs / pack.name, *std::move(open));
+  }
+  objects->NotePackAdded(pack.name);
+}
+
+std::shared_ptr<const objects::Pack> RepositoryState::FindOpenPack(absl::string_view name) const {
+  return open_packs_ == nullptr ? nullptr : open_packs_->Find(directory_ / objects::kPackDirectory / name);
 }
 
 void RepositoryState::NotePackRemoved(absl::string_view name) {

@@ -21,6 +21,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -154,8 +155,12 @@ class RepositoryState : public PackCounts {
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
   void NotePurged() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotPurged() const;
-  // A pack was linked into the live object directory. `lsn`: of the entry, which may not be published yet.
+  // A pack is about to be linked into the live object directory. `lsn`: of the entry, which may not be published yet.
   void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Its files are there.
+  void NotePackInPlace(const wal::AddPack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Null unless a reader has left the pack open.
+  std::shared_ptr<const objects::Pack> FindOpenPack(absl::string_view name) const;
   // Whether a pack that lies in the directory was there at `at`, a snapshot in use [hard case A7]. kAborted: it may have been,
   // and was removed and added again since.
   absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_) {
@@ -259,7 +264,8 @@ class RepositoryState : public PackCounts {
   absl::Status CheckAccessLatched(Allowed wanted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::vector<FileDamage>> CompareLatched() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // Fails if the file at `path` was read from the disk as `found`, and the inventory has another.
-  absl::Status CheckFileOnDisk(absl::string_view path, const FileState& found) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status CheckFileOnDisk(absl::string_view path, const FileState& found, const storage::FileInfo& info)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   void ApplyToInventory(const InventoryChange& change, wal::Lsn lsn) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Follows every change of the verdict, so that the table lists exactly the blocked repositories.
   void AnnounceVerdict() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -272,7 +278,13 @@ class RepositoryState : public PackCounts {
   absl::StatusOr<refs::RefValue> ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetCruft(Cruft cruft) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path);
+  absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path, storage::FileInfo* seen = nullptr);
+  // What an earlier read found, if neither a commit nor anybody else has changed the file since.
+  std::optional<FileState> RecallFile(absl::string_view path) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool HasFileVersionsBelow(absl::string_view prefix) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Corrects the `names` that the disk has in the directory `path`.
+  std::vector<std::string> CompleteListing(absl::string_view path, std::set<std::string> names, wal::Lsn at) const
+      ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<const refs::RefBackend*> BackendOnDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether what the disk has at `path` belongs to a ref backend and is no file of the API. That depends on the format,
   // and is always so during a conversion and for a reader at `at` who sees a migration that is not yet on disk.

@@ -82,6 +82,21 @@ absl::Status StagedPayload::Reopen() {
                                 : absl::FailedPreconditionError("payload is not open");
 }
 
+absl::Status StagedPayload::MakeDirectory() {
+  REPOTXN_RETURN_IF_ERROR(Reopen());
+  REPOTXN_RETURN_IF_ERROR(file_system_->MakeDirectory(Directory()));
+  has_directory_ = true;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<PayloadFile> StagedPayload::AddInline(absl::string_view content) {
+  REPOTXN_DCHECK(FitsInline(std::ssize(content)) && journal_ == nullptr);
+  REPOTXN_RETURN_IF_ERROR(Reopen());
+  inline_bytes_left_ -= std::ssize(content);
+  files_.push_back({static_cast<uint32_t>(files_.size()), std::ssize(content), storage::Sha256(content), std::string(content)});
+  return files_.back();
+}
+
 absl::StatusOr<PayloadFile> StagedPayload::AddBytes(absl::string_view content) {
   REPOTXN_RETURN_IF_ERROR(Reopen());
   PayloadFile file;
@@ -176,6 +191,7 @@ absl::Status StagedPayload::Seal() {
 absl::Status StagedPayload::Discard() {
   if (state_ == State::kDiscarded) return absl::OkStatus();
   state_ = State::kDiscarded;
+  if (!has_directory_) return absl::OkStatus();
   RevokeRemoved(journal_, id_);
   // After a commit the small files have gone to their places, and the directory is empty.
   absl::Status removed = file_system_->RemoveDirectory(Directory());
@@ -188,7 +204,12 @@ absl::Status PayloadStore::Initialize() {
 }
 
 absl::StatusOr<std::unique_ptr<StagedPayload>> PayloadStore::Create(const TransactionId& id) {
-  REPOTXN_RETURN_IF_ERROR(file_system_->MakeDirectory(DirectoryOf(root_, id)));
+  std::unique_ptr<StagedPayload> staged = Begin(id);
+  REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
+  return staged;
+}
+
+std::unique_ptr<StagedPayload> PayloadStore::Begin(const TransactionId& id) {
   return std::unique_ptr<StagedPayload>(new StagedPayload(file_system_, root_, id, inline_bytes_max_, journal()));
 }
 

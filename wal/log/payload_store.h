@@ -8,13 +8,13 @@
 // Small files (the pack of a push, with its indexes) travel in the entry as well. These are never
 // synced here: a sync of a new file costs more than the commit. The sync of the log makes them
 // durable, recovery writes them anew (Restore), the checkpoint that covers the entry syncs them.
-// They are files all the same, so that after the commit nothing is left to write, only to rename.
+// A payload that has only what AddInline() took needs no directory.
 //
 // In a cluster no entry carries files. There a journal does the same for small payload
 // (wal/log/payload_journal.h).
 //
 // Protocol of a StagedPayload
-//   1. Create() makes the directory.
+//   1. Create(), or Begin() and MakeDirectory(), makes the directory.
 //        Die here: an unknown transaction's directory, removed at open.
 //   2. AddBytes(), AddSmall(), AddLinked().
 //        Die here: the same.
@@ -67,6 +67,13 @@ class StagedPayload {
   StagedPayload& operator=(const StagedPayload&) = delete;
 
   const TransactionId& id() const { return id_; }
+  bool has_directory() const { return has_directory_; }
+  // Must precede the calls that write a file. kAlreadyExists when a payload of this transaction is there.
+  absl::Status MakeDirectory();
+  // Whether so many more bytes can travel in the entry.
+  bool FitsInline(int64_t bytes) const { return bytes > 0 && bytes <= inline_bytes_left_; }
+  // Adds content that fits to the entry alone, and writes nothing.
+  absl::StatusOr<PayloadFile> AddInline(absl::string_view content);
   // Writes `content`, too large for the entry, as the next file. Digest and size are those of the argument.
   absl::StatusOr<PayloadFile> AddBytes(absl::string_view content);
   // The same for content of any size, which also travels in the entry if it fits, as a linked file does.
@@ -106,6 +113,7 @@ class StagedPayload {
   const storage::StorePath root_;
   const TransactionId id_;
   State state_ = State::kOpen;
+  bool has_directory_ = false;
   std::vector<PayloadFile> files_;
   size_t synced_files_ = 0;
   int64_t inline_bytes_left_;
@@ -134,6 +142,8 @@ class PayloadStore {
   absl::Status Initialize();
   // kAlreadyExists when a payload of this transaction is there.
   absl::StatusOr<std::unique_ptr<StagedPayload>> Create(const TransactionId& id);
+  // The same without the directory.
+  std::unique_ptr<StagedPayload> Begin(const TransactionId& id);
   // Transactions that have a directory here, sorted. Other names are left alone and not listed.
   absl::StatusOr<std::vector<TransactionId>> List();
   // Removes a transaction's directory; absent is fine. Not synced: what comes back after a crash is
@@ -158,6 +168,7 @@ class PayloadStore {
   storage::StorePath path(const TransactionId& id, uint32_t index) const {
     return PayloadPath(root_, id, index);
   }
+  storage::FileSystem& file_system() const { return *file_system_; }
   const storage::StorePath& root() const { return root_; }
 
  private:

@@ -624,6 +624,23 @@ git -c repack.writeBitmaps=false gc -q)");
   EXPECT_EQ(Git("fsck --no-progress"), "");
 }
 
+TEST_P(HookFormatsTest, AChangedHookOrSettingAppliesToTheVeryNextPush) {
+  ASSERT_EQ(Push({"@0 @1 refs/heads/a"}).report, "ok refs/heads/a\n");
+  Configure("[receive]\ndenyDeletes = 1");
+  ASSERT_OK(store_->RunBackgroundWork());
+  EXPECT_THAT(Push({"@1 @0 refs/heads/a"}).report, StartsWith("ng "));
+  Configure("[receive]\ndenyDeletes = 0");
+  ASSERT_OK(store_->RunBackgroundWork());
+  EXPECT_EQ(Push({"@1 @0 refs/heads/a"}).report, "ok refs/heads/a\n");
+
+  // Only the listing of the missing directory can conflict with this.
+  BeforeNextCommit([&] { Install("pre-receive", "exit 1"); });
+  EXPECT_THAT(Push({advance_}).report, HasSubstr("the hooks changed during the push"));
+  EXPECT_THAT(Push({advance_}).report, HasSubstr("declined"));
+  Install("pre-receive", "exit 0");
+  EXPECT_EQ(Push({advance_}).report, "ok refs/heads/main\n");
+}
+
 TEST_P(HookFormatsTest, AMigrationDuringThePushRunsNoHookTwiceAndLosesNoWrite) {
   Install("update", "echo update; git config --add hooks.seen $1; git update-ref refs/last $3");
   Install("post-receive", "echo post-receive; git rev-parse --show-ref-format");

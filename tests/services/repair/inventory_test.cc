@@ -131,6 +131,27 @@ TEST_F(InventoryTest, FilesThatVanishFromAnOpenRepositoryAreNotMissedSilently) {
   EXPECT_TRUE(IsBlockedBy(reader->ReadFile(id_, "hooks/pre-receive").status(), "is missing"));
 }
 
+TEST_F(InventoryTest, AFileThatWasReadBeforeShowsEveryCommitAndItsDamage) {
+  const auto read = [this](txn::Transaction& txn) {
+    const auto file = txn.ReadFile(id_, "hooks/pre-receive");
+    return file.ok() ? file->content : file.status().ToString();
+  };
+  ASSERT_OK(ReadMain());
+  auto old = world_.Begin();
+  ASSERT_EQ(read(*old), "exit 1\n");
+
+  ASSERT_OK(Put("hooks/pre-receive", "exit 2\n"));
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(read(*world_.Begin()), "exit 2\n");
+  EXPECT_EQ(read(*old), "exit 1\n");
+  old.reset();
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(read(*world_.Begin()), "exit 2\n");
+
+  disk().Write("hooks/pre-receive", "true\n");
+  EXPECT_THAT(read(*world_.Begin()), ::testing::HasSubstr("hooks/pre-receive: differs"));
+}
+
 TEST_F(InventoryTest, AFileThatItDoesNotNameIsNoDamage) {
   disk().Write("hooks/by-hand", "exit 0\n");
 

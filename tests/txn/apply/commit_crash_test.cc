@@ -1,6 +1,8 @@
 #include <optional>
 
+#include "objects/git_child.h"
 #include "storage/base/check.h"
+#include "tests/objects/pack_builder.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
@@ -82,6 +84,33 @@ class CommitCrashTest : public ::testing::Test {
 
 // C013, C014, C015, CORE-05, C096
 TEST_F(CommitCrashTest, LeavesAllOrNothingOfACommitWhereverItDies) { EXPECT_EQ(SweepCommit(), ""); }
+
+TEST_F(CommitCrashTest, LeavesAllOrNothingOfAPushThatHasNoPayloadDirectory) {
+  PackBuilder builder(ObjectFormat::kSha1);
+  const ObjectId blob = builder.Add(objects::ObjectType::kBlob, "pushed");
+  txn::RunOptions options;
+  const TransactionId id = world_.store().NewTransactionId();
+  options.begin.transaction_id = id;
+  options.begin.request_id = "much";
+  const auto push = [&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto staging, world_.store().StageObjects(id, Path("r"), ObjectFormat::kSha1));
+    REPOTXN_RETURN_IF_ERROR(staging->IndexPack(objects::TextSource(builder.Pack()), {}));
+    REPOTXN_RETURN_IF_ERROR(staging->Seal());
+    EXPECT_THAT(storage::Exists(world_.fs(), txn::layout::Payload() / id.ToHex()), IsOkAndHolds(false));
+    REPOTXN_RETURN_IF_ERROR(txn.AddPack(id_, staging));
+    return txn.UpdateRef(id_, {.name = Ref("refs/tags/t"), .expected = {}, .value = refs::RefValue::Object(blob)});
+  };
+  const std::string before = Visible(world_);
+  CrashSweep sweep(&world_.fs());
+
+  sweep.Record([&] {
+    EXPECT_OK(world_.store().Run(options, push).status);
+    sweep.NoteAcknowledged();
+  });
+
+  EXPECT_THAT(world_.fs().List(txn::layout::Staging()), IsOkAndHolds(::testing::IsEmpty()));
+  EXPECT_EQ(FirstFault(sweep, before, Visible(world_), id), "");
+}
 
 TEST_F(CommitCrashTest, LosesNothingWhereverACheckpointDies) { EXPECT_EQ(SweepCheckpoint(), ""); }
 
