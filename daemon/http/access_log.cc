@@ -1,18 +1,18 @@
 #include "daemon/http/access_log.h"
 
 #include <atomic>
+#include <climits>
 #include <cstdio>
-#include <mutex>
+#include <deque>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "admin/base/call.h"
-#include "spdlog/async_logger.h"
 #include "spdlog/details/file_helper.h"
-#include "spdlog/details/thread_pool.h"
-#include "spdlog/sinks/base_sink.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 
@@ -22,6 +22,8 @@ namespace {
 constexpr size_t kQueuedLinesMax = 4096;
 constexpr size_t kLoggedTextBytesMax = 512;
 constexpr absl::Duration kStandardErrorPatience = absl::Milliseconds(200);
+// On a busy server, the lines of this much time share their system calls.
+constexpr absl::Duration kGatheringTime = absl::Milliseconds(10);
 
 const char* DefaultResult(int status) {
   if (status == 0) return "abandoned";
@@ -32,43 +34,6 @@ const char* DefaultResult(int status) {
 double RoundedMilliseconds(absl::Duration duration) {
   return static_cast<double>(absl::ToInt64Microseconds(duration)) / 1000;
 }
-
-class AccessLogSink final : public spdlog::sinks::base_sink<std::mutex> {
- public:
-  absl::Status OpenFile(const std::string& path) {
-    auto file = std::make_unique<spdlog::details::file_helper>();
-    try {
-      file->open(path);
-    } catch (const spdlog::spdlog_ex& error) {
-      return absl::UnavailableError(absl::StrCat("cannot open the access log: ", error.what()));
-    }
-    const std::lock_guard<std::mutex> lock(mutex_);
-    file_ = std::move(file);
-    return absl::OkStatus();
-  }
-
-  std::atomic<int64_t> dropped{0};
-
- private:
-  void sink_it_(const spdlog::details::log_msg& message) override {
-    spdlog::memory_buf_t line;
-    line.append(message.payload);
-    line.push_back('\n');
-    if (file_ != nullptr) {
-      file_->write(line);
-      file_->flush();
-      return;
-    }
-    // Once nobody reads, waiting for every line would delay the shutdown by minutes.
-    const absl::Duration patience = is_stalled_ ? absl::ZeroDuration() : kStandardErrorPatience;
-    is_stalled_ = !storage::WriteLeavingRoom(fileno(stderr), {line.data(), line.size()}, patience);
-    if (is_stalled_) ++dropped;
-  }
-  void flush_() override {}
-
-  std::unique_ptr<spdlog::details::file_helper> file_;
-  bool is_stalled_ = false;
-};
 
 }  // namespace
 
@@ -97,19 +62,62 @@ std::string AccessLogLine(const FinishedRequest& finished, absl::Time now) {
 }
 
 struct AccessLog::State {
+  // Writes what is queued, and returns the number of lines.
+  size_t Drain() {
+    std::deque<std::string> lines;
+    std::shared_ptr<spdlog::details::file_helper> destination;
+    {
+      const storage::MutexLock lock(&mutex);
+      lines.swap(queued);
+      destination = file;
+    }
+    for (auto next = lines.begin(); next != lines.end();) {
+      // Other writers to standard error cannot come between the bytes of a piece of this size.
+      spdlog::memory_buf_t piece;
+      const auto first = next;
+      do {
+        piece.append(*next++);
+      } while (next != lines.end() && piece.size() + next->size() <= PIPE_BUF);
+      if (!Put(destination.get(), piece)) dropped += next - first;
+    }
+    return lines.size();
+  }
+
+  bool Put(spdlog::details::file_helper* destination, const spdlog::memory_buf_t& piece) {
+    if (destination == nullptr) {
+      // Once nobody reads, waiting for every piece would delay the shutdown by minutes.
+      const absl::Duration patience = is_stalled ? absl::ZeroDuration() : kStandardErrorPatience;
+      is_stalled = !storage::WriteLeavingRoom(fileno(stderr), {piece.data(), piece.size()}, patience);
+      return !is_stalled;
+    }
+    try {
+      destination->write(piece);
+      destination->flush();
+    } catch (const spdlog::spdlog_ex&) {
+      return false;
+    }
+    return true;
+  }
+
   std::string path;  // Empty for standard error.
-  std::shared_ptr<AccessLogSink> sink = std::make_shared<AccessLogSink>();
-  std::shared_ptr<spdlog::details::thread_pool> writer =
-      std::make_shared<spdlog::details::thread_pool>(kQueuedLinesMax, 1);
-  std::shared_ptr<spdlog::async_logger> logger = std::make_shared<spdlog::async_logger>(
-      "access", sink, writer, spdlog::async_overflow_policy::overrun_oldest);
+  std::atomic<int64_t> dropped{0};
+  bool is_stalled = false;
+  storage::Mutex mutex{storage::MutexRank::kLeaf};
+  std::deque<std::string> queued ABSL_GUARDED_BY(mutex);
+  std::shared_ptr<spdlog::details::file_helper> file ABSL_GUARDED_BY(mutex);
+  storage::Worker writer;
 };
 
 AccessLog::AccessLog() : state_(std::make_unique<State>()) {
-  state_->logger->set_error_handler([sink = state_->sink](const std::string&) { ++sink->dropped; });
+  state_->writer.Start([state = state_.get()] {
+    while (state->writer.Wait()) {
+      if (state->Drain() > 1) state->writer.Sleep(kGatheringTime);
+    }
+    state->Drain();
+  });
 }
 
-AccessLog::~AccessLog() = default;
+AccessLog::~AccessLog() { state_->writer.Stop(); }
 
 absl::StatusOr<std::unique_ptr<AccessLog>> AccessLog::Open(const std::string& destination) {
   std::unique_ptr<AccessLog> log(new AccessLog());
@@ -119,16 +127,29 @@ absl::StatusOr<std::unique_ptr<AccessLog>> AccessLog::Open(const std::string& de
 }
 
 void AccessLog::Write(const FinishedRequest& finished) {
-  const std::string line = AccessLogLine(finished, absl::Now());
-  state_->logger->log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
+  std::string line = AccessLogLine(finished, absl::Now()) + "\n";
+  const storage::MutexLock lock(&state_->mutex);
+  if (state_->queued.size() == kQueuedLinesMax) {
+    state_->queued.pop_front();
+    ++state_->dropped;
+  }
+  state_->queued.push_back(std::move(line));
+  if (state_->queued.size() == 1) state_->writer.Wake();
 }
 
 absl::Status AccessLog::Reopen() {
-  return state_->path.empty() ? absl::OkStatus() : state_->sink->OpenFile(state_->path);
+  if (state_->path.empty()) return absl::OkStatus();
+  auto file = std::make_shared<spdlog::details::file_helper>();
+  try {
+    file->open(state_->path);
+  } catch (const spdlog::spdlog_ex& error) {
+    return absl::UnavailableError(absl::StrCat("cannot open the access log: ", error.what()));
+  }
+  const storage::MutexLock lock(&state_->mutex);
+  state_->file.swap(file);
+  return absl::OkStatus();
 }
 
-int64_t AccessLog::dropped_lines() const {
-  return state_->sink->dropped + static_cast<int64_t>(state_->writer->overrun_counter());
-}
+int64_t AccessLog::dropped_lines() const { return state_->dropped; }
 
 }  // namespace repotxn::daemon

@@ -6,9 +6,12 @@
 namespace repotxn::daemon {
 
 bool ElasticPool::TryRun(std::function<void()> task) {
-  storage::MutexLock lock(&mutex_);
-  if (is_shut_ || !HasThreadForOneMore()) return false;
-  tasks_.push_back(std::move(task));
+  {
+    storage::MutexLock lock(&mutex_);
+    if (is_shut_ || !HasThreadForOneMore()) return false;
+    tasks_.push_back(std::move(task));
+  }
+  // Under the mutex, the thread would wake up only to wait for it.
   changed_.Signal();
   return true;
 }

@@ -23,6 +23,8 @@ constexpr int kStepsAtOnce = 16;
 constexpr int64_t kDrainRefusedBytes = 1 << 20;
 constexpr size_t kChunkFramingBytes = 32;
 constexpr absl::Duration kLingerSilence = absl::Seconds(2);
+// A quick response goes out in one packet with its head, so that the client wakes up only once.
+constexpr absl::Duration kHeadDelayMax = absl::Milliseconds(100);
 
 HttpRequest ToRequest(const http::Head& head, const std::string& peer, absl::Duration timeout) {
   HttpRequest request;
@@ -107,7 +109,7 @@ bool HttpConnection::Step() {
     case State::kAwaitResponse:
       return AwaitResponse();
     case State::kWriteResponse:
-      return Flush() && WriteResponse();
+      return ReleaseHead() && Flush() && WriteResponse();
     case State::kLinger:
       return Linger();
     case State::kClosed:
@@ -304,11 +306,17 @@ void HttpConnection::BeginResponse(const HttpExchange::Head& head) {
   output_ += http::ResponseHead(head.status, headers);
   Enter(State::kWriteResponse);
   request_->has_more_response = !head.body.has_value();
-  if (!head.body) {
-    WriteResponse();  // Sends what is ready in one packet with the head.
-  } else if (request.method != "HEAD") {
-    output_ += *head.body;
-  }
+  request_->holds_head = !head.body.has_value();
+  if (head.body && request.method != "HEAD") output_ += *head.body;
+}
+
+bool HttpConnection::ReleaseHead() {
+  if (!request_->holds_head) return true;
+  const bool has_body = WriteResponse();
+  if (state_ == State::kClosed) return false;
+  request_->holds_head = !has_body && storage::MonotonicNow() < entered_at_ + kHeadDelayMax;
+  if (request_->holds_head) socket_->WakeAt(entered_at_ + kHeadDelayMax);
+  return !request_->holds_head;
 }
 
 bool HttpConnection::WriteResponse() {
@@ -321,7 +329,9 @@ bool HttpConnection::WriteResponse() {
   const auto piece = exchange.response().TryRead({buffer.data(), exchange.ResponsePieceBytes()});
   const absl::Duration now = storage::MonotonicNow();
   if (!piece.ok() || (!piece->is_last && now >= request_->deadline)) {
-    Close();  // The client sees a response that is cut off.
+    // The client sees a response that is cut off. Without a head, it might repeat the request.
+    Flush();
+    Close();
     return false;
   }
   if (piece->size == 0 && !piece->is_last) {

@@ -91,12 +91,12 @@ std::string Capabilities(const Advertised& shown) {
 
 // Reads up to the end of the commands.
 absl::Status ReadRequest(Stream& stream, bool may_be_empty, PushRequestParser* parser) {
-  std::vector<char> buffer(kReadBytes);
+  const auto buffer = std::make_unique_for_overwrite<char[]>(kReadBytes);
   while (!parser->is_complete()) {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read(absl::MakeSpan(buffer)));
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read({buffer.get(), kReadBytes}));
     if (size == 0) return may_be_empty ? absl::OkStatus() : parser->Finish();
     may_be_empty = false;
-    REPOTXN_RETURN_IF_ERROR(parser->Feed(absl::string_view(buffer.data(), size)));
+    REPOTXN_RETURN_IF_ERROR(parser->Feed(absl::string_view(buffer.get(), size)));
   }
   return absl::OkStatus();
 }
@@ -119,7 +119,7 @@ txn::ByteSource PackSource(std::string prefix, Stream& stream) {
   };
 }
 
-absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
+void AddAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
   // Version 2 does not define pushes; Git falls back to version 0.
   if (version == Version::kV1) lines.Add("version 1\n");
   bool is_first = true;
@@ -138,7 +138,6 @@ absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch&
   // version ignores a borrowed tip that it does not have.
   const char* const placeholder = shown.offers_other_format ? kBorrowedName : "capabilities^{}";
   if (is_first) add(ObjectId::Zero(shown.format).ToHex(), placeholder);
-  return lines.Finish();
 }
 
 }  // namespace
@@ -147,11 +146,11 @@ Result ReceivePack::Advertise(const Request& request, Stream& stream) {
   auto shown = ReadAdvertised(store_, request, options_, sharing_members_);
   if (!shown.ok()) return {shown.status()};
   if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
-  stream.BeginResponse();
   PktBatch lines(stream);
   lines.Add("# service=git-receive-pack\n");
   lines.AddFlush();
-  return {WriteAdvertised(*shown, request.version, lines)};
+  AddAdvertised(*shown, request.version, lines);
+  return {lines.FinishResponse()};
 }
 
 Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
@@ -182,7 +181,8 @@ Result ReceivePack::Serve(const Request& request, Stream& stream) {
   auto shown = ReadAdvertised(store_, request, options_, sharing_members_);
   if (!shown.ok()) return {SendError(shown.status(), stream)};
   PktBatch lines(stream);
-  Result result{WriteAdvertised(*shown, request.version, lines)};
+  AddAdvertised(*shown, request.version, lines);
+  Result result{lines.Finish()};
   shown->refs.reset();  // It would keep an old packed-refs in memory for the whole push.
   if (!result.status.ok()) return result;
 
