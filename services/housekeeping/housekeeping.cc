@@ -42,6 +42,8 @@ constexpr absl::Duration kFloodIndexesPauseMax = absl::Minutes(10);
 constexpr int64_t kFloodIndexedBytesMax = 128 << 20;
 // The relief workers step in when the packs for so many merges wait.
 constexpr int64_t kMergesPerPile = 4;
+// A worker that has only one flooded repository to tend rests this long, because fewer and larger merges cost less.
+constexpr absl::Duration kFloodMergeRest = absl::Milliseconds(250);
 // A shorter task leaves little freed memory behind.
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
@@ -265,6 +267,7 @@ void Housekeeper::WorkerLoop() {
       storage::LogWarning(absl::StrCat("housekeeping of repository ", id.ToHex(), " failed: ", status.message()));
     }
     const storage::MutexLock lock(&mutex_);
+    if (!stop_ && queue_.size() == 1 && queue_.front() == id) wake_.WaitFor(&mutex_, kFloodMergeRest);
     busy_.erase(id);
     // It may have been queued again, for another worker.
     wake_.SignalAll();
