@@ -119,6 +119,24 @@ class Workload:
         self.sizes.append(statistics.mean(sizes) / 1024)
         return rate
 
+    def checked_pushes(self, site: Site) -> float:
+        """Also creates the repository of old_fetches(). Its objects are new to it, unlike those of clones()."""
+        site.create("checked", self._history.object_format)
+        push_steps(site, "checked", MAIN, [self._history.first])
+        site.housekeeping("checked")
+        site.configure("checked", "[receive]\nfsckObjects = true\n")
+        return rate_of(14, 1, lambda _: push_steps(site, "checked", MAIN, self._late[:14]))
+
+    def old_fetches(self, site: Site, begin: int, end: int, *arguments: str) -> float:
+        """Times only the fetch after each push. In an argument, {} stands for the previous tip."""
+        seconds = 0.0
+        for step in self._late[begin:end]:
+            push_steps(site, "checked", MAIN, [step])
+            begun = time.perf_counter()
+            site.fetch_version_0("checked", step.new, *(argument.format(step.old) for argument in arguments))
+            seconds += time.perf_counter() - begun
+        return (end - begin) / seconds
+
 
 def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
     """Returns our rate or size and Git's for each row, but only our value for SMALL_PUSH_CPU."""
@@ -131,7 +149,11 @@ def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: 
         "push, then a clone of depth 1": lambda site: work.clones(site, 0, 8, "deepen 1"),
         "push, then a clone without blobs": lambda site: work.clones(site, 8, 12, "filter blob:none"),
         "push, then a full clone": lambda site: work.clones(site, 12, 16),
-        "fetches from up to 300 commits behind": work.fetches}
+        "fetches from up to 300 commits behind": work.fetches,
+        "real commits with receive.fsckObjects": work.checked_pushes,
+        "version 0: fetch of one commit": lambda site: work.old_fetches(site, 14, 22, "have {}"),
+        "version 0: clone of depth 1": lambda site: work.old_fetches(site, 22, 27, "deepen 1"),
+        "version 0: full clone": lambda site: work.old_fetches(site, 27, 30)}
     rates = {}
     server = Repotxnd(binaries, directory / "store", "sha1")
     try:

@@ -1,5 +1,6 @@
 """Git servers behind HTTP, and a client that costs little beside them."""
 
+import json
 import os
 import shutil
 import signal
@@ -49,6 +50,10 @@ class Site(ABC):
     def housekeeping(self, repository: str) -> None:
         """Packs refs and objects, and writes the bitmap."""
 
+    @abstractmethod
+    def configure(self, repository: str, text: str) -> None:
+        """Appends to the repository's config."""
+
     def reserve(self, size: int) -> None:
         """Makes room for this thread's responses."""
         self._buffers.buffer = bytearray(b"x") * size
@@ -69,9 +74,9 @@ class Site(ABC):
             raise BenchmarkError(f"{self.name} answered {bytes(buffer[:min(size, 1000)])!r}")
         return memoryview(buffer)[buffer.index(b"\r\n\r\n") + 4:size]
 
-    def _call(self, repository: str, service: str, body: bytes = b"") -> memoryview:
+    def _call(self, repository: str, service: str, body: bytes = b"", version: int = 2) -> memoryview:
         # HTTP/1.0 has no chunks to decode.
-        rest = f" HTTP/1.0\r\nGit-Protocol: version=2\r\nContent-Type: application/x-git-{service}-request"
+        rest = f" HTTP/1.0\r\nGit-Protocol: version={version}\r\nContent-Type: application/x-git-{service}-request"
         if body:
             return self.send(f"POST /{repository}.git/git-{service}{rest}", body)
         return self.send(f"GET /{repository}.git/info/refs?service=git-{service}{rest}")
@@ -91,6 +96,16 @@ class Site(ABC):
                                 ("fetch", *flags, f"want {tip}", *arguments, "done")):
             body = packets(f"command={command}", format_capability(tip)) + b"0001" + packets(*lines) + b"0000"
             response = self._call(repository, "upload-pack", body)
+        return self._with_pack(response)
+
+    def fetch_version_0(self, repository: str, tip: str, *arguments: str) -> memoryview:
+        self._call(repository, "upload-pack", version=0)
+        want = f"want {tip} multi_ack_detailed side-band-64k thin-pack ofs-delta no-progress {format_capability(tip)}"
+        haves = [line for line in arguments if line.startswith("have ")]
+        body = packets(want, *(line for line in arguments if line not in haves)) + b"0000" + packets(*haves, "done")
+        return self._with_pack(self._call(repository, "upload-pack", body, version=0))
+
+    def _with_pack(self, response: memoryview) -> memoryview:
         if b"\1PACK" not in bytes(response[:4096]) or response[-4:] != b"0000":
             raise BenchmarkError(f"{self.name} sent no whole pack: {bytes(response[:500])!r}")
         return response
@@ -106,6 +121,11 @@ class RepotxnSite(Site):
 
     def create(self, repository: str, object_format: str) -> None:
         self._post("repositories", f'{{"path": "{repository}", "format": "{object_format}"}}')
+
+    def configure(self, repository: str, text: str) -> None:
+        route = f"/api/repositories/{repository}/-/files/config HTTP/1.0"
+        content = json.loads(bytes(self.send(f"GET {route}")))["content"] + text
+        self.send(f"PUT {route}\r\nContent-Type: application/json", json.dumps({"content": content}).encode())
 
     def housekeeping(self, repository: str) -> None:
         # A task that the background is running is refused.
@@ -128,9 +148,12 @@ class BackendSite(Site):
     def create(self, repository: str, object_format: str) -> None:
         path = self._directory / f"{repository}.git"
         git(path, "init", "-q", "--bare", "-b", "main", f"--object-format={object_format}")
-        with open(path / "config", "a") as config:
-            config.write("[core]\nfsync = all\nfsyncMethod = batch\n[receive]\nautogc = false\n"
-                         "[http]\nreceivepack = true\n[uploadpack]\nallowFilter = true\n")
+        self.configure(repository, "[core]\nfsync = all\nfsyncMethod = batch\n[receive]\nautogc = false\n"
+                                   "[http]\nreceivepack = true\n[uploadpack]\nallowFilter = true\n")
+
+    def configure(self, repository: str, text: str) -> None:
+        with open(self._directory / f"{repository}.git/config", "a") as config:
+            config.write(text)
 
     def housekeeping(self, repository: str) -> None:
         git(self._directory / f"{repository}.git", "gc", "-q")
