@@ -87,7 +87,8 @@ struct AccessLog::State {
     if (destination == nullptr) {
       // Once nobody reads, waiting for every piece would delay the shutdown by minutes.
       const absl::Duration patience = is_stalled ? absl::ZeroDuration() : kStandardErrorPatience;
-      is_stalled = !storage::WriteLeavingRoom(fileno(stderr), {piece.data(), piece.size()}, patience);
+      is_stalled =
+          !storage::WriteLeavingRoom(fileno(stderr), {piece.data(), piece.size()}, patience);
       return !is_stalled;
     }
     try {

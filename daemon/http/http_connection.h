@@ -53,7 +53,7 @@ class HttpConnection final : public ConnectionTable::Entry,
     bool is_fully_read = true;  // The whole request was accepted and read.
     bool is_last = false;       // The connection ends after the response.
     bool has_more_response = true;
-    bool holds_head = false;    // The head waits for the first bytes of the body.
+    bool holds_head = false;  // The head waits for the first bytes of the body.
   };
 
   void Advance();

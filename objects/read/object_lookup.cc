@@ -271,6 +271,10 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
       const absl::Status visited = VisitDirectory(*directory, oid, visit, &is_in_condemned);
       if (IsFinal(visited)) return visited;
       Remember(visited, &fault);
+      if (look == 0 && !directory->may_have_loose) continue;
+      const absl::Status loose = VisitLoose(*directory, oid, visit);
+      if (IsFinal(loose)) return loose;
+      Remember(loose, &fault);
     }
     if (look > 0 && (!is_in_condemned || AreAlike(before, directories))) break;
     before = std::move(directories);
@@ -302,9 +306,6 @@ absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const Obje
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
   }
-  const absl::Status visited = directory.may_have_loose ? VisitLoose(directory, oid, visit) : NotHere();
-  if (IsFinal(visited)) return visited;
-  Remember(visited, &fault);
   return fault.ok() ? NotHere() : fault;
 }
 
@@ -377,7 +378,7 @@ absl::StatusOr<std::shared_ptr<const ObjectLookup::Directory>> ObjectLookup::Lis
   auto directory = std::make_shared<Directory>();
   directory->path = path;
   if (const auto top = fs_->List(path); top.ok()) {
-    directory->may_have_loose = std::ranges::any_of(*top, [](const auto& entry) { return entry.name.size() == 2; });
+    directory->may_have_loose = std::ranges::any_of(*top, [](const auto& entry) { return IsFanOutName(entry.name); });
   }
   const auto entries = fs_->List(path / "pack");
   if (absl::IsNotFound(entries.status())) return std::shared_ptr<const Directory>(directory);

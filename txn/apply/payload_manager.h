@@ -41,7 +41,8 @@ class PayloadManager {
   // yet to read.
   absl::Status RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark, wal::Lsn files_mark);
 
-  // During recovery: writes the files that the directory work needs and whose content is in the entry.
+  // During recovery: writes the files that the directory work needs and whose content is in the
+  // entry.
   absl::Status RestoreInlineFiles(const wal::DecodedEntry& entry);
   // After recovery on a replica: keeps the payload of applied entries, for other nodes and
   // consumers.

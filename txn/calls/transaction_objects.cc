@@ -217,6 +217,14 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, chosen));
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
+  // verified them in memory, which is enough for a routine merge.
+  if (!copied || !changes->is_incremental) {
+    for (const std::string& name : chosen) {
+      REPOTXN_RETURN_IF_ERROR(
+          objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
+    }
+  }
   const StagingOptions staging{.waits_with_directory = copied.has_value(), .keeps_replaced_packs = job == nullptr};
   REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsOf(changes->id, live, live->format(), staging));
   objects::PackedObjects packed;
@@ -227,11 +235,6 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     // The commit may prove the pack's links, for which it reads the shallow commits from that directory.
     if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {
-    // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
-    for (const std::string& name : chosen) {
-      REPOTXN_RETURN_IF_ERROR(
-          objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
-    }
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     packing.searches_deltas =
         !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);

@@ -626,10 +626,11 @@ git -c repack.writeBitmaps=false gc -q)");
 
 TEST_P(HookFormatsTest, AChangedHookOrSettingAppliesToTheVeryNextPush) {
   ASSERT_EQ(Push({"@0 @1 refs/heads/a"}).report, "ok refs/heads/a\n");
-  Configure("[receive]\ndenyDeletes = 1");
+  const std::string config = File("config");
+  Put("config", config + "[receive]\ndenyDeletes = 1\n");
   ASSERT_OK(store_->RunBackgroundWork());
   EXPECT_THAT(Push({"@1 @0 refs/heads/a"}).report, StartsWith("ng "));
-  Configure("[receive]\ndenyDeletes = 0");
+  Put("config", config + "[receive]\ndenyDeletes = 0\n");
   ASSERT_OK(store_->RunBackgroundWork());
   EXPECT_EQ(Push({"@1 @0 refs/heads/a"}).report, "ok refs/heads/a\n");
 

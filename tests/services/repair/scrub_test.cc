@@ -12,6 +12,8 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
+#include "txn/calls/transaction_manager.h"
+#include "txn/staging/staged_changes.h"
 #include "wal/log/recovery.h"
 
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
@@ -187,6 +189,17 @@ TEST_P(ScrubTest, HousekeepingRefusesADamagedIndex) {
   EXPECT_THAT(Repack(), is_refused);
   EXPECT_THAT(WriteIndexes(), is_refused);
   EXPECT_THAT(MakePool(), is_refused);
+}
+
+TEST_P(ScrubTest, ARoutineMergeRefusesADamagedIndexThatItHasToRead) {
+  world_.Close();
+  HarmFile(*fs_, Find(id_, ".idx"), Harm::kFlip, 1032 + ObjectIdBytes(GetParam()) - 1);
+  world_.Open();
+  const auto merge = [&](txn::Transaction& t) {
+    txn::TransactionManager::ChangesOf(t)->is_incremental = true;
+    return t.MergePacks(id_, {.all = true}).status();
+  };
+  EXPECT_THAT(world_.Do(merge), StatusIs(absl::StatusCode::kDataLoss));
 }
 
 TEST_P(ScrubTest, RepackKeepsObjectsWhoseCopyInThePoolIsDamaged) {

@@ -331,7 +331,7 @@ TEST_P(GitCommandTest, HandlesFailAfterTheirTransactionOrStore) {
   EXPECT_THAT(staging->IndexPack(objects::TextSource(""), {}), is_closed);
 }
 
-TEST_P(GitCommandTest, ASmallPushedPackGetsFilesOnlyWhenGitNeedsThem) {
+TEST_P(GitCommandTest, ASmallPushedPackGetsADirectoryOnlyWhenGitNeedsOne) {
   const ObjectId pushed = Commit(base_, {Edit::Put("c", "pushed\n")});
   ASSERT_OK_AND_ASSIGN(const txn::GitRun packed,
                        txn::RunGit(*t_, id_, {"pack-objects", "--revs", "--stdout"},
@@ -343,7 +343,9 @@ TEST_P(GitCommandTest, ASmallPushedPackGetsFilesOnlyWhenGitNeedsThem) {
   ASSERT_OK(t_->AddPack(id_, staging));
   Point("refs/heads/main", pushed);
   EXPECT_EQ(Objects().ReadPath(pushed, "c").value(), "pushed\n");
-  EXPECT_EQ(Temporaries().empty(), GitStore::Options().small_pack_bytes_max > 0);
+  EXPECT_EQ(
+      world_.git().Run("cd store; find snapshots staging payload -mindepth 1 -type d").empty(),
+      GitStore::Options().small_pack_bytes_max > 0);
   EXPECT_EQ(Git({"show", "main:c"}), "pushed");
   CommitAndFsck();
 }
