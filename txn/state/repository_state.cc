@@ -14,6 +14,7 @@
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
+#include "txn/state/file_listing.h"
 #include "txn/state/inventory_check.h"
 #include "txn/state/inventory_table.h"
 #include "txn/state/usability.h"
@@ -23,11 +24,6 @@ namespace {
 
 // Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
 constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
-
-// What belongs to refs, objects or Git itself and is no file of the API.
-bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
-  return directory.empty() && !CheckWritablePath(name).ok();
-}
 
 }  // namespace
 
@@ -541,39 +537,8 @@ bool RepositoryState::HasFileVersionsBelow(absl::string_view prefix) const {
 
 std::vector<std::string> RepositoryState::CompleteListing(absl::string_view path, std::set<std::string> names,
                                                           wal::Lsn at) const {
-  const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
-  std::set<std::string> present, absent;
-  {
-    const storage::MutexLock lock(&mutex_);
-    const auto& chains = versions_.files().chains();
-    // A file that the disk has lost stays listed, so that its reader fails and does not go on without it.
-    if (const RepositoryInventory* const inventory = inventory_.get()) {
-      for (auto it = inventory->items().lower_bound(prefix);
-           it != inventory->items().end() && absl::StartsWith(it->first, prefix); ++it) {
-        if (chains.contains(it->first)) continue;
-        names.insert(it->first.substr(prefix.size(), it->first.find('/', prefix.size()) - prefix.size()));
-      }
-    }
-    for (auto it = chains.lower_bound(prefix);
-         it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
-      const auto* version = VersionTable<FileState>::NewestAt(it->second, at);
-      if (version == nullptr) continue;
-      const std::string rest = it->first.substr(prefix.size());
-      const size_t slash = rest.find('/');
-      if (version->state.kind != FileState::Kind::kAbsent) {
-        present.insert(rest.substr(0, slash));
-      } else if (slash == std::string::npos) {
-        absent.insert(rest);
-      }
-    }
-  }
-  for (const std::string& name : absent) names.erase(name);
-  names.insert(present.begin(), present.end());
-  std::vector<std::string> result;
-  for (const std::string& name : names) {
-    if (!IsHiddenFromListing(path, name)) result.push_back(name);
-  }
-  return result;
+  const storage::MutexLock lock(&mutex_);
+  return ListingAt(at, path, std::move(names), versions_.files(), inventory_.get());
 }
 
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects() {
