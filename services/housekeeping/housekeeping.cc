@@ -44,6 +44,8 @@ constexpr int64_t kFloodIndexedBytesMax = 128 << 20;
 constexpr int64_t kMergesPerPile = 4;
 // A worker that has only one flooded repository to tend rests this long, because fewer and larger merges cost less.
 constexpr absl::Duration kFloodMergeRest = absl::Milliseconds(250);
+// If pushes arrive during a merge, the indexes wait this long, once, so that they cover a short burst and do not slow it.
+constexpr absl::Duration kBurstIndexesRest = absl::Seconds(1);
 // A shorter task leaves little freed memory behind.
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
@@ -697,6 +699,10 @@ void Housekeeper::NoteRewrite(const RepositoryState& repository, const TaskResul
   record.packs_rewritten_since_indexes = true;
   record.packs_merged_since_indexes += result.merge.packs_merged;
   record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
+  const absl::Duration now = root_->clock()->Monotonic();
+  if (!record.are_indexes_urgent && repository.packs_added() > 0 && record.indexes_rest_until + kIndexesPause <= now) {
+    record.indexes_rest_until = now + kBurstIndexesRest;
+  }
 }
 
 void Housekeeper::Forget(const RepositoryId& id) {
