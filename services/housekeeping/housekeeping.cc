@@ -44,7 +44,7 @@ constexpr int64_t kFloodIndexedBytesMax = 128 << 20;
 constexpr int64_t kMergesPerPile = 4;
 // A worker that has only one flooded repository to tend rests this long, because fewer and larger merges cost less.
 constexpr absl::Duration kFloodMergeRest = absl::Milliseconds(250);
-// If pushes arrive during a merge, the indexes wait this long, once, so that they cover a short burst and do not slow it.
+// If the packs of a merge all came within this time, the indexes wait as long, so that they cover the rest of a short burst.
 constexpr absl::Duration kBurstIndexesRest = absl::Seconds(1);
 // A shorter task leaves little freed memory behind.
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
@@ -181,12 +181,19 @@ void Housekeeper::Queue(const RepositoryId& id) {
 }
 
 bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) {
-  if (task != HousekeepingTask::kRepack && task != HousekeepingTask::kIndexes) return false;
+  if (task == HousekeepingTask::kPackRefs) return false;
   const absl::Duration now = root_->clock()->Monotonic();
   const absl::Time wall = root_->clock()->Now();
   // Other repositories should not wait with this one.
   absl::Duration until = jobs_.HasLongJob(id) ? now + kIndexesPause : now;
   const storage::MutexLock lock(&mutex_);
+  if (task == HousekeepingTask::kMergePacks) {
+    const absl::Duration age = wall - sizes.oldest_unindexed_pack;
+    absl::Duration& rest = histories_[id].indexes_rest_until;
+    // A longer burst must not put them off again and again.
+    if (age > absl::ZeroDuration() && age < kBurstIndexesRest && rest + kIndexesPause <= now) rest = now + kBurstIndexesRest;
+    return false;
+  }
   if (task == HousekeepingTask::kIndexes) {
     const History& history = histories_[id];
     until = std::max(until, history.indexes_rest_until);
@@ -699,10 +706,6 @@ void Housekeeper::NoteRewrite(const RepositoryState& repository, const TaskResul
   record.packs_rewritten_since_indexes = true;
   record.packs_merged_since_indexes += result.merge.packs_merged;
   record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
-  const absl::Duration now = root_->clock()->Monotonic();
-  if (!record.are_indexes_urgent && repository.packs_added() > 0 && record.indexes_rest_until + kIndexesPause <= now) {
-    record.indexes_rest_until = now + kBurstIndexesRest;
-  }
 }
 
 void Housekeeper::Forget(const RepositoryId& id) {
