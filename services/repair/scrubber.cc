@@ -34,7 +34,10 @@ absl::StatusOr<Scrubber::Result> Scrubber::ScrubRepository(const RepositoryId& i
                                                            const Options& options) {
   Result result;
   auto damage = FindAndRepair(id, options, &result);
-  if (absl::IsNotFound(inspector_->RowOf(id).status())) {
+  // A purge shows in the open repository first, and in the catalogue when it is published.
+  const auto state = inspector_->state()->repositories()->Find(id);
+  if ((state != nullptr && !state->CheckNotPurged().ok()) ||
+      absl::IsNotFound(inspector_->RowOf(id).status())) {
     RecordDamage(id, {}, /*has_run_git=*/true);
     if (options.peers != nullptr) REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Remove(id));
     return Result();
