@@ -87,9 +87,23 @@ absl::Status Session::BackUpAndRestore(const Call& call) {
   ScenarioBucket bucket;
   txn::RestoreOptions options;
   if (call.arguments[0] == "bucket") options.bucket.bucket = bucket.Connect(nullptr);
-  const absl::Status restored = txn::RestoreBackup(&directory, &target, options).status();
+  const auto restored = txn::RestoreBackup(&directory, &target, options);
   // No outage excuses this, because a backup is self-contained.
-  if (!restored.ok()) return absl::DataLossError("the restore failed: " + restored.ToString());
+  if (!restored.ok())
+    return absl::DataLossError("the restore failed: " + restored.status().ToString());
+  if (options.bucket.bucket != nullptr && !restored->warnings.empty()) {
+    // A replayed migration needs the packs that the restore has moved to the bucket. It warns, and
+    // the first round of the new store must finish the work.
+    txn::StoreOptions start;
+    start.background_thread = false;
+    start.segment_bytes = 64 << 10;
+    start.reserve_bytes = 0;
+    start.bucket = options.bucket;
+    REPOTXN_ASSIGN_OR_RETURN(const auto store, txn::Store::Open({&target, &recorder_}, start));
+    REPOTXN_RETURN_IF_ERROR(store->Checkpoint());
+    REPOTXN_RETURN_IF_ERROR(store->cache()->RunRound());
+    REPOTXN_RETURN_IF_ERROR(store->Close());
+  }
   REPOTXN_ASSIGN_OR_RETURN(Rows rows, ReadFromDisk(target, bucket.objects(), recorder_.names()));
   recorder_.history().observations.push_back(
       {true, backup.lsn.value(), std::move(rows), recorder_.Tick(), call.line});
