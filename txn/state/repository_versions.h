@@ -80,7 +80,11 @@ class RepositoryVersions {
                                                const OnFile& on_file) {
     const int64_t before = bytes();
     for (const auto& [name, state] : effects.refs) {
-      refs_.Publish(name, lsn, state, refs::InheritPackedLine);
+      if (migrated_lsn_ != wal::Lsn::Zero() && WasPackedByMigration(name)) {
+        refs_.Publish(name, lsn, state);
+      } else {
+        refs_.Publish(name, lsn, state, refs::InheritPackedLine);
+      }
       if (!state.is_packed) ++loose_refs_bound_;
     }
     for (const auto& [path, state] : effects.files) {
@@ -88,7 +92,10 @@ class RepositoryVersions {
       const auto* const newest = files_.FindAt(path, lsn);
       files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
     }
-    if (effects.ref_format) formats_.Publish(kFormatName, lsn, {*effects.ref_format});
+    if (effects.ref_format) {
+      formats_.Publish(kFormatName, lsn, {*effects.ref_format});
+      migrated_lsn_ = lsn;
+    }
     changed_lsn_ = lsn;
     return bytes() - before;
   }
@@ -134,6 +141,14 @@ class RepositoryVersions {
   wal::Lsn materialized_lsn() const { return materialized_lsn_; }
 
  private:
+  // A migration writes packed-refs anew, so what a loose version before it knows of its line is out
+  // of date. Acting on that would edit the file for an entry from which recovery expects no edit.
+  bool WasPackedByMigration(const std::string& name) const {
+    const auto* const newest = refs_.FindAt(name, wal::Lsn::Max());
+    return newest != nullptr && newest->lsn <= migrated_lsn_ && !newest->state.is_packed &&
+           !newest->state.value.is_absent();
+  }
+
   static constexpr const char* kFormatName = "";  // The only name in formats_.
   static constexpr int64_t kLooseRefsUnknown = INT32_MAX;
   struct YoungPack {
@@ -149,6 +164,7 @@ class RepositoryVersions {
   // Packs added after the oldest snapshot in use.
   std::map<std::string, YoungPack, std::less<>> young_packs_;
   wal::Lsn converted_lsn_;      // That of the newest version of formats_ that is on disk.
+  wal::Lsn migrated_lsn_;       // That of the newest entry that changed the ref format.
   bool is_converting_ = false;  // A conversion has begun and its batch has not finished.
   wal::Lsn changed_lsn_;
   wal::Lsn materialized_lsn_;
