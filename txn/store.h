@@ -80,7 +80,8 @@ struct StoreOptions {
   // A repository with more loose refs than this in its newest state is packed.
   int loose_refs_max = 16;
   // After so many packs were added to a repository its packs are merged (Transaction::MergePacks) in the background;
-  // 0: never. With it a repository has about twice as many packs at most, however many pushes it gets.
+  // 0: never. With it a repository has about twice as many packs at most. In a flood of pushes, four times as
+  // many or more are merged at once.
   int packs_added_max = 16;
   // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/write/small_pack.h).
   // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged

@@ -7,7 +7,7 @@
 //
 // Small files (the pack of a push, with its indexes) travel in the entry as well. These are never
 // synced here: a sync of a new file costs more than the commit. The sync of the log makes them
-// durable, recovery writes them anew (Restore), the checkpoint that covers the entry syncs them.
+// durable, recovery writes them anew from the entry, and the checkpoint that covers it syncs them.
 // A payload that has only what AddInline() took needs no directory.
 //
 // In a cluster no entry carries files. There a journal does the same for small payload
@@ -23,7 +23,7 @@
 //        Die here: the same, whatever of it survived.
 //   4. The entry is committed. From here on the files are durable and belong to the log.
 //        Die here: of the small files anything may be left, also under the names that they
-//        have got since; Restore() replaces them before anybody reads.
+//        have got since; recovery replaces them before anybody reads.
 //   Or Discard(), when it is known that the entry never will be.
 //
 // Errors of all calls: those of storage::FileSystem. kFailedPrecondition when called in the wrong
