@@ -35,7 +35,9 @@ absl::StatusOr<Scrubber::Result> Scrubber::ScrubRepository(const RepositoryId& i
   Result result;
   auto damage = FindAndRepair(id, options, &result);
   // A purge shows in the open repository first, and in the catalogue when it is published.
-  const auto state = inspector_->state()->repositories()->Find(id);
+  RepositoryTable* const repositories = inspector_->state()->repositories();
+  // Find() would open the repository that the scan has just closed.
+  const auto state = repositories->IsOpen(id) ? repositories->Find(id) : nullptr;
   if ((state != nullptr && !state->CheckNotPurged().ok()) ||
       absl::IsNotFound(inspector_->RowOf(id).status())) {
     RecordDamage(id, {}, /*has_run_git=*/true);
