@@ -73,6 +73,8 @@ class FetchWalk {
   absl::StatusOr<PackPlan> Plan();
   // After those, the commits of the client that are wanted or are parents of new ones.
   std::vector<ObjectId> Boundary() const;
+  // After those, whether an object of the plan is a commit.
+  bool IsCommit(const ObjectId& oid) const { return commits_.contains(oid); }
 
  private:
   struct Commit : CommitMemo::Entry {

@@ -1,10 +1,13 @@
 #include "protocol/fetch/own_fetches.h"
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "objects/read/object_set.h"
 #include "protocol/fetch/negotiation.h"
 #include "protocol/fetch/pack_writer.h"
 #include "storage/base/checksum.h"
@@ -67,13 +70,59 @@ absl::StatusOr<std::string> WholeResponse(absl::StatusOr<std::unique_ptr<FetchOu
   }
 }
 
-size_t WholeFileBytes(const PackEntries& entries) {
-  size_t bytes = 0;
+// The trees and files that are sent whole, with their compressed sizes.
+using WholeFiles = absl::flat_hash_map<ObjectId, size_t>;
+
+WholeFiles WholeFilesOf(const PackPlan& plan, const PackEntries& entries) {
+  WholeFiles files;
   for (const auto& [slot, built] : entries.built) {
     if (built.base.empty() && built.data->type != objects::ObjectType::kCommit)
-      bytes += built.data->compressed.size();
+      files[plan.objects[slot].oid] = built.data->compressed.size();
   }
+  return files;
+}
+
+size_t BytesOfFiles(const WholeFiles& files) {
+  size_t bytes = 0;
+  for (const auto& [oid, size] : files) bytes += size;
   return bytes;
+}
+
+// Drops the files that the pushes of the new commits brought whole and that no other pack has. The
+// client is unlikely to have those. A wrong guess only makes the response larger.
+absl::Status DropJustPushed(objects::ObjectLookup& lookup, const FetchWalk& walk,
+                            const PackPlan& plan, WholeFiles* files) {
+  const std::vector<ObjectId> boundary = walk.Boundary();
+  absl::flat_hash_set<std::string> pushed;
+  for (const PackPlan::Object& object : plan.objects) {
+    if (!walk.IsCommit(object.oid)) continue;
+    const auto place = lookup.Locate(object.oid);
+    if (!place.ok() || place->first == nullptr) return place.status();
+    const objects::PackIndex& index = place->first->index();
+    const auto is_held = [&](const ObjectId& oid) {
+      return index.Find(oid).value_or(0).has_value();
+    };
+    // A pushed object brings at most one delta base along. Any other pack has older history too.
+    if (index.count() <= 2 * std::ssize(plan.objects) && absl::c_none_of(boundary, is_held))
+      pushed.insert(place->first->file().name());
+  }
+  if (pushed.empty()) return absl::OkStatus();
+  std::vector<storage::StorePath> directories = lookup.alternates();
+  directories.push_back(lookup.directory());
+  const auto is_pushed = [&](const storage::StorePath& file) {
+    return pushed.contains(file.text());
+  };
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto older,
+      objects::ObjectSet::Open(*lookup.file_system(), directories, lookup.format(), is_pushed));
+  absl::erase_if(*files, [&](const auto& file) {
+    const auto place = lookup.Locate(file.first);
+    if (!place.ok() || place->first == nullptr) return false;
+    // The client may have the base of a delta at another path.
+    const auto header = place->first->file().ReadHeader(place->second);
+    return header.ok() && !header->IsDelta() && !older->Holds(file.first).value_or(true);
+  });
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -158,11 +207,16 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   const auto is_sent = [&plan](const ObjectId& oid) { return plan.planned.contains(oid); };
   REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &plan));
   REPOTXN_ASSIGN_OR_RETURN(PackEntries entries, ChooseEntries(reader, plan, request));
-  const size_t whole = WholeFileBytes(entries);
+  WholeFiles files = WholeFilesOf(plan, entries);
   REPOTXN_ASSIGN_OR_RETURN(
       std::string quick,
       WholeResponse(StreamPack(agreed.head, std::move(entries), nullptr, request, *fetch.lookup)));
-  if (whole <= kUncheckedWholeBytes || whole <= quick.size() / 4) return quick;
+  const size_t unchecked = std::max(kUncheckedWholeBytes, quick.size() / 4);
+  // A merge may remove a pack meanwhile. All files then stay in question.
+  if (BytesOfFiles(files) > unchecked)
+    DropJustPushed(*fetch.lookup, walk, plan, &files).IgnoreError();
+  const size_t whole = BytesOfFiles(files);
+  if (whole <= unchecked) return quick;
   const auto demand =
       whole > kWholeBytesWorthBitmap ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch;
   REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, demand, agreed.head));
