@@ -121,7 +121,7 @@ absl::Status CheckRewrittenPacks(storage::FileSystem& fs, const PacksInDirectory
     if (is_intact && !known.contains(fingerprint)) {
       REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content content, table->Read(entry.object));
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId hashed,
-                               HashObject(format, table->TypeOf(entry.object), *content));
+                               HashKnownObject(format, table->TypeOf(entry.object), *content));
       is_intact = hashed == oid;
     }
     if (!is_intact) {
