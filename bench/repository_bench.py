@@ -21,6 +21,9 @@ Item = TypeVar("Item")
 MAIN = "refs/heads/main"
 # Each is durable. Which is faster depends on the disk and the history, so both are measured.
 GIT_SETTINGS = ("core.fsyncMethod=batch", "receive.unpackLimit=1")
+# `git gc` with a new delta search, at the usual window and depth.
+SEARCHING_GC = ("-c", "gc.aggressiveWindow=10", "-c", "gc.aggressiveDepth=50", "gc", "-q", "--aggressive")
+OUR_REPOSITORY = "store/repositories/r.git"
 # Commits that are pushed for each row after the first.
 STEPS = {"fetch": 40, "clone": 3, "shallow clone": 3, "many push": 10, "many fetch": 10, "hook": 20}
 
@@ -78,13 +81,17 @@ def fetch(server: Server, step: Step) -> bytes:
     return server.fetch(step.new, f"have {step.old}")
 
 
+def pack_mib(repository: Path) -> float:
+    return sum(pack.stat().st_size for pack in repository.glob("objects/pack/*.pack")) / 2**20
+
+
 class Round:
     """One replay into new repositories. The servers take turns, one operation at a time."""
 
-    def __init__(self, history: History, ours: Repotxnd, peers: list[Server], directory: Path) -> None:
+    def __init__(self, history: History, ours: Repotxnd, peers: dict[Server, Path], directory: Path) -> None:
         self._history, self._ours, self._peers, self._directory = history, ours, peers, directory
-        # For each row: our mean time, the fastest peer's and its name.
-        self.rows: dict[str, tuple[float, float, str]] = {}
+        # For each row: our value, the best peer's, its name and the unit.
+        self.rows: dict[str, tuple[float, float, str, str]] = {}
 
     def run(self, refs: int) -> None:
         steps = self._history.steps
@@ -93,9 +100,27 @@ class Round:
         self._compare("fetch of the commit just pushed", steps["fetch"], fetch, before=push)
         tip = steps["fetch"][-1].new
         self._compare("poll with nothing new", [tip] * 50, Server.poll)
-        self._compare("full housekeeping", [None], lambda server, _: server.housekeeping())
+        self._first_housekeeping()
         self._clones(tip)
+        self._compare("later full housekeeping, against gc", [None], lambda server, _: server.housekeeping())
         self._many_refs(refs)
+
+    def _first_housekeeping(self) -> None:
+        """repotxn searches for new deltas if a sample shrinks. Git does only on request, so it runs both ways."""
+        row = "first full housekeeping, against gc"
+        self._compare(row, [None], lambda server, _: server.housekeeping())
+        self._compare_sizes("size of the packs, against gc")
+        times: dict[Server, float] = {self._ours: self.rows[row][0]}
+        for peer, repository in self._peers.items():
+            start = time.perf_counter()
+            git(repository, *SEARCHING_GC)
+            times[peer] = 1000 * (time.perf_counter() - start)
+        self._record("first full housekeeping, against new deltas", times, "ms")
+        self._compare_sizes("size of the packs, against new deltas")
+
+    def _compare_sizes(self, row: str) -> None:
+        repositories: dict[Server, Path] = {self._ours: self._directory / OUR_REPOSITORY, **self._peers}
+        self._record(row, {server: pack_mib(path) for server, path in repositories.items()}, "MiB")
 
     def _clones(self, tip: str) -> None:
         count = self._history.count_objects
@@ -141,10 +166,12 @@ class Round:
                 times[server].append(1000 * (time.perf_counter() - start))
                 if response is not None and int.from_bytes(pack_of(response)[8:12], "big") < objects:
                     raise BenchmarkError(f"{row}: {server.name} sent fewer than {objects} objects")
-        means = {server: statistics.mean(values) for server, values in times.items()}
-        best = min(self._peers, key=means.__getitem__)
-        self.rows[row] = (means[self._ours], means[best], best.name)
-        print(f"{row:44}" + "".join(f"{mean:11.2f} ms" for mean in means.values()), flush=True)
+        self._record(row, {server: statistics.mean(values) for server, values in times.items()}, "ms")
+
+    def _record(self, row: str, values: dict[Server, float], unit: str) -> None:
+        best = min(self._peers, key=values.__getitem__)
+        self.rows[row] = (values[self._ours], values[best], best.name, unit)
+        print(f"{row:44}" + "".join(f"{value:11.2f} {unit:3}" for value in values.values()), flush=True)
 
 
 def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
@@ -154,8 +181,9 @@ def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
         print(f"round {number + 1}: repotxn; git with " + "; git with ".join(GIT_SETTINGS), flush=True)
         with tempfile.TemporaryDirectory(dir=options.dir) as name:
             directory = Path(name)
-            peers: list[Server] = [StockGit(directory / f"{n}.git", history.object_format, setting)
-                                   for n, setting in enumerate(GIT_SETTINGS)]
+            paths = {setting: directory / f"{n}.git" for n, setting in enumerate(GIT_SETTINGS)}
+            peers: dict[Server, Path] = {StockGit(path, history.object_format, setting): path
+                                         for setting, path in paths.items()}
             ours = Repotxnd(options.binaries, directory / "store", history.object_format)
             try:
                 ours.create_repository()
@@ -164,14 +192,14 @@ def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
                 memory.append(ours.peak_memory_mib())
             finally:
                 ours.stop()
-            git(directory / "store" / "repositories" / "r.git", "fsck", "--connectivity-only", "--no-dangling")
+            git(directory / OUR_REPOSITORY, "fsck", "--connectivity-only", "--no-dangling")
         rounds.append(replay.rows)
     common = {"benchmark": f"History/{history.label}", "runs": len(rounds)}
     table: list[dict[str, object]] = []
     for row in rounds[0]:
-        own, peer, names = zip(*(rows[row] for rows in rounds))
+        own, peer, names, units = zip(*(rows[row] for rows in rounds))
         value, peer_value = statistics.median(own), statistics.median(peer)
-        table.append({"question": row, "value": value, "unit": "ms", "peer": statistics.mode(names),
+        table.append({"question": row, "value": value, "unit": units[0], "peer": statistics.mode(names),
                       "peer_value": peer_value, "ratio": value / peer_value, **common})
     table.append({"question": "peak resident memory of repotxnd", "value": statistics.median(memory), "unit": "MiB",
                   "peer": None, "peer_value": None, "ratio": None, **common})
