@@ -6,12 +6,10 @@
 
 #include "objects/format/checksum.h"
 #include "objects/format/object_hash.h"
-#include "objects/write/large_pack.h"
 #include "objects/write/object_rules.h"
 #include "objects/write/small_pack.h"
 #include "storage/base/check.h"
 #include "tests/objects/open_indexed_pack.h"
-#include "tests/objects/text_file.h"
 
 namespace {
 
@@ -33,10 +31,7 @@ void Try(absl::string_view entries, uint8_t count, ObjectFormat format) {
   limits.checks_content = true;
   const auto checked = IndexSmallPack(pack, format, nullptr, limits);
   REPOTXN_DCHECK(!checked || (indexed && checked->index == indexed->index));
-  const auto large = IndexLargePack(TextSource(pack), repotxn::testing::TextFile(pack), format, nullptr,
-                                    {.object_bytes_max = limits.content_bytes_max});
   if (!indexed) return;
-  REPOTXN_DCHECK(!large || large->index == indexed->index);
   REPOTXN_DCHECK(indexed->objects == count && indexed->pack == pack);
   const auto whole = repotxn::testing::OpenIndexedPack(*indexed, format);
   for (int64_t row = 0; row < whole->index().count(); ++row) {

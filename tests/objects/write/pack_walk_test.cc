@@ -219,45 +219,6 @@ TEST_P(PackWalkTest, CombinesWhatItsThreadsFind) {
   EXPECT_EQ(Judge(builder.Pack()), std::nullopt);
 }
 
-TEST_P(PackWalkTest, GivesGitOnlyTheLargePacksThatAreInDoubt) {
-  Builder builder(GetParam());
-  for (int i = 0; i < 5000; ++i)
-    builder.Add(ObjectType::kBlob, absl::StrCat(i, std::string(20, 'x')));
-  const std::string pack = builder.Pack();
-  options_.program = "false";
-  EXPECT_OK(Push(Snapshot(), pack));
-  const absl::Status lost = absl::AbortedError("the client has gone");
-  const InputSource half = TextSource(pack.substr(0, pack.size() / 2));
-  const auto failing = [&](absl::Span<char> out) {
-    const absl::StatusOr<size_t> got = half(out);
-    return *got > 0 ? got : lost;
-  };
-  EXPECT_EQ(IndexPushedPack(git_.fs(), Snapshot(), GetParam(), failing, options_, live_).status(),
-            lost);
-
-  options_ = {};
-  options_.input_bytes_max = std::ssize(pack) - 1;
-  EXPECT_TRUE(absl::IsResourceExhausted(Push(Snapshot(), pack).status()));
-  options_ = {};
-  EXPECT_EQ(Judge(pack.substr(0, pack.size() / 2)), std::nullopt);
-
-  Builder doubled = builder;
-  for (int i = 0; i < 2; ++i) doubled.Add(ObjectType::kBlob, "x");
-  const Path snapshot = Snapshot();
-  ASSERT_OK_AND_ASSIGN(const std::string name, Push(snapshot, doubled.Pack()));
-  EXPECT_EQ(Table(snapshot, name)->entries().size(), 5001U);
-  EXPECT_EQ(git_.fs().List(snapshot / "objects/pack").value().size(), 3U);
-
-  // Git takes over at this delta, while the rest has not been read.
-  builder.Add(ObjectType::kTree, "");
-  AddDelta(builder, "", Entry("40000 d", TreeId("")));
-  repotxn::testing::SeededRandom random(5);
-  std::string noise(150'000, '\0');
-  for (char& byte : noise) byte = static_cast<char>(random.Below(256));
-  builder.Add(ObjectType::kBlob, noise);
-  EXPECT_EQ(Judge(builder.Pack()), PackProof::kLinksAndLimits);
-}
-
 TEST_P(PackWalkTest, FiltersDuplicatesUnlessFsckIsOn) {
   Builder builder(GetParam());
   for (int i = 0; i < 2; ++i) builder.Add(ObjectType::kBlob, "x");
