@@ -231,7 +231,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   if (copied) {
     REPOTXN_PROBE("txn.packs_copied");
     packed = {copied->name, copied->objects};
-    REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
+    REPOTXN_RETURN_IF_ERROR(staged->HoldIfSmall(*std::move(copied)));
     // The commit may prove the pack's links, for which it reads the shallow commits from that directory.
     if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {

@@ -90,7 +90,8 @@ absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at
 absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged,
                          StagedRepository* repository, bool is_cruft) {
   if (packed.pack_name.empty()) return absl::OkStatus();
-  staged->UsePack(packed.pack_name, is_cruft);
+  // UsePack() would drop a pack that is held in memory.
+  if (is_cruft || staged->pack_name() != packed.pack_name) staged->UsePack(packed.pack_name, is_cruft);
   REPOTXN_RETURN_IF_ERROR(staged->Seal());
   repository->packs.push_back(staged->AddPackTo(repository->id));
   repository->more_objects.push_back(std::move(staged));

@@ -199,10 +199,8 @@ absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLoo
   auto indexed = objects::IndexSmallPack(pack, format_, known.get(), limits);
   if (!indexed) return false;
   REPOTXN_PROBE("txn.pack_indexed_here");
-  // Making and removing the directory would be a quarter of the cost of a small push.
-  if (context_.options.holds_small_pack && !is_directory_made_ && !has_pack() &&
-      std::ssize(indexed->pack) <= context_.small_pack_bytes_max) {
-    REPOTXN_RETURN_IF_ERROR(Hold(*std::move(indexed)));
+  if (context_.options.holds_small_pack) {
+    REPOTXN_RETURN_IF_ERROR(HoldIfSmall(*std::move(indexed)));
   } else {
     REPOTXN_RETURN_IF_ERROR(StageIndexedPack(indexed->name, indexed->pack, indexed->index, indexed->reverse_index));
   }
@@ -211,7 +209,10 @@ absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLoo
   return true;
 }
 
-absl::Status StagedObjects::Hold(objects::IndexedPack pack) {
+absl::Status StagedObjects::HoldIfSmall(objects::IndexedPack pack) {
+  if (is_directory_made_ || has_pack() || std::ssize(pack.pack) > context_.small_pack_bytes_max) {
+    return StageIndexedPack(pack.name, pack.pack, pack.index, pack.reverse_index);
+  }
   REPOTXN_ASSIGN_OR_RETURN(auto index,
                            objects::PackIndex::FromFile(std::make_unique<storage::BytesFile>(pack.index), pack.name, format_));
   REPOTXN_ASSIGN_OR_RETURN(auto file,

@@ -101,6 +101,9 @@ class StagedObjects final : public ObjectStaging {
   // Stages a pack that is indexed and known to be sound. Without a Git child: for stores that are on no disk.
   absl::Status StageIndexedPack(absl::string_view name, absl::string_view pack, absl::string_view index,
                                 absl::string_view reverse_index);
+  // The same, but a small pack stays in memory until WritePack() or MakeDirectory(). Making and removing the directory would be
+  // a quarter of the cost of a small push.
+  absl::Status HoldIfSmall(objects::IndexedPack pack);
 
   // The directory, an object snapshot (objects/write/quarantine.h) once it is made.
   const storage::StorePath& directory() const { return directory_; }
@@ -148,7 +151,6 @@ class StagedObjects final : public ObjectStaging {
   absl::Status Index(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
                      const IndexPackOptions& options);
   absl::Status CopyPackForHooks();
-  absl::Status Hold(objects::IndexedPack pack);
   absl::Status WritePackFiles(absl::string_view name, absl::string_view pack, absl::string_view index,
                               absl::string_view reverse_index) const;
   // The live and the borrowed objects; null if there are neither.

@@ -112,6 +112,44 @@ TEST_F(CommitCrashTest, LeavesAllOrNothingOfAPushThatHasNoPayloadDirectory) {
   EXPECT_EQ(FirstFault(sweep, before, Visible(world_), id), "");
 }
 
+TEST_F(CommitCrashTest, LosesNoObjectWhereverAMergeOfSmallPacksDies) {
+  // The fixture's repository has loose objects, which only Git merges.
+  const auto run = [this](const auto& body) { return world_.store().Run({}, body).status; };
+  RepositoryId id;
+  ASSERT_OK(run([&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(id, txn.CreateRepository(Path("packed"), {}));
+    return absl::OkStatus();
+  }));
+  std::vector<ObjectId> blobs;
+  for (const char* content : {"one", "two"}) {
+    PackBuilder builder(ObjectFormat::kSha1);
+    blobs.push_back(builder.Add(objects::ObjectType::kBlob, content));
+    ASSERT_OK(run([&](Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(const auto staging, world_.store().StageObjects(txn.id(), Path("packed"), ObjectFormat::kSha1));
+      REPOTXN_RETURN_IF_ERROR(staging->IndexPack(objects::TextSource(builder.Pack()), {}));
+      return txn.AddPack(id, staging);
+    }));
+  }
+  ASSERT_OK(world_.store().Checkpoint());
+  CrashSweep sweep(&world_.fs());
+
+  sweep.Record([&] {
+    EXPECT_OK(run([&](Transaction& txn) { return txn.MergePacks(id, {.all = true}).status(); }));
+    EXPECT_EQ(world_.store().Metrics().packs_condemned, 2);
+    EXPECT_OK(world_.store().RunBackgroundWork());
+    EXPECT_EQ(world_.store().Metrics().packs_condemned, 0);
+  });
+
+  for (CrashSweep::Image& image : sweep.Sample()) {
+    SCOPED_TRACE(image.when);
+    World world(7);
+    world.owned_fs() = std::move(image.fs);
+    ASSERT_OK(world.Open(SmallOptions()));
+    for (const ObjectId& blob : blobs) EXPECT_THAT(world.Begin()->ObjectExists(id, blob), IsOkAndHolds(true));
+    ASSERT_OK(CheckScrubFindsNothing(world.store()));
+  }
+}
+
 TEST_F(CommitCrashTest, LosesNothingWhereverACheckpointDies) { EXPECT_EQ(SweepCheckpoint(), ""); }
 
 // B7: the changes d/f -> d are materialized, crashed half way, and done again. [CORE-08]
