@@ -233,6 +233,20 @@ TEST_F(HttpServerTest, StreamsAnAnswerLargerThanItsPipes) {
   EXPECT_THAT(answer.substr(answer.size() - 5), "0\r\n\r\n");
 }
 
+TEST_F(HttpServerTest, SendsTheHeadOfAResponseWhoseBodyIsLate) {
+  repotxn::testing::Notification has_head;
+  Serve([&](const HttpRequest&, const BodyReader&, ResponseWriter& out) {
+    out.Start(200, "text/plain", {});
+    EXPECT_TRUE(has_head.WaitForNotificationWithTimeout(absl::Seconds(30)));
+    EXPECT_THAT(out.Write("late"), IsOk());
+  });
+  RawConnection connection(port());
+  connection.Send("GET / HTTP/1.1\r\nConnection: close\r\n\r\n");
+  EXPECT_EQ(StatusOfAnswer(connection.Read("\r\n\r\n")), 200);
+  has_head.Notify();
+  EXPECT_THAT(connection.Read(), HasSubstr("4\r\nlate\r\n0\r\n\r\n"));
+}
+
 TEST_F(HttpServerTest, TellsTheHandlerThatTheClientIsGone) {
   repotxn::testing::Notification ended;
   absl::Status status;

@@ -329,13 +329,22 @@ TEST_F(HousekeepingOnDiskTest, TheBackgroundLetsIndexesRestBetweenMerges) {
   const auto await = [&done](Task task, int64_t times) {
     while (done(task) < times) std::this_thread::yield();
   };
-  Push(1, 4);
-  await(Task::kIndexes, 1);
-  // One worker: who has merged twice more has decided about the indexes in between.
+  // After a burst, even the first indexes wait a second.
+  Push(1, 3);
+  clock.Advance(absl::Milliseconds(100));
+  Push(4, 4);
+  await(Task::kMergePacks, 1);
   Push(5, 8);
   await(Task::kMergePacks, 2);
+  EXPECT_EQ(done(Task::kIndexes), 0);
+  clock.Advance(absl::Seconds(1));
+  store().PauseHousekeeping(false);
+  await(Task::kIndexes, 1);
+  // One worker: who has merged twice more has decided about the indexes in between.
   Push(9, 12);
   await(Task::kMergePacks, 3);
+  Push(13, 16);
+  await(Task::kMergePacks, 4);
   EXPECT_EQ(done(Task::kIndexes), 1);
 
   clock.Advance(absl::Seconds(10));
