@@ -21,6 +21,7 @@ namespace {
 
 constexpr size_t kQueuedLinesMax = 4096;
 constexpr size_t kLoggedTextBytesMax = 512;
+constexpr size_t kLoggedFieldsMax = 15;
 constexpr absl::Duration kStandardErrorPatience = absl::Milliseconds(200);
 // On a busy server, the lines of this much time share their system calls.
 constexpr absl::Duration kGatheringTime = absl::Milliseconds(10);
@@ -38,7 +39,9 @@ double RoundedMilliseconds(absl::Duration duration) {
 }  // namespace
 
 std::string AccessLogLine(const FinishedRequest& finished, absl::Time now) {
-  admin::Json line;
+  admin::Json line = admin::Json::object();
+  // Growing would copy all earlier fields.
+  line.get_ref<admin::Json::object_t&>().reserve(kLoggedFieldsMax);
   const auto add_text = [&line](const char* name, const std::string& text) {
     if (!text.empty()) line[name] = storage::EscapeInvalidUtf8(text.substr(0, kLoggedTextBytesMax));
   };

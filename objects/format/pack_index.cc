@@ -25,6 +25,8 @@ static_assert(kIdsStart == 1032);
 // Rows read at once at the end of a search: fewer calls than going on halving.
 constexpr int64_t kBlockRows = 64;
 constexpr int64_t kIdsSearchedAtOnce = 4096;
+// More ids leave hardly a value of a byte unused.
+constexpr int64_t kFilteredRowsMax = 1024;
 
 }  // namespace
 
@@ -76,6 +78,12 @@ absl::Status PackIndex::Load(int64_t resident_bytes_max) {
   large_count_ = rest / 8;
   if (large_count_ > std::max<int64_t>(0, count_ - 1)) {
     return Damage("pack index has too many large offsets", LargeOffsetsStart());
+  }
+  if (resident_.empty() || count_ > kFilteredRowsMax) return absl::OkStatus();
+  unused_second_bytes_.fill(UINT64_MAX);
+  for (int64_t row = 0; row < count_; ++row) {
+    const auto byte = static_cast<uint8_t>(resident_[static_cast<size_t>(IdsStart() + row * hash_bytes_ + 1)]);
+    unused_second_bytes_[byte / 64] &= ~(uint64_t{1} << byte % 64);
   }
   return absl::OkStatus();
 }

@@ -71,6 +71,8 @@ class PackIndex {
   int64_t resident_bytes() const { return static_cast<int64_t>(resident_.size()); }
   // Bit b % 64 of word b / 64 is set if no id begins with the byte b.
   const std::array<uint64_t, 4>& unused_first_bytes() const { return unused_first_bytes_; }
+  // The same for the second byte, but no bit is set for an index of many objects.
+  const std::array<uint64_t, 4>& unused_second_bytes() const { return unused_second_bytes_; }
 
   // Offset of `oid` in the pack, in bytes; nothing when the pack does not hold it or the format is
   // another. Cost: one binary search; at most 21 small reads when the index is not in memory.
@@ -110,6 +112,7 @@ class PackIndex {
   int64_t large_count_ = 0;
   std::array<uint32_t, 256> fanout_{};
   std::array<uint64_t, 4> unused_first_bytes_{};
+  std::array<uint64_t, 4> unused_second_bytes_{};
   std::string resident_;  // the whole file, or empty
 };
 

@@ -299,9 +299,13 @@ bool ObjectLookup::AreAlike(const DirectoryList& a, const DirectoryList& b) {
 absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const ObjectId& oid,
                                           const Visitor& visit, bool* is_in_condemned) {
   absl::Status fault;
-  const auto first_byte = static_cast<uint8_t>(oid.bytes()[0]);
+  const auto is_among = [](char character, const auto& bits) {
+    const auto byte = static_cast<uint8_t>(character);
+    return (bits[byte / 64].load(std::memory_order_relaxed) >> byte % 64 & 1) != 0;
+  };
+  const absl::string_view id = oid.bytes();
   for (const auto& listed : directory.packs) {
-    if ((listed->unused_first_bytes[first_byte / 64].load(std::memory_order_relaxed) >> first_byte % 64 & 1) != 0) continue;
+    if (is_among(id[0], listed->unused_first_bytes) || is_among(id[1], listed->unused_second_bytes)) continue;
     const absl::Status visited = VisitPack(directory, *listed, oid, visit, is_in_condemned);
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
@@ -317,6 +321,7 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
   if (!offset) {
     for (size_t i = 0; i < listed.unused_first_bytes.size(); ++i) {
       listed.unused_first_bytes[i].store(pack->index().unused_first_bytes()[i], std::memory_order_relaxed);
+      listed.unused_second_bytes[i].store(pack->index().unused_second_bytes()[i], std::memory_order_relaxed);
     }
     return NotHere();
   }

@@ -176,9 +176,9 @@ class ObjectLookup {
     std::string name;          // no suffix
     storage::StorePath stem;   // …/pack/<name>
     storage::StorePath file;   // …/pack/<name>.pack
-    // Once the pack has been opened, a bit for each first byte that none of its ids has. A busy repository has many
+    // Once the pack has been opened, a bit for each first or second byte that none of its ids has. A busy repository has many
     // small packs, and this spares most searches in them.
-    mutable std::array<std::atomic<uint64_t>, 4> unused_first_bytes{};
+    mutable std::array<std::atomic<uint64_t>, 4> unused_first_bytes{}, unused_second_bytes{};
   };
   // An object directory and its packs as last listed; never changed once made.
   struct Directory {

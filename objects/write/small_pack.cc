@@ -25,6 +25,8 @@ constexpr int64_t kWorkPerContentByte = 16;
 constexpr int64_t kDeltaBytesMin = 4;
 // Room for what zlib adds to content that it cannot compress.
 constexpr size_t kStreamOverheadBytes = 512;
+// zlib leaves its fast loop when the output has less room than this.
+constexpr size_t kInflateSlackBytes = 258;
 
 struct Entry {
   int64_t offset = 0;
@@ -122,7 +124,7 @@ bool SmallPack::ReadEntries() {
     ZlibStream stream;
     size_t used = 0;
     std::string content;
-    if (!stream.Feed(rest.substr(header_bytes), size, &content, &used).ok()) return false;
+    if (!stream.Feed(rest.substr(header_bytes), size + kInflateSlackBytes, &content, &used).ok()) return false;
     if (!stream.is_finished() || content.size() != size) return false;
     entry.content = ShareBytes(std::move(content));
     // A padded stream must not be copied into later packs.

@@ -22,7 +22,7 @@
 namespace repotxn::protocol {
 namespace {
 
-constexpr size_t kReadBytes = 64 << 10;
+constexpr size_t kReadBytes = 16 << 10;
 // Stands in for a name that a client must not see as a ref.
 constexpr const char* kBorrowedName = ".have";
 

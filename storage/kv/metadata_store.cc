@@ -33,6 +33,7 @@ namespace repotxn::storage {
 namespace {
 
 constexpr size_t kMemtableBytes = 8 << 20;
+constexpr double kMemtableFilterShare = 0.01;
 constexpr size_t kBlockCacheBytes = 16 << 20;
 constexpr size_t kManifestBytesMax = 1 << 20;
 constexpr size_t kEditOverheadBytes = 8;  // in a WriteBatch; an estimate
@@ -121,6 +122,9 @@ rocksdb::Options OptionsFor(rocksdb::Env* env, std::shared_ptr<Poison> poison) {
   options.max_bgerror_resume_count = 0;
   options.listeners.push_back(std::make_shared<PoisonOnBackgroundError>(std::move(poison)));
   options.write_buffer_size = kMemtableBytes;
+  // A commit with a given id looks for an earlier outcome, and nearly never finds one.
+  options.memtable_whole_key_filtering = true;
+  options.memtable_prefix_bloom_size_ratio = kMemtableFilterShare;
   options.max_background_jobs = kBackgroundJobs;
   options.max_open_files = kOpenFilesMax;
   options.level_compaction_dynamic_level_bytes = false;  // Later versions would rearrange the tables.

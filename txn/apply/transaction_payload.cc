@@ -52,9 +52,9 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddPackFile(absl::string_vi
     REPOTXN_RETURN_IF_ERROR(EnsureCreated());
     return staged_->AddBytes(content);
   }
-  // An earlier attempt with the same id may have left files.
+  // A count is enough, because a store empties staging/ when it opens. Short names also make the directory faster.
   static std::atomic<uint64_t> count{0};
-  const storage::StorePath path = layout::Staging() / absl::StrCat("payload-", id_.ToHex(), "-", count.fetch_add(1));
+  const storage::StorePath path = layout::Staging() / absl::StrCat("payload-", count.fetch_add(1));
   const absl::Status written = storage::WriteFile(store_->file_system(), path, content, wal::kPayloadPermissions);
   absl::StatusOr<wal::PayloadFile> file = written.ok() ? staged_->AddInline(content) : written;
   if (!file.ok()) {
