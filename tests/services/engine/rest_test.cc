@@ -396,8 +396,8 @@ TEST_P(RestWithGitTest, RemovesTemporaryFilesOnceThatWorksAgain) {
                   .is_sticky = true});
   EXPECT_OK(store().ReadSnapshot(Path("r")));
   Push(3, "refs/heads/main", 2);
-  EXPECT_OK(
-      world_.Do([&](txn::Transaction& t) { return t.MergePacks(id_, {.all = true}).status(); }));
+  // Neither a small push nor a small merge has a payload directory, but a pack from Git does.
+  EXPECT_OK(world_.Do([&](txn::Transaction& t) { return t.RepackObjects(id_, {}).status(); }));
   EXPECT_OK(store()
                 .StageObjects(store().NewTransactionId(), Path("r"), GetParam())
                 .value()
