@@ -321,14 +321,23 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
   if (!reads) REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
   REPOTXN_ASSIGN_OR_RETURN(const auto listed, bucket_->ListOf(*attachment, id, cancel));
   const StoreBucket::Proof proof{reads, pacer, [&] { peers_->Suspect(id); }};
+  // During the check, a pack may be removed, its object replaced, or the bucket detached. What has
+  // gone wrong with the copy is then of no concern.
+  const auto is_obsolete = [&](const Bundle& copy) -> absl::StatusOr<bool> {
+    if (bucket_->IsDetached()) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
+    return !IsCurrentCopy(now, copy);
+  };
   for (const auto& [stem, bundle] : holdings.uploaded) {
     const absl::Status fault = bucket_->Prove(id, bundle, listed, proof, cancel);
     if (fault.ok()) continue;
     if (!IsFaultOfObject(fault)) return fault;
-    // The pack may have been removed, or its object replaced, during the check.
-    REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
-    if (!IsCurrentCopy(now, bundle)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto finding, Mend(id, bundle, fault, check, cancel));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_skipped, is_obsolete(bundle));
+    if (is_skipped) continue;
+    const auto mended = Mend(id, bundle, fault, check, cancel);
+    if (absl::IsFailedPrecondition(mended.status()) && is_obsolete(bundle).value_or(false))
+      continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto finding, mended);
     if (finding) checked.damage.push_back(*finding);
     if (!finding) ++checked.repaired;
   }
