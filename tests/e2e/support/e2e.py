@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import urllib.parse
 
 
@@ -316,6 +317,8 @@ def main(body, parser):
     try:
         body(parser.parse_args())
     except AssertionError as reason:
+        # Many assertions have no message, or only a value, so their place must be shown.
+        traceback.print_tb(reason.__traceback__)
         print(f"FAILED: {reason}", file=sys.stderr)
         sys.exit(1)
     print(f"passed in {time.monotonic() - started:.1f} s")
