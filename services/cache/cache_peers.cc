@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <optional>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/replica/level_agreement.h"
+#include "services/replica/other_nodes.h"
 #include "services/scan/copy_stream.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
@@ -46,15 +46,8 @@ void CachePeers::Stop() {
 }
 
 absl::StatusOr<std::set<wal::NodeName>> CachePeers::Others() {
-  std::set<wal::NodeName> nodes;
-  if (replica_ == nullptr) return nodes;
-  REPOTXN_ASSIGN_OR_RETURN(const auto record, replica_->log()->ReadRecord());
-  REPOTXN_ASSIGN_OR_RETURN(const auto positions, replica_->log()->ReadPositions());
-  if (!record) return absl::UnavailableError("store has no replicas yet");
-  nodes.insert(record->replicas.begin(), record->replicas.end());
-  for (const wal::ReplicaPosition& position : positions) nodes.insert(position.node);
-  nodes.erase(replica_->log()->self());
-  return nodes;
+  if (replica_ == nullptr) return std::set<wal::NodeName>();
+  return ReadOtherNodes(*replica_->log());
 }
 
 absl::StatusOr<std::string> CachePeers::Ask(const wal::NodeName& node, absl::string_view method,
@@ -85,12 +78,7 @@ absl::StatusOr<std::vector<Source>> CachePeers::Disks(const RepositoryId& id,
 }
 
 bool CachePeers::AllRead(wal::FormatLevel level) {
-  const auto nodes = Others();
-  return nodes.ok() && std::ranges::all_of(*nodes, [&](const wal::NodeName& node) {
-           const auto answer = link_->Call(node, kNewestLevelMethod, "", {}, {}, kCachePeerTimeout);
-           wal::FormatLevel newest = 0;
-           return answer.ok() && absl::SimpleAtoi(*answer, &newest) && newest >= level;
-         });
+  return replica_ == nullptr || CheckOtherNodesRead(*replica_->log(), *link_, level).ok();
 }
 
 void CachePeers::Suspect(const RepositoryId& id) {

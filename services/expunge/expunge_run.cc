@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/expunge/fork_network.h"
+#include "services/replica/other_nodes.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -301,12 +302,7 @@ class ExpungeRun {
     nodes_ = {wal::NodeName()};
     if (parts_.replica == nullptr) return absl::OkStatus();
     wal::SequencedReplicator& log = *parts_.replica->log();
-    REPOTXN_ASSIGN_OR_RETURN(const auto record, log.ReadRecord());
-    REPOTXN_ASSIGN_OR_RETURN(const auto positions, log.ReadPositions());
-    if (!record) return absl::UnavailableError("store has no replicas yet");
-    std::set<wal::NodeName> others(record->replicas.begin(), record->replicas.end());
-    for (const wal::ReplicaPosition& position : positions) others.insert(position.node);
-    others.erase(log.self());
+    REPOTXN_ASSIGN_OR_RETURN(const auto others, ReadOtherNodes(log));
     nodes_ = {log.self()};
     nodes_.insert(nodes_.end(), others.begin(), others.end());
     return absl::OkStatus();

@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "services/replica/other_nodes.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -25,7 +26,34 @@ absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level
                    " has not confirmed (", why.message(), "): start or remove that node"));
 }
 
+absl::Status CheckNodeReads(wal::PeerLink& link, const wal::NodeName& node,
+                            wal::FormatLevel level) {
+  const auto answer = link.Call(node, kNewestLevelMethod, "", {}, {}, kLevelQueryTimeout);
+  // Release 0.1.0 does not know the method. Neither does a node that is still opening its store.
+  wal::FormatLevel newest = wal::kBaseFormatLevel;
+  if (!absl::IsUnimplemented(answer.status())) {
+    if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
+    if (!absl::SimpleAtoi(*answer, &newest)) {
+      return LevelNotConfirmed(node, level, absl::DataLossError("its answer is not a number"));
+    }
+  }
+  if (newest >= level) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("the change needs format level ", level, ", but node ", node.plain().text(),
+                   " reads only level ", newest, ": upgrade that node",
+                   answer.ok() ? "" : ", or wait if it is starting"));
+}
+
 }  // namespace
+
+absl::StatusOr<std::set<wal::NodeName>> CheckOtherNodesRead(wal::SequencedReplicator& log,
+                                                            wal::PeerLink& link,
+                                                            wal::FormatLevel level) {
+  REPOTXN_ASSIGN_OR_RETURN(auto nodes, ReadOtherNodes(log));
+  for (const wal::NodeName& node : nodes)
+    REPOTXN_RETURN_IF_ERROR(CheckNodeReads(link, node, level));
+  return nodes;
+}
 
 LevelAgreement::LevelAgreement(StoreRoot* root, const Replication& replication,
                                wal::SequencedReplicator* log)
@@ -58,27 +86,11 @@ void LevelAgreement::Serve() {
                });
 }
 
-absl::Status LevelAgreement::CheckReads(const wal::NodeName& node, wal::FormatLevel level) {
-  const auto answer = link_->Call(node, kNewestLevelMethod, "", {}, {}, kLevelQueryTimeout);
-  // Release 0.1.0 does not know the method. Neither does a node that is still opening its store.
-  wal::FormatLevel newest = wal::kBaseFormatLevel;
-  if (!absl::IsUnimplemented(answer.status())) {
-    if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
-    if (!absl::SimpleAtoi(*answer, &newest)) {
-      return LevelNotConfirmed(node, level, absl::DataLossError("its answer is not a number"));
-    }
-  }
-  if (newest >= level) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat("the change needs format level ", level, ", but node ", node.plain().text(),
-                   " reads only level ", newest, ": upgrade that node",
-                   answer.ok() ? "" : ", or wait if it is starting"));
-}
-
 absl::Status LevelAgreement::RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level) {
   if (level == wal::kBaseFormatLevel) return absl::OkStatus();
   std::erase(nodes, log_->self());
-  for (const wal::NodeName& node : nodes) REPOTXN_RETURN_IF_ERROR(CheckReads(node, level));
+  for (const wal::NodeName& node : nodes)
+    REPOTXN_RETURN_IF_ERROR(CheckNodeReads(*link_, node, level));
   for (const wal::NodeName& node : nodes) {
     const auto raised =
         link_->Call(node, kRaiseLevelMethod, absl::StrCat(level), {}, {}, kLevelRaiseTimeout);
@@ -142,7 +154,7 @@ absl::Status LevelAgreement::CheckMembers(wal::FormatLevel level) {
   const auto record = log_->record();
   if (!record) return absl::UnavailableError("this node does not own the store");
   for (const wal::NodeName& node : record->replicas) {
-    if (node != log_->self()) REPOTXN_RETURN_IF_ERROR(CheckReads(node, level));
+    if (node != log_->self()) REPOTXN_RETURN_IF_ERROR(CheckNodeReads(*link_, node, level));
   }
   return absl::OkStatus();
 }
@@ -157,18 +169,10 @@ absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
 }
 
 absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto positions, log_->ReadPositions());
-  const auto record = log_->record();
-  std::vector<wal::NodeName> readers;
-  for (const wal::ReplicaPosition& position : positions) {
-    if (!record || record->HasReplica(position.node)) continue;
-    // An old reader could not copy the store any more. One that is away may never come back.
-    absl::Status reads = CheckReads(position.node, level);
-    if (absl::IsFailedPrecondition(reads)) return reads;
-    if (reads.ok()) readers.push_back(position.node);
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto nodes, CheckOtherNodesRead(*log_, *link_, level));
   REPOTXN_RETURN_IF_ERROR(Agree(level));
-  return RaiseNodes(std::move(readers), level);
+  // Agree() raises only members, and no entry brings this level to the other nodes.
+  return RaiseNodes({nodes.begin(), nodes.end()}, level);
 }
 
 void LevelAgreement::TryJournalLevel() {
@@ -181,7 +185,7 @@ void LevelAgreement::TryJournalLevel() {
   if (root_->format_level() >= wal::kJournalFormatLevel ||
       AgreeWithReaders(wal::kJournalFormatLevel).ok())
     return;
-  // A silent member costs a timeout each time, which few commits should have to wait for.
+  // A silent node costs a timeout each time, which few commits should have to wait for.
   const absl::Duration spent = root_->clock()->Monotonic() - begun;
   journal_level_due_ns_.store(
       absl::ToInt64Nanoseconds(begun + std::max(kJournalLevelPause, 30 * spent)));

@@ -13,6 +13,7 @@
 #define REPOTXN_TXN_REPLICATION_LEVEL_AGREEMENT_H_
 
 #include <atomic>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,6 +26,13 @@ namespace repotxn::txn {
 
 // A node answers with the newest level that it reads, in decimal.
 inline constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
+
+// Returns the nodes of ReadOtherNodes() if each answers that it reads `level`. A level that no
+// commit needs must wait for this, because an old reader could not copy the store afterwards.
+// Changes nothing. The errors are those of LevelAgreement::Agree().
+absl::StatusOr<std::set<wal::NodeName>> CheckOtherNodesRead(wal::SequencedReplicator& log,
+                                                            wal::PeerLink& link,
+                                                            wal::FormatLevel level);
 
 class LevelAgreement {
  public:
@@ -49,7 +57,7 @@ class LevelAgreement {
   // The same after the sequencer has lost rows, for the highest level up to this node's that all of
   // `members` read. They are those that are not given up, and none of them owns the log.
   absl::Status Restore(const std::vector<wal::NodeName>& members);
-  // Agrees on the level of the payload journal, unless a member or reader is too old for it. No
+  // Agrees on the level of the payload journal, unless a member or reader is too old or away. No
   // commit needs that, so only one caller waits, and a failure is followed by a pause. Does nothing
   // in a store without inventories, which is how an operator keeps its level.
   void TryJournalLevel();
@@ -57,7 +65,6 @@ class LevelAgreement {
  private:
   absl::Status AgreeWithReaders(wal::FormatLevel level);
   absl::Status Note(wal::FormatLevel level, std::vector<wal::Expectation> expected = {});
-  absl::Status CheckReads(const wal::NodeName& node, wal::FormatLevel level);
   absl::StatusOr<bool> IsNoted(wal::FormatLevel level);
   absl::Status RaiseMembers(wal::FormatLevel level);
 

@@ -158,5 +158,26 @@ TEST(PowerCutTest, NoNodeHasAJournalUntilAllReadOne) {
   }
 }
 
+TEST(PowerCutTest, NoNodeHasAJournalWhileAListedReaderIsAway) {
+  PushedCluster cluster;
+  Replicas& nodes = cluster.nodes;
+  const size_t reader = nodes.Grow();
+  ASSERT_OK(nodes.Open(reader));
+  ASSERT_OK(nodes.replica(reader).log()->ReportPosition({}));
+  nodes.Crash(reader);
+
+  for (const bool is_back : {false, true}) {
+    if (is_back) {
+      ASSERT_OK(nodes.Open(reader));
+    }
+    nodes.world(0).clock().Advance(absl::Minutes(1));
+
+    ASSERT_TRUE(cluster.Push());
+    ASSERT_TRUE(cluster.Push());
+
+    for (size_t i = 0; i < 3; ++i) EXPECT_EQ(cluster.HasJournal(i), is_back);
+  }
+}
+
 }  // namespace
 }  // namespace repotxn::testing
