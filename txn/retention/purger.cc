@@ -180,8 +180,27 @@ absl::Status Purger::SearchForPools() {
   return absl::OkStatus();
 }
 
+absl::Status Purger::SearchForDeletedPools() {
+  std::string after;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!deleted_after_) return absl::OkStatus();
+    after = *deleted_after_;
+  }
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan("d/", after, snapshot.lsn(), kPoolsAtOnce));
+  const storage::MutexLock lock(&mutex_);
+  for (const Row& row : rows) {
+    // PurgeDue() reports a damaged key, and RemovePoolIfUnused() leaves other repositories alone.
+    if (const auto removed = DecodeRemovedKey(row.key); removed.ok()) doubtful_pools_.insert(removed->id);
+  }
+  deleted_after_ = std::ssize(rows) < kPoolsAtOnce ? std::nullopt : std::optional(rows.back().key);
+  return absl::OkStatus();
+}
+
 absl::Status Purger::RemoveUnusedPools() {
   absl::Status status = SearchForPools();
+  status.Update(SearchForDeletedPools());
   std::set<RepositoryId> pools;
   {
     const storage::MutexLock lock(&mutex_);
@@ -210,6 +229,7 @@ absl::Status Purger::PurgeRemoved() {
     left_.clear();
     search_after_ = "";
     pools_after_ = "";
+    deleted_after_ = "";
   }
   status.Update(applier_->RemovePurgedDirectories());
   return status;

@@ -53,6 +53,8 @@ class Purger {
   absl::Status RemoveUnusedPools() ABSL_LOCKS_EXCLUDED(mutex_);
   // Takes a step of the pass over all pools, which an unlink or a change of owner starts again.
   absl::Status SearchForPools() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes a step of the one pass for pools that an earlier process or owner has only deleted.
+  absl::Status SearchForDeletedPools() ABSL_LOCKS_EXCLUDED(mutex_);
   // Adds as many deletions as fit into one entry, and returns whether those are all.
   absl::StatusOr<bool> AddDeletions(wal::Lsn snapshot, LeftKeys* keys, wal::Manifest* manifest);
   void NoteLeft(LeftKeys keys) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -73,7 +75,8 @@ class Purger {
   std::string purge_after_ ABSL_GUARDED_BY(mutex_);
   // Repositories that have lost a borrower, or that the search has found.
   std::set<RepositoryId> doubtful_pools_ ABSL_GUARDED_BY(mutex_);
-  std::optional<std::string> pools_after_ ABSL_GUARDED_BY(mutex_) = "";  // unset after the pass
+  std::optional<std::string> pools_after_ ABSL_GUARDED_BY(mutex_) = "";    // unset after the pass
+  std::optional<std::string> deleted_after_ ABSL_GUARDED_BY(mutex_) = "";  // The same.
   uint64_t unlinks_seen_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

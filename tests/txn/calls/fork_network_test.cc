@@ -198,6 +198,23 @@ TEST_P(NetworkTest, ThePoolGoesWhenItsLastMemberIsUnlinked) {
   ExpectSound({id_});
 }
 
+TEST_P(NetworkTest, APoolThatAReaderHeldGoesAfterARestart) {
+  const RepositoryId pool = Made([&](txn::Transaction& txn) { return txn.JoinNetwork(id_); });
+  auto reader = store().Begin({}).value();
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(id_, pool); }));
+  ASSERT_OK(store().RunBackgroundWork());
+  ASSERT_THAT(*store().ListDeletedRepositories(), SizeIs(1));
+  reader.reset();
+  Delete(id_);
+  world_.Close();
+  world_.Open();
+
+  ASSERT_OK(store().RunBackgroundWork());
+
+  ASSERT_THAT(*store().ListDeletedRepositories(), SizeIs(1));
+  EXPECT_EQ(store().ListDeletedRepositories()->at(0).id, id_);
+}
+
 TEST_P(NetworkTest, ThePoolIsHiddenAndCannotBeChanged) {
   NetworkFork(id_, "fork");
   const txn::RepositoryInfo pool = Pools().at(0);
