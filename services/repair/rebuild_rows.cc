@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "locks/derivation.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
@@ -19,6 +20,7 @@
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/read_only.h"
 #include "txn/repository_path.h"
 
 namespace repotxn::txn {
@@ -65,6 +67,7 @@ class RowRebuilder {
     for (auto& [id, repository] : repositories_)
       REPOTXN_RETURN_IF_ERROR(ReadPools(id, &repository));
     REPOTXN_RETURN_IF_ERROR(ReadGroups());
+    REPOTXN_RETURN_IF_ERROR(NameNetworkPools());
     NameFromSymlinks();
     NameTheRest();
     AssignPartitions();
@@ -169,6 +172,21 @@ class RowRebuilder {
       }
     }
     return walk.status();
+  }
+
+  // A pool has its path on the last line of its read-only marker. Under any other name, it would be
+  // served. One that was deleted has no members, so the store removes it again.
+  absl::Status NameNetworkPools() {
+    for (auto& [id, repository] : repositories_) {
+      if (!repository.row.path.empty()) continue;
+      const auto marker = storage::ReadFile(fs_, layout::RepositoryDirectory(id) / kReadOnlyMarker);
+      if (absl::IsNotFound(marker.status())) continue;
+      REPOTXN_RETURN_IF_ERROR(marker.status());
+      const std::string path = locks::PathOfNetworkPool(id);
+      if (marker->ends_with(path + "\n") && Claim(*RepositoryPath::Parse(path), PathRow{id}))
+        repository.row.path = path;
+    }
+    return absl::OkStatus();
   }
 
   void NameFromSymlinks() {

@@ -80,8 +80,10 @@ absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool 
   marker = FileState{};
   if (read_only) {
     marker.kind = FileState::Kind::kFile;
-    marker.content =
-        std::make_shared<const std::string>("Set and cleared by `repotxn repo read-only`.\n");
+    std::string content = "Set and cleared by `repotxn repo read-only`.\n";
+    // No user can write this file, so a rebuild of the catalogue can tell a pool by it.
+    if (locks::IsNetworkPool(id, info.path)) content += info.path + "\n";
+    marker.content = std::make_shared<const std::string>(std::move(content));
   }
   return absl::OkStatus();
 }

@@ -1,10 +1,14 @@
 #include "services/rebuild_catalogue.h"
 
+#include <algorithm>
+#include <iterator>
 #include <sstream>
 
 #include "cli/verbs/commands.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/git_store.h"
+#include "txn/fork_network.h"
+#include "txn/read_only.h"
 
 namespace repotxn::testing {
 namespace {
@@ -142,6 +146,29 @@ TEST_F(RebuildCatalogueTest, TakesNoPathThatEndsInItsIdForALostOne) {
   CrashAndLoseMeta();
   ASSERT_OK_AND_ASSIGN(const txn::RebuildReport report, Rebuild());
   EXPECT_THAT(report.notes, ::testing::Contains(::testing::StartsWith("unnamed: ")).Times(0));
+}
+
+TEST_F(RebuildCatalogueTest, TellsAPoolWithoutItsSymlinkFromAReadOnlyRepository) {
+  Do([&](auto& txn) { return txn.CreateRepository(Path("founder"), {}).status(); });
+  Do([&](auto& txn) { return txn.JoinNetwork(*txn.OpenRepository(Path("founder"))).status(); });
+  Do([&](auto& txn) { return txn::SetReadOnly(txn, b_, true); });
+  const auto list = [&](absl::string_view prefix) {
+    std::vector<std::string> paths;
+    const auto rows = world_.store().ListRepositories(prefix, "", 10).value();
+    std::ranges::transform(rows, std::back_inserter(paths), &txn::RepositoryInfo::path);
+    return paths;
+  };
+  const std::string pool = list(txn::kNetworkPoolPrefix).at(0);
+  ASSERT_OK(world_.Reopen());
+  CrashAndLoseMeta();
+  ASSERT_OK(world_.fs().Remove(txn::layout::RepositoryLink(pool)));
+  ASSERT_OK(world_.fs().Remove(txn::layout::RepositoryLink("b")));
+
+  ASSERT_NO_FATAL_FAILURE(RebuildAndOpen());
+  ASSERT_OK(world_.store().RunBackgroundWork());
+
+  EXPECT_THAT(list(txn::kNetworkPoolPrefix), ::testing::ElementsAre(pool));
+  EXPECT_THAT(list("recovered/"), ::testing::ElementsAre("recovered/" + b_.ToHex()));
 }
 
 TEST_F(RebuildCatalogueTest, KeepsTheUpdatesOfARepositoryWithDamagedRefs) {
