@@ -16,6 +16,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
+#include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
