@@ -3,6 +3,9 @@
 # One library a folder, in the order of the floor plan (docs/internals/architecture.md): a folder links and includes only
 # what stands above it in this list. Sources are all *.cc of a folder, tests all *_test.cc below tests/<folder>.
 cmake_minimum_required(VERSION 3.25)
+if(REPOTXN_PREFER_CLANG)
+  include(cmake/prefer_clang.cmake)
+endif()
 project(repotxn VERSION 0.3.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)

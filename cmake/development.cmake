@@ -59,6 +59,10 @@ if(REPOTXN_SANITIZE)
   add_link_options(-fsanitize=${REPOTXN_SANITIZE})
 endif()
 if(REPOTXN_FUZZ)
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    message(FATAL_ERROR "The fuzzers need Clang's libFuzzer, but the compiler is ${CMAKE_CXX_COMPILER}: install "
+      "clang++ or name it in CXX, and remove ${CMAKE_BINARY_DIR}")
+  endif()
   # In every object, not only in the targets': a fuzzer that does not see the branches of what it tests is blind.
   add_compile_options(-fsanitize=fuzzer-no-link)
   # Tracing comparisons helps to guess the bytes of a format. It only slows a custom mutator down.
@@ -69,8 +73,9 @@ if(REPOTXN_FUZZ)
       -Wno-unused-command-line-argument)
   endif()
 endif()
-# The faster linker where there is one; it halves the time of a small change.
-find_program(REPOTXN_LLD ld.lld)
-if(REPOTXN_LLD)
+# The faster linker where the compiler can run it; it halves the time of a small change.
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=lld REPOTXN_CAN_USE_LLD)
+if(REPOTXN_CAN_USE_LLD)
   add_link_options(-fuse-ld=lld)
 endif()

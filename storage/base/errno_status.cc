@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "storage/base/status_payload.h"
 
 namespace repotxn::storage {
 namespace {
@@ -22,7 +23,7 @@ std::string ErrnoName(int error) {
 
 absl::Status WithErrno(int error, absl::string_view message) {
   absl::Status status(ErrnoCode(error), message);
-  status.SetPayload(kErrnoPayload, absl::Cord(absl::StrCat(error)));
+  SetPayloadText(status, kErrnoPayload, absl::StrCat(error));
   return status;
 }
 

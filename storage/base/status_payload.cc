@@ -1,13 +1,15 @@
 #include "storage/base/status_payload.h"
 
-#include <utility>
-
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 
 namespace repotxn::storage {
+
+void SetPayloadText(absl::Status& status, absl::string_view url, absl::string_view text) {
+  status.SetPayload(url, absl::Cord(text));
+}
 
 absl::Status WithFields(absl::Status status, absl::string_view url,
                         const std::vector<StatusField>& fields) {
@@ -16,7 +18,7 @@ absl::Status WithFields(absl::Status status, absl::string_view url,
     absl::StrAppend(&text, text.empty() ? "" : "; ", field.name, "=",
                     absl::StrReplaceAll(field.value, {{";", ";;"}}));
   }
-  status.SetPayload(url, absl::Cord(std::move(text)));
+  SetPayloadText(status, url, text);
   return status;
 }
 

@@ -20,6 +20,10 @@ struct StatusField {
   friend bool operator==(const StatusField&, const StatusField&) = default;
 };
 
+// Use this instead of making an absl::Cord from a temporary std::string. Clang 18 and later mangle
+// that constructor differently from GCC, and so cannot link it against an Abseil that GCC built.
+void SetPayloadText(absl::Status& status, absl::string_view url, absl::string_view text);
+
 // Returns `status` with `fields` as its payload `url`. An OK status is returned unchanged.
 absl::Status WithFields(absl::Status status, absl::string_view url,
                         const std::vector<StatusField>& fields);

@@ -75,7 +75,7 @@ TEST_F(ServerTest, RefusesToServeTheWorldWithoutTokens) {
 TEST_F(ServerTest, ServesAnIpv6Address) {
   options_.http.host = "::1";
   const absl::StatusOr<std::unique_ptr<Server>> server = Server::Start(options_);
-  if (!server.ok()) GTEST_SKIP() << "no IPv6 here";
+  if (!server.ok()) GTEST_SKIP() << "not applicable: no IPv6 here";
   EXPECT_THAT((*server)->url(), StartsWith("http://[::1]:"));
   git_.Init("one");
   git_.Commit("one", "a", "x");

@@ -177,7 +177,7 @@ TEST_F(ConflictHistoryTest, TellsNewestWriteOfAKey) {
 }
 
 TEST_F(ConflictHistoryTest, CheckAllocatesNothing) {
-  if (REPOTXN_SANITIZED) GTEST_SKIP() << "operator new is the sanitizer's";
+  if (REPOTXN_SANITIZED) GTEST_SKIP() << "not applicable: operator new is the sanitizer's";
   for (int i = 0; i < 2'000; ++i) {
     Commit(absl::StrCat("create-ref refs/h/", i, "; put d/", i, "; put-key k", i));
   }
@@ -199,7 +199,7 @@ TEST_F(ConflictHistoryTest, CheckAllocatesNothing) {
 }
 
 TEST_F(ConflictHistoryTest, RecordMakesNoAllocationThatGrowsWithHistory) {
-  if (REPOTXN_SANITIZED) GTEST_SKIP() << "operator new is the sanitizer's";
+  if (REPOTXN_SANITIZED) GTEST_SKIP() << "not applicable: operator new is the sanitizer's";
   std::vector<Lock> locks(1);
   size_t largest = 0;
   for (uint64_t i = 0; i < 200'000; ++i) {

@@ -20,6 +20,7 @@
 
 #include "storage/object_id.h"
 #include "storage/posix_file_system.h"
+#include "tests/support/overwrite.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/temp_directory.h"
 
@@ -69,7 +70,7 @@ class GitSandbox {
   ObjectId Oid(const std::string& script) { return *ObjectId::FromHex(Line(script)); }
 
   void Write(const std::string& name, const std::string& bytes) {
-    std::ofstream(path() + "/" + name, std::ios::binary) << bytes;
+    EXPECT_TRUE(Overwrite(path() + "/" + name, bytes)) << "cannot write " << name;
   }
   std::string Read(const std::string& name) {
     std::ostringstream bytes;

@@ -17,7 +17,7 @@ namespace repotxn::testing {
 // allows no new threads after a fork, so it skips the test.
 inline void InFork([[maybe_unused]] absl::FunctionRef<void()> body) {
 #ifdef REPOTXN_TSAN
-  GTEST_SKIP() << "needs threads in a forked process";
+  GTEST_SKIP() << "not applicable: needs threads in a forked process";
 #else
   ASSERT_EQ(std::fflush(nullptr), 0);
   const pid_t pid = fork();

@@ -6,6 +6,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/status_payload.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -18,7 +19,7 @@ constexpr absl::string_view kAcknowledgedUrl = "repotxn/acknowledged_lsn";
 absl::Status Dropped(const wal::ConsumerPosition& consumer) {
   absl::Status status =
       absl::OutOfRangeError("consumer exceeded its lag limit and was dropped");
-  status.SetPayload(kAcknowledgedUrl, absl::Cord(absl::StrCat(consumer.acknowledged.lsn.value())));
+  storage::SetPayloadText(status, kAcknowledgedUrl, absl::StrCat(consumer.acknowledged.lsn.value()));
   return status;
 }
 

@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import shutil
-import sys
 import urllib.parse
 
 import cluster_clients  # noqa: F401  (puts scripts/ on the module path)
@@ -41,10 +40,7 @@ http {{
 
 
 def skip_without_programs():
-    for name, path in (("etcd", shutil.which("etcd")), ("nginx", NGINX)):
-        if not path:
-            print(f"skipped: {name} is not installed")
-            sys.exit(77)
+    e2e.need("etcd", "nginx")
 
 
 class Balancer(Process):

@@ -24,7 +24,7 @@ def use_current_git():
     if CURRENT_GIT:
         os.environ["PATH"] = os.path.dirname(os.path.abspath(CURRENT_GIT)) + os.pathsep + os.environ["PATH"]
     else:
-        print("REPOTXN_CURRENT_GIT is not set: only the files format is tested")
+        print("skipped in part: REPOTXN_CURRENT_GIT is not set")
 
 
 def get(url):

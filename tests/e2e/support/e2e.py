@@ -33,6 +33,15 @@ def fail(text):
     raise AssertionError(text)
 
 
+def need(*programs):
+    """Skips the test, or the rest of it, unless these optional programs are installed. Returns the first one's path."""
+    paths = [shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin") for name in programs]
+    if None in paths:
+        print(f"skipped: {programs[paths.index(None)]} is not installed")
+        sys.exit(77)
+    return paths[0]
+
+
 def arguments(description, **integers):
     """Parses --binary-dir and one integer option for each keyword (its default)."""
     parser = argparse.ArgumentParser(description=description)

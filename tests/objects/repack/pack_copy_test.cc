@@ -86,6 +86,7 @@ TEST_P(PackCopyTest, AStreamedJoinIsWhatGitIndexesAndRefusesDamage) {
     return git_.Run("for index in " + directory + "/*.idx; do git -C client.git show-index <$index; done | cut -d' ' -f2 | sort -u");
   };
   EXPECT_EQ(ids("out"), ids("in"));
+  git_.Run("chmod u+w in/pack-0.pack");
   git_.Run("rm -f out/* && printf spoilt | dd of=in/pack-0.pack bs=1 seek=30 conv=notrunc 2>&1");
   EXPECT_TRUE(absl::IsDataLoss(join().status()));
   EXPECT_EQ(git_.Run("ls out"), "");

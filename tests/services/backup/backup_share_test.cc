@@ -77,7 +77,7 @@ TEST(BackupShareTest, BackupsAndExportsNeedNoChmod) {
     }
     EXPECT_OK(target->Finish());
   }).join();
-  if (!is_refused) GTEST_SKIP() << "the kernel has no seccomp filters";
+  if (!is_refused) GTEST_SKIP() << "not applicable: the kernel has no seccomp filters";
   EXPECT_EQ(world.git().Oid("git -C out rev-parse main"),
             world.git().Oid("git -C work rev-parse main"));
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/out"), perms::none);

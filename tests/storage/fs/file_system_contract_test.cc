@@ -245,8 +245,9 @@ TEST_P(FileSystemContract, ModesAreExactWhateverTheUmask) {
   ASSERT_OK(fs_.SetPermissions(P("f"), 0400));
   EXPECT_EQ(fs_.Stat(P("f"))->mode, 0400u);
   // Content is kept, so is the mode of what is there already.
+  ASSERT_OK(fs_.SetPermissions(P("f"), 0640));
   ASSERT_OK(WriteFile(fs_, P("f"), "", 0600));
-  EXPECT_EQ(fs_.Stat(P("f"))->mode, 0400u);
+  EXPECT_EQ(fs_.Stat(P("f"))->mode, 0640u);
 }
 
 TEST_P(FileSystemContract, TimesAreSetAndTold) {

@@ -310,7 +310,7 @@ TEST(ChildProcess, ManyThreadsStartChildrenAtOnce) {
 // number.
 TEST(ChildProcessParent, StartsAChildAndWaits) {
   if (getenv("REPOTXN_CHILD_PROCESS_PARENT") == nullptr) {
-    GTEST_SKIP() << "runs only inside DiesWithItsParent";
+    GTEST_SKIP() << "not applicable: runs only inside DiesWithItsParent";
   }
   ChildOptions options = Shell("echo $$ >&2; exec sleep 1000");
   options.stderr_stream = ChildStream::To(STDERR_FILENO);

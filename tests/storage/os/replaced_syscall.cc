@@ -36,7 +36,7 @@ namespace {
 // The supervisor has a small stack in the heap, and the thread-local storage of a running thread.
 TEST(ReplacedSyscallTest, DoesNotRunBesideTheSpawnerThread) {
 #if !defined(__x86_64__) && !defined(__aarch64__)
-  GTEST_SKIP() << "the supervisor uses the C library on this architecture";
+  GTEST_SKIP() << "not applicable: the supervisor uses the C library on this architecture";
 #endif
   ChildOptions options;
   options.argv = {"/bin/sh", "-c", "exit 3"};

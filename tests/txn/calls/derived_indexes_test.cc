@@ -107,7 +107,7 @@ class DerivedIndexesTest : public ::testing::TestWithParam<ObjectFormat> {
                                  "  python3 -c \"import sys,struct; d=open('$f','rb').read(); n=d[6]; "
                                  "t=dict(struct.unpack('>4sQ',d[8+12*i:20+12*i]) for i in range(n)); o=t[b'OIDF']; "
                                  "print(struct.unpack('>I',d[o+1020:o+1024])[0])\"\n"
-                                 "done | paste -sd+ | bc"));
+                                 "done | awk '{sum += $1} END {print sum}'"));
   }
   std::string CommitsOf(const std::string& revision) {
     return git().Line("git -C source.git rev-list --count " + revision);

@@ -176,7 +176,7 @@ TEST_F(RefFormatTest, LogsPackingsOnlyForFiles) {
 }
 
 TEST_F(RefFormatTest, OldGitRefusesReftable) {
-  if (!UseOldGit()) GTEST_SKIP() << "the system's Git reads reftables";
+  if (!UseOldGit()) GTEST_SKIP() << "not applicable: the system's Git reads reftables";
   ExpectRefusal(absl::StatusCode::kFailedPrecondition, "needs Git 2.45 or later");
   const auto txn = world_.Begin();
   ExpectError(txn->CreateRepository(Path("new"), {.ref_format = RefFormat::kReftable}).status(),
@@ -190,7 +190,7 @@ TEST_F(RefFormatTest, OldGitRefusesReftable) {
 
 TEST_F(RefFormatTest, OldGitCanMigrateToFiles) {
   ASSERT_OK(Migrate(RefFormat::kReftable));
-  if (!UseOldGit()) GTEST_SKIP() << "the system's Git reads reftables";
+  if (!UseOldGit()) GTEST_SKIP() << "not applicable: the system's Git reads reftables";
   Update("refs/heads/main", World::At(1));
   ASSERT_OK(Migrate(RefFormat::kFiles));
   ExpectDirectoryHoldsModel(RefFormat::kFiles);

@@ -387,7 +387,7 @@ TEST_P(RepackTest, ItsEntryIsRedoneAndItsRemovalHoldsAfterACrash) {
 
 // B10: rounds that move on are not enough when writes come faster than a round; then it has a turn.
 TEST_P(RepackTest, ARemovalEndsHoweverManyWriteMeanwhile) {
-  if (!GitStore::Options().intent_queue) GTEST_SKIP() << "without the intent queue it may have to be run again";
+  if (!GitStore::Options().intent_queue) GTEST_SKIP() << "not applicable: without the intent queue it may have to be run again";
   LeaveBehind();
   std::atomic<bool> is_over{false};
   std::atomic<int64_t> written{0};

@@ -60,7 +60,7 @@ struct Cost {
 class CriticalSectionTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    if (REPOTXN_SANITIZED) GTEST_SKIP() << "operator new is the sanitizer's";
+    if (REPOTXN_SANITIZED) GTEST_SKIP() << "not applicable: operator new is the sanitizer's";
     ASSERT_THAT(world_.Open(), IsOk());
     id_ = world_.Create("r");
   }

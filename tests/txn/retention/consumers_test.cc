@@ -339,7 +339,7 @@ TEST_F(ConsumersTest, SlowConsumerIsDroppedAtItsLimitAndToldSoWhileAnotherGoesOn
   CrashAndOpen(CrashSurvival::kNothing);
   const auto told = store().NextEntries("slow", {});  // does not wait
   EXPECT_THAT(told, StatusIs(absl::StatusCode::kOutOfRange));
-  EXPECT_EQ(told.status().GetPayload("repotxn/acknowledged_lsn"), absl::Cord(absl::StrCat(first - 1)));
+  EXPECT_EQ(told.status().GetPayload("repotxn/acknowledged_lsn"), absl::StrCat(first - 1));
   EXPECT_THAT(store().AcknowledgeEntries("slow", wal::Lsn(1)), StatusIs(absl::StatusCode::kOutOfRange));
   EXPECT_THAT(store().CreateConsumer("slow", {}), StatusIs(absl::StatusCode::kAlreadyExists));
 
