@@ -136,7 +136,7 @@ bool JsonFields::Has(const std::string& name) const {
 absl::Status JsonFields::Finish() const {
   for (const auto& [name, value] : object_.items()) {
     if (asked_.count(name) > 0) continue;
-    const auto is_same = [&name = name](const std::string& asked) { return absl::EqualsIgnoreCase(asked, name); };
+    const auto is_same = [&given = name](const std::string& asked) { return absl::EqualsIgnoreCase(asked, given); };
     return FieldError(absl::c_any_of(asked_, is_same) ? "duplicate field" : "unknown field", name);
   }
   return absl::OkStatus();

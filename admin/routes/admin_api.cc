@@ -58,7 +58,7 @@ absl::Status CheckShape(const RouteRule& rule, const Call& call) {
     return absl::InvalidArgumentError("unexpected request body");
   }
   for (const auto& [name, value] : call.query) {
-    const auto is_it = [&name = name](const char* known) { return name == known; };
+    const auto is_it = [&given = name](const char* known) { return given == known; };
     if (!absl::c_any_of(rule.traits.query, is_it)) return FieldError("unknown parameter", name);
   }
   return absl::OkStatus();

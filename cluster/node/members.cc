@@ -165,7 +165,7 @@ std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaReco
     if (!absl::c_linear_search(names, name)) names.push_back(name);
   }
   for (const auto& [name, addresses] : options_.nodes) {
-    const bool is_known = std::any_of(names.begin(), names.end(), [&name = name](const auto& one) { return one.plain() == name; });
+    const bool is_known = std::any_of(names.begin(), names.end(), [&wanted = name](const auto& one) { return one.plain() == wanted; });
     if (!is_known) names.push_back(name);
   }
   std::vector<MemberStatus> members;

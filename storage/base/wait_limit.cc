@@ -9,6 +9,17 @@ namespace {
 constexpr absl::Duration kLookAgain = absl::Milliseconds(50);
 constexpr absl::Duration kShortestWait = absl::Milliseconds(1);
 
+using Waker = std::optional<std::stop_callback<std::function<void()>>>;
+
+// It is constructed in place, because GCC 14 falsely warns about emplace() on such an optional.
+Waker WakerFor(const WaitLimit& limit, Mutex* mutex, CondVar* cond) {
+  if (!limit.cancellation.stop_possible()) return std::nullopt;
+  return Waker(std::in_place, limit.cancellation, [mutex, cond] {
+    const MutexLock lock(mutex);
+    cond->SignalAll();
+  });
+}
+
 }  // namespace
 
 absl::Status WaitLimit::Check() const {
@@ -19,13 +30,8 @@ absl::Status WaitLimit::Check() const {
   return absl::OkStatus();
 }
 
-CancellationWaker::CancellationWaker(const WaitLimit& limit, Mutex* mutex, CondVar* cond) {
-  if (!limit.cancellation.stop_possible()) return;
-  callback_.emplace(limit.cancellation, [mutex, cond] {
-    const MutexLock lock(mutex);
-    cond->SignalAll();
-  });
-}
+CancellationWaker::CancellationWaker(const WaitLimit& limit, Mutex* mutex, CondVar* cond)
+    : callback_(WakerFor(limit, mutex, cond)) {}
 
 absl::Duration NextCheckIn(const WaitLimit& limit) {
   if (limit.deadline == absl::InfiniteFuture()) return absl::InfiniteDuration();

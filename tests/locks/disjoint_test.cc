@@ -157,7 +157,7 @@ TEST(DisjointTransactionsTest, NeverAbortOneAnotherInEitherOrder) {
     // Pairs that meet are only looked at to see that the check does something.
     if (!are_disjoint && met >= 10'000) continue;
     const Footprint first = FootprintOf(one), second = FootprintOf(two);
-    for (const auto& [committed, late] : {std::make_pair(&first, &second), std::make_pair(&second, &first)}) {
+    for (const auto& [committed, late] : {std::pair(&first, &second), std::pair(&second, &first)}) {
       ConflictHistory history(begun);
       history.Record(*committed, begun.Next(), TransactionId());
       const CheckResult result = history.Check(*late, begun);

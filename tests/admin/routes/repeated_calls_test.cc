@@ -50,8 +50,8 @@ TEST_F(RepeatedCallsTest, AKeyReplaysItsOwnRequestAndNoOtherAfterACrash) {
   }
   EXPECT_EQ(world_.store().committed_lsn(), before);
   EXPECT_FALSE(world_.store().HousekeepingStatus().is_paused);
-  EXPECT_EQ(world_.store().OutcomeOfRequest("k", world_.clock().Now()).transaction_id.ToHex(),
-            first.body["transaction_id"]);
+  EXPECT_EQ(first.body["transaction_id"],
+            world_.store().OutcomeOfRequest("k", world_.clock().Now()).transaction_id.ToHex());
 }
 
 TEST_F(RepeatedCallsTest, AKeyWithoutAFingerprintReplays) {

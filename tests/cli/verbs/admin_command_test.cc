@@ -122,7 +122,7 @@ TEST_P(AdminCommandTest, RepositoriesAreMadeMovedDeletedAndBroughtBack) {
                  {{"group", "remove", "absent"}, "not_found"}});
 
   RunJson({"repo", "undelete", made["id"], "c"});
-  EXPECT_EQ(Id("c"), made["id"]);
+  EXPECT_EQ(made["id"], Id("c"));
   EXPECT_EQ(Run({"group", "list"}).out, "group  b\nrepository  c\nrepository  taken\n");
 }
 
