@@ -5,10 +5,12 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "objects/child/git_program.h"
 #include "refs/ref_backend.h"
 #include "refs/reftable/stack.h"
 #include "tests/objects/git_sandbox.h"
@@ -329,7 +331,10 @@ TEST_P(GitReftableTest, WeReadWhatGitWrites) {
       GitDoesSomethingElse((round + seed) % 5);
       ASSERT_NO_FATAL_FAILURE(ExpectWeRead(generator));
     }
-    Sh("git refs migrate --ref-format=files; git refs migrate --ref-format=reftable");
+    // Git 2.47 refuses to migrate a repository that has reflogs.
+    if (!absl::StrContains(setting.config, "logAllRefUpdates") ||
+        objects::RequireGit({2, 48}, "migrating reflogs").ok())
+      Sh("git refs migrate --ref-format=files; git refs migrate --ref-format=reftable");
     CountTables();
     // Git's migration may drop the peeled ids. The conversion that adoption does restores them.
     ASSERT_OK_AND_ASSIGN(image_, LoadRefImage(sandbox_.fs(), directory_.path(), GetParam()));

@@ -22,6 +22,7 @@
 #include "absl/strings/str_split.h"
 #include "objects/git_child.h"
 #include "storage/posix_file_system.h"
+#include "tests/support/overwrite.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
 #include "txn/capture.h"
@@ -208,7 +209,7 @@ class GitWorld {
     return std::string(std::istreambuf_iterator<char>(file), {});
   }
   static void Write(const std::string& path, const std::string& content) {
-    std::ofstream(path, std::ios::binary | std::ios::trunc) << content;
+    EXPECT_TRUE(Overwrite(path, content)) << "cannot write " << path;
   }
 
  private:

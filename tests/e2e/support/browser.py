@@ -6,6 +6,7 @@ import os
 import select
 import signal
 import subprocess
+import sys
 import time
 
 import e2e
@@ -69,6 +70,19 @@ class Browser:
             file.write(base64.b64decode(self.call("Page.captureScreenshot")["data"]))
 
 
+def open_tab(child, log):
+    try:
+        return Browser(child)
+    except (AssertionError, BrokenPipeError):
+        # A container or a chroot may deny the namespaces that the sandbox needs.
+        with open(log, encoding="utf-8", errors="replace") as file:
+            said = file.read()
+        if "No usable sandbox" not in said and "Failed to move to new namespace" not in said:
+            e2e.fail(f"Chromium did not start:\n{said}")
+        print("skipped: Chromium has no right to create its sandbox")
+        sys.exit(77)
+
+
 @contextlib.contextmanager
 def browser(base, env):
     # Chromium refuses to start its sandbox as root.
@@ -78,7 +92,7 @@ def browser(base, env):
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True,
                                  preexec_fn=e2e.die_with_parent)
     try:
-        yield Browser(child)
+        yield open_tab(child, log.name)
     finally:
         os.killpg(child.pid, signal.SIGKILL)
         child.wait()

@@ -55,11 +55,12 @@ class RawObjectsTest : public ::testing::Test {
   ObjectId blob_;
 };
 
+// A time with a plus sign is left out, because Git 2.39 reads it and Git 2.47 takes it for zero.
 TEST_F(RawObjectsTest, TheCommitterTimeIsTheOneByWhichGitOrdersAWalk) {
   for (const char* rest :
        {"committer C <c>7 +0000\n", "committer C <c>   7 +0000\n", "committer C <c> 7+0100\n",
-        "committer C <c> 7\t+0100\n", "committer C <c> 7x +0100\n", "committer C <c> +7 +0100\n",
-        "committer C c> 7 +0000\n", "committer C <c> x +0000\n", "\ncommitter C <c> 7 +0000\n"}) {
+        "committer C <c> 7\t+0100\n", "committer C <c> 7x +0100\n", "committer C c> 7 +0000\n",
+        "committer C <c> x +0000\n", "\ncommitter C <c> 7 +0000\n"}) {
     const std::string commit = CommitWith(absl::StrCat(rest, "\nmessage\n"));
     const std::string line =
         git_.Line("git -C r.git rev-list --timestamp " + Store("commit", commit).ToHex());

@@ -667,7 +667,9 @@ TEST_P(HookFormatsTest, AMigrationDuringThePushRunsNoHookTwiceAndLosesNoWrite) {
 }
 
 TEST_P(HookFormatsTest, AHookThatMigratesItsCopyKeepsNothing) {
-  Install("update", StrCat("git branch made $3; git refs migrate --ref-format=",
+  // Git 2.47 would refuse to migrate a reflog.
+  Install("update", StrCat("git -c core.logAllRefUpdates=false branch made $3; ",
+                           "git refs migrate --ref-format=",
                            format_ == RefFormat::kFiles ? "reftable" : "files"));
   EXPECT_THAT(Push({advance_}).messages,
               AllOf(HasSubstr("nothing that the hooks wrote was kept"), HasSubstr("repo migrate")));

@@ -30,7 +30,7 @@ TEST(BackupScrubTest, ADeletedPackNeverDisplacesAGoodBackup) {
 TEST(BackupScrubTest, ALostReftableStubDamagesTheBackup) {
   const CurrentGit git;
   if (!git.ok()) GTEST_SKIP() << CurrentGit::kMissing;
-  for (const char* harm : {"rm HEAD", ": >HEAD", "rm refs/heads"}) {
+  for (const char* harm : {"rm HEAD", "chmod u+w HEAD; : >HEAD", "rm refs/heads"}) {
     SCOPED_TRACE(harm);
     GitStore world;
     RepositoryId id;

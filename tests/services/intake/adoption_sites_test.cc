@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "objects/child/git_program.h"
 #include "services/adoption_remedy.h"
 #include "services/intake/adoption_repairs.h"
 #include "tests/objects/git_sandbox.h"
@@ -396,8 +397,10 @@ TEST_F(GitSiteTest, AdoptsFilesOfCurrentGit) {
     done
     git config core.repositoryFormatVersion 1; git config extensions.refStorage files; cd ..
     git init -q --bare --ref-format=reftable table.git)sh"));
+  const bool reads_tables = objects::RequireGit({2, 45}, "reftable").ok();
   ExpectVerdicts(
-      {{"new.git", "ok", "multi-pack-index.d: incremental"}, {"table.git", "refused", "2.45"}});
+      {{"new.git", "ok", "multi-pack-index.d: incremental"},
+       {"table.git", reads_tables ? "ok" : "refused", reads_tables ? "new table" : "2.45"}});
 }
 
 }  // namespace

@@ -422,7 +422,7 @@ TEST_F(CaptureFormatsTest, RefusesACopyWhoseRefsCannotBeTrusted) {
   expect(tables_, unreadable, "list emptied", [&] { write("reftable/tables.list", ""); });
   expect(tables_, unreadable, "directory removed", [&] { fs::remove_all(at + "/reftable"); });
   expect(tables_, unreadable, "table removed", [&] { fs::remove(table(1)); });
-  expect(tables_, unreadable, "table truncated", [&] { fs::resize_file(table(0), 100); });
+  expect(tables_, unreadable, "table truncated", [&] { GitWorld::Write(table(0), GitWorld::FileText(table(0)).substr(0, 100)); });
   const auto misspell = [&] {
     GitWorld::Write(table(1), absl::StrReplaceAll(GitWorld::FileText(table(1)), {{"late", "lata"}}));
   };
