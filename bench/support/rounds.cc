@@ -16,8 +16,22 @@
 namespace repotxn::bench {
 namespace {
 
-constexpr char kQuickMinimum[] =
-    "--benchmark_min_time=0.05";  // seconds, of the kind that Google Benchmark times
+// Google Benchmark 1.8 renamed a field and added a unit to a flag. It has no version macro.
+template <typename Run>
+constexpr bool kHasSkipped = requires(Run run) { run.skipped; };
+
+constexpr const char* kQuickMinimum = kHasSkipped<benchmark::BenchmarkReporter::Run>
+                                          ? "--benchmark_min_time=0.05s"
+                                          : "--benchmark_min_time=0.05";
+
+template <typename Run>
+bool HasFailed(const Run& run) {
+  if constexpr (kHasSkipped<Run>) {
+    return run.skipped != 0;
+  } else {
+    return run.error_occurred;
+  }
+}
 
 [[noreturn]] void Usage(const std::string& why) {
   std::fprintf(
@@ -49,8 +63,8 @@ class Collector final : public benchmark::ConsoleReporter {
   void ReportRuns(const std::vector<Run>& runs) override {
     ConsoleReporter::ReportRuns(runs);
     for (const Run& run : runs) {
-      if (run.error_occurred) failed_ = true;
-      if (run.error_occurred || run.run_type != Run::RT_Iteration) continue;
+      if (HasFailed(run)) failed_ = true;
+      if (HasFailed(run) || run.run_type != Run::RT_Iteration) continue;
       std::string name = run.run_name.function_name;
       if (!run.run_name.args.empty()) name += "/" + run.run_name.args;
       auto& measures = samples_[name];

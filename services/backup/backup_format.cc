@@ -38,7 +38,7 @@ class FieldWriter {
   void Text(absl::string_view text) { AppendRecord(text, &out_); }
   template <size_t N>
   void Array(const std::array<uint8_t, N>& bytes) {
-    out_.append(bytes.begin(), bytes.end());
+    out_.append(reinterpret_cast<const char*>(bytes.data()), N);
   }
   template <typename T, typename Each>
   void List(const std::vector<T>& list, Each each) {
