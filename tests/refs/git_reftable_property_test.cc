@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
@@ -331,9 +330,8 @@ TEST_P(GitReftableTest, WeReadWhatGitWrites) {
       GitDoesSomethingElse((round + seed) % 5);
       ASSERT_NO_FATAL_FAILURE(ExpectWeRead(generator));
     }
-    // Git 2.47 refuses to migrate a repository that has reflogs.
-    if (!absl::StrContains(setting.config, "logAllRefUpdates") ||
-        objects::RequireGit({2, 48}, "migrating reflogs").ok())
+    // Git 2.47 refuses to migrate a repository with reflogs, which it writes in every setting.
+    if (objects::RequireGit({2, 48}, "migrating reflogs").ok())
       Sh("git refs migrate --ref-format=files; git refs migrate --ref-format=reftable");
     CountTables();
     // Git's migration may drop the peeled ids. The conversion that adoption does restores them.
