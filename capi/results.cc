@@ -5,6 +5,8 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "locks/verdict.h"
+#include "storage/base/client_message.h"
+#include "txn/format/lost_race.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::capi {
@@ -69,10 +71,12 @@ repotxn_error* OutOfMemory() noexcept {
 
 repotxn_error* NewError(const absl::Status& status) noexcept try {
   if (status.ok()) return nullptr;
-  // The library's messages are constant. The names and values are in payloads, which are text.
+  // Many messages are constant, and have their names and values in payloads, which are text.
   std::string message(status.message());
   status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
-    if (url == txn::kUnusablePayload) return;
+    if (url == txn::kUnusablePayload || url == txn::kLostRacePayload ||
+        url == storage::kClientMessagePayload)
+      return;
     absl::StrAppend(&message, " (", std::string(payload), ")");
   });
   Output out;

@@ -31,6 +31,7 @@ absl::Status Run(const std::string& directory) {
   REPOTXN_ASSIGN_OR_RETURN(const auto deletion, store->Begin({}));
   REPOTXN_ASSIGN_OR_RETURN(const auto link, store->Begin({}));
   REPOTXN_RETURN_IF_ERROR(deletion->DeleteRepository(pool));
+  link->SetActor("ann", "example");
   REPOTXN_RETURN_IF_ERROR(link->LinkAlternate(app, pool));
   REPOTXN_RETURN_IF_ERROR(link->Commit().status);
   std::cout << deletion->Commit().status.message() << "\n";

@@ -6,6 +6,7 @@
 #include "absl/strings/cord.h"
 #include "locks/verdict.h"
 #include "storage/base/status_payload.h"
+#include "txn/format/lost_race.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace locks = repotxn::locks;
@@ -16,6 +17,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 
   const auto conflict = locks::ConflictDetailOf(status);
   if (conflict && locks::ConflictDetailOf(locks::ToStatus(*conflict)) != conflict) std::abort();
+
+  absl::Status marked = absl::AbortedError("");
+  storage::SetPayloadText(marked, repotxn::txn::kLostRacePayload, bytes);
+  if (const auto race = repotxn::txn::TakeLostRace(&marked)) {
+    marked = repotxn::txn::WithLostRace(marked, *race);
+    const auto again = repotxn::txn::TakeLostRace(&marked);
+    if (!again || again->key != race->key || again->written != race->written) std::abort();
+  }
 
   auto fields = storage::FieldsOf(status, locks::kConflictPayloadUrl);
   fields.insert(fields.end(), 2, {"input", bytes});

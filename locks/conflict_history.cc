@@ -155,6 +155,14 @@ void ConflictHistory::ForEachRefWrittenSince(
   });
 }
 
+TransactionId ConflictHistory::ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const {
+  records_.ForEachAfter(lsn.Previous(), [&](wal::Lsn written, const WrittenKey& key) {
+    if (written == lsn) visit(key);
+    return written == lsn;
+  });
+  return records_.TransactionAt(lsn);
+}
+
 wal::Lsn ConflictHistory::NewestWrite(const LockKey& key) const {
   const Hashes hashes =
       HashesOf(key.kind, key.id, absl::string_view(key.bytes.data(), key.bytes.size()));

@@ -31,7 +31,7 @@ std::optional<ConflictDetail> Decode(const std::vector<std::string>& fields) {
       !absl::SimpleAtoi(fields[2], &conflicting_lsn)) {
     return std::nullopt;
   }
-  if (rule == 0 || rule > static_cast<uint32_t>(ConflictRule::kRequestUsed)) return std::nullopt;
+  if (rule == 0 || rule > static_cast<uint32_t>(ConflictRule::kObjectUsed)) return std::nullopt;
   const auto transaction = TransactionId::FromHex(fields[3]);
   if (!transaction.ok()) return std::nullopt;
   ConflictDetail detail;
@@ -75,8 +75,19 @@ absl::string_view ConflictRuleText(ConflictRule rule) {
       return "link between repositories was written after the snapshot";
     case ConflictRule::kRequestUsed:
       return "request id was used after the snapshot";
+    case ConflictRule::kObjectRemoved:
+      return "an object was removed concurrently";
+    case ConflictRule::kObjectUsed:
+      return "an object that would be removed is referenced again";
   }
   return "no conflict";
+}
+
+std::string ConflictDetail::ToString() const {
+  std::string text(rule_text());
+  if (!key.empty()) absl::StrAppend(&text, " (", key, ")");
+  if (!conflicting_transaction.IsZero()) absl::StrAppend(&text, " by transaction ", conflicting_transaction.ToHex());
+  return absl::StrCat(text, " at LSN ", conflicting_lsn.value(), ", after LSN ", snapshot_lsn.value());
 }
 
 ConflictDetail DetailOf(const CheckResult& result, const Footprint& footprint) {

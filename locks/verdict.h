@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "locks/footprint.h"
+#include "storage/base/printed.h"
 #include "storage/id128.h"
 #include "wal/lsn.h"
 
@@ -37,6 +38,8 @@ enum class ConflictRule : uint8_t {
   kKeyRangeWritten = 11,
   kLinkWritten = 12,
   kRequestUsed = 13,
+  kObjectRemoved = 14,      // an object that I use was pruned
+  kObjectUsed = 15,         // an object that I would prune is in use again
 };
 
 // The message of a rule: constant, lower case. Unknown values give the text of kNone.
@@ -59,9 +62,14 @@ struct ConflictDetail {
   ConflictRule rule = ConflictRule::kNone;
   std::string key;                    // LockKey::ToString() of my key; empty when too old
   wal::Lsn snapshot_lsn;
-  wal::Lsn conflicting_lsn;
-  TransactionId conflicting_transaction;
+  wal::Lsn conflicting_lsn;           // A snapshot from this LSN on includes the winner.
+  TransactionId conflicting_transaction;  // Zero if the winner is no longer known.
 
+  // All fields in one line. The message of the status has paths and actors as well.
+  std::string ToString() const;
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<ConflictDetail> detail) {
+    return out << detail.value.ToString();
+  }
   absl::string_view rule_text() const { return ConflictRuleText(rule); }
   friend bool operator==(const ConflictDetail&, const ConflictDetail&) = default;
 };

@@ -31,6 +31,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/printed.h"
 
 namespace repotxn::refs {
 
@@ -59,6 +60,9 @@ class RefName {
   static RefName Literal(absl::string_view name);
 
   const std::string& text() const { return text_; }
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<RefName> name) {
+    return out << name.value.text();
+  }
   absl::string_view view() const { return absl::string_view(text_.data(), text_.size()); }
   // The same text is the path of the loose file inside the repository.
   bool IsHead() const { return view() == kHeadText; }

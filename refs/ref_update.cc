@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "refs/ref_error.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -87,6 +88,14 @@ std::vector<RefName> RefStaging::StagedNames() const {
   std::vector<RefName> names;
   names.reserve(staged_.size());
   for (const auto& [name, values] : staged_) names.push_back(name);
+  return names;
+}
+
+std::vector<RefName> RefStaging::StagedNamesWith(absl::string_view prefix) const {
+  std::vector<RefName> names;
+  for (auto it = staged_.lower_bound(prefix); it != staged_.end() && absl::StartsWith(it->first.view(), prefix); ++it) {
+    names.push_back(it->first);
+  }
   return names;
 }
 

@@ -70,6 +70,8 @@ class RefStaging {
   std::optional<RefValue> Staged(const RefName& name) const;
   // Names staged so far, also those whose value came back to the snapshot's; sorted.
   std::vector<RefName> StagedNames() const;
+  // Those that begin with `prefix`. The cost does not grow with the others.
+  std::vector<RefName> StagedNamesWith(absl::string_view prefix) const;
   // The merged changes, sorted by name, without no-ops.
   std::vector<wal::RefChange> Changes(const RepositoryId& id) const;
   // Whether there are any.
@@ -92,7 +94,15 @@ class RefStaging {
   // The ref that an update writes, with its value as the transaction sees it.
   absl::StatusOr<ResolvedRef> Target(const RefUpdate& update, RefLookup lookup) const;
 
-  std::map<RefName, Values> staged_;
+  // Lets a prefix, which is no valid name, be looked up.
+  struct NameOrder {
+    using is_transparent = void;
+    bool operator()(const RefName& a, const RefName& b) const { return a < b; }
+    bool operator()(const RefName& a, absl::string_view b) const { return a.view() < b; }
+    bool operator()(absl::string_view a, const RefName& b) const { return a < b.view(); }
+  };
+
+  std::map<RefName, Values, NameOrder> staged_;
   std::map<RefName, RefValue> initial_;
 };
 

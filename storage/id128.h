@@ -16,6 +16,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/printed.h"
 
 namespace repotxn {
 
@@ -53,6 +54,9 @@ class Id128 {
     return absl::string_view(reinterpret_cast<const char*>(bytes_.data()), kBytes);
   }
   bool IsZero() const { return *this == Id128(); }
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<Id128> id) {
+    return out << id.value.ToHex();
+  }
 
   // In the order of the bytes. The defaults would call memcmp().
   friend constexpr bool operator==(const Id128& a, const Id128& b) { return a.halves() == b.halves(); }

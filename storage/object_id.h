@@ -15,6 +15,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/printed.h"
 
 namespace repotxn {
 
@@ -44,6 +45,9 @@ class ObjectId {
     return absl::string_view(reinterpret_cast<const char*>(bytes_.data()), size_);
   }
   std::string ToHex() const;
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<ObjectId> id) {
+    return out << id.value.ToHex();
+  }
   bool empty() const { return size_ == 0; }
   bool IsZero() const;
   ObjectFormat format() const { return size_ == 32 ? ObjectFormat::kSha256 : ObjectFormat::kSha1; }

@@ -55,10 +55,11 @@ struct Conflict {
   TransactionId loser;
   std::string loser_actor;
   wal::Lsn snapshot_lsn;  // The loser's.
-  TransactionId winner;   // Zero if the snapshot was too old.
+  TransactionId winner;   // Zero if the snapshot was too old, or the winner is forgotten.
   // Empty if it had none, or if more than 4,096 commits lay between it and the conflict.
   std::string winner_actor;
   wal::Lsn winner_lsn;
+  std::string message = {};  // All of this in one line, worded as in the error of the loser.
 };
 
 struct ContendedKey {

@@ -50,6 +50,8 @@ struct IndexPackOptions {
   std::string fsck_severities = {};
   std::string fsck_skip_list = {};
   std::vector<std::string> fsck_skip_files = {};
+  // With fsck_objects: gets the warnings about an accepted pack as lines for its sender, on the calling thread.
+  std::function<void(absl::string_view)> on_fsck_warnings = nullptr;
 };
 
 class ObjectStaging {

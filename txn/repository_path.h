@@ -15,6 +15,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/printed.h"
 
 namespace repotxn::txn {
 
@@ -31,6 +32,9 @@ class RepositoryPath {
   std::vector<std::string> Ancestors() const;
 
   friend bool operator==(const RepositoryPath&, const RepositoryPath&) = default;
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<RepositoryPath> path) {
+    return out << path.value.text();
+  }
 
  private:
   explicit RepositoryPath(std::string text) : text_(std::move(text)) {}

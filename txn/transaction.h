@@ -402,6 +402,8 @@ class Transaction {
   friend class TransactionManager;
   Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
               ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
+  template <typename Body>
+  auto Call(Body body);  // Defined in txn/calls/call_runner.h.
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,

@@ -10,6 +10,8 @@
 #include <string>
 #include <utility>
 
+#include "storage/base/printed.h"
+
 namespace repotxn::wal {
 
 class Lsn {
@@ -25,6 +27,9 @@ class Lsn {
   std::string ToString() const { return std::to_string(value_); }
 
   friend constexpr auto operator<=>(Lsn, Lsn) = default;
+  friend std::ostream& operator<<(std::ostream& out, repotxn::internal::Printed<Lsn> lsn) {
+    return out << lsn.value.value();
+  }
   template <typename H>
   friend H AbslHashValue(H h, Lsn lsn) {
     return H::combine(std::move(h), lsn.value_);

@@ -6,6 +6,7 @@
 #include "objects/error_detail.h"
 #include "refs/ref_error.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
 
 namespace repotxn::admin {
@@ -70,7 +71,7 @@ std::map<std::string, std::string> DetailOf(const absl::Status& status) {
 Json ErrorToJson(const absl::Status& status) {
   Json error;
   error["code"] = CodeName(status.code());
-  error["message"] = storage::CleanLine(status.message());
+  error["message"] = storage::CleanLine(storage::ClientMessage(status));
   error["detail"] = DetailOf(status);
   return error;
 }

@@ -176,7 +176,8 @@ absl::StatusOr<Reply> ListConflicts(const Matched& matched) {
                          {"loser", ConflictPartyJson(conflict.loser, conflict.loser_actor,
                                                      "snapshot_lsn", conflict.snapshot_lsn)},
                          {"winner", ConflictPartyJson(conflict.winner, conflict.winner_actor, "lsn",
-                                                      conflict.winner_lsn)}});
+                                                      conflict.winner_lsn)},
+                         {"message", conflict.message}});
   }
   Json contended = Json::array();
   for (const txn::ContendedKey& key : activity.ContendedKeys(kContendedKeysShown)) {

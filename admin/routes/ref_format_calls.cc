@@ -10,6 +10,7 @@
 #include "objects/child/git_program.h"
 #include "refs/ref_backend.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::admin {
@@ -69,7 +70,7 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
   if (converted.ok() || absl::IsNotFound(converted)) return;
   reply.body["warning"] = storage::CleanLine(
       absl::StrCat("the change is committed, but its directory is not ready for Git yet: ",
-                   converted.message()));
+                   storage::ClientMessage(converted)));
 }
 
 std::vector<RouteRule> RefFormatRoutes() {

@@ -12,6 +12,7 @@
 #include "admin/base/json_fields.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
 #include "txn/read_only.h"
@@ -37,7 +38,7 @@ absl::Status WithBorrowers(const absl::Status& refusal, txn::Transaction& transa
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction.Members(id));
   REPOTXN_ASSIGN_OR_RETURN(const Json named, Named(transaction, members, prefix));
   if (named.empty()) return refusal;
-  std::string message = absl::StrCat(refusal.message(), " (`repo unlink PATH POOL-PATH`, or `repo network PATH` for all): ");
+  std::string message = absl::StrCat(storage::ClientMessage(refusal), " (`repo unlink PATH POOL-PATH`, or `repo network PATH` for all): ");
   for (size_t i = 0; i < std::min(named.size(), kNamedMax); ++i) {
     absl::StrAppend(&message, i == 0 ? "" : ", ", named[i].at("path").get<std::string>());
   }

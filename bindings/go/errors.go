@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"strings"
 	"strconv"
 )
 
@@ -98,6 +99,16 @@ func takeError(failure *C.repotxn_error) error {
 		}
 		return err
 	})
+}
+
+// clientMessage leaves out the paths and the actor that a conflict names, which a Git or HTTP
+// client may have no right to see.
+func clientMessage(err error) string {
+	var e *Error
+	if errors.As(err, &e) && e.Conflict != nil {
+		return strings.Replace(err.Error(), e.Message, e.Conflict.Rule, 1)
+	}
+	return err.Error()
 }
 
 func codeOf(err error, fallback Code) Code {

@@ -70,6 +70,9 @@ func TestConflictIsRetriedOrDescribed(t *testing.T) {
 		equal(t, lost.Conflict.Winner, winner.Transaction)
 		equal(t, lost.Conflict.WinnerLSN, winner.LSN)
 		contains(t, lost.Conflict.Key, "hot")
+		contains(t, lost.Message, "hot'")
+		contains(t, lost.Message, "; transaction "+winner.Transaction.String())
+		equal(t, clientMessage(lost), lost.Conflict.Rule)
 
 		winner, options.Retries = Outcome{}, 0
 		equal(t, must(store.RunWith(background, options, losesOnce)).Attempts, 2)

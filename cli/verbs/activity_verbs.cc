@@ -168,7 +168,8 @@ void WriteRecentConflicts(const Json& body, std::ostream& out) {
   for (const Json& conflict : body.at("conflicts")) {
     const Json& loser = conflict.at("loser");
     const Json& winner = conflict.at("winner");
-    out << ActivityCell(conflict, "time") << "  " << ConflictKeyText(conflict.at("key")) << ": "
+    const Json& key = conflict.at("key");
+    out << ActivityCell(conflict, "time") << "  " << ConflictKeyText(key) << ": "
         << ActivityCell(conflict, "rule") << "\n";
     TextRows rows = {{"  lost", ActivityCell(loser, "id"), ActivityCell(loser, "actor"),
                       "snapshot at LSN " + ActivityCell(loser, "snapshot_lsn")}};
@@ -177,6 +178,9 @@ void WriteRecentConflicts(const Json& body, std::ostream& out) {
                       "committed at LSN " + ActivityCell(winner, "lsn")});
     }
     WriteRows(rows, out);
+    // An older server sends no message.
+    if (!key.is_null() && conflict.contains("message"))
+      out << "  " << ActivityCell(conflict, "message") << "\n";
   }
   if (body.at("contended_keys").empty()) return;
   TextRows rows = {{"CONFLICTS", "MOST CONTENDED KEYS OF THE LAST HOUR"}};

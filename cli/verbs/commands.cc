@@ -15,9 +15,11 @@
 #include "cli/verbs/store_verbs.h"
 #include "cli/verbs/verb_context.h"
 #include "objects/git_child.h"
+#include "storage/base/client_message.h"
 #include "storage/bucket.h"
 #include "storage/log.h"
 #include "storage/os/standard_streams.h"
+#include "txn/format/lost_race.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::cli {
@@ -49,7 +51,7 @@ Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& er
 std::string Details(const absl::Status& status) {
   std::string details;
   status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) {
-    if (url == txn::kUnusablePayload) return;
+    if (url == txn::kUnusablePayload || url == txn::kLostRacePayload || url == storage::kClientMessagePayload) return;
     absl::StrAppend(&details, details.empty() ? " (" : ", ", url.substr(url.rfind('/') + 1), " ",
                     Printable(std::string(payload)));
   });

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
 
 namespace repotxn::daemon {
@@ -41,7 +42,7 @@ void ReplyJsonError(const absl::Status& status, ResponseWriter& out) {
 
 void ReplyTextError(const absl::Status& status, ResponseWriter& out) {
   const int http_status = storage::IsOutOfSpace(status) ? 503 : HttpStatusOf(status);
-  std::string text = storage::CleanLine(status.message());
+  std::string text = storage::CleanLine(storage::ClientMessage(status));
   for (const auto& [key, value] : DetailOf(status)) absl::StrAppend(&text, ", ", key, " ", value);
   out.notes().detail = text;
   out.Reply(http_status, "text/plain", text + "\n", RetryHeaders(http_status));

@@ -1,5 +1,6 @@
 #include "fuzz/scenario/checker.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -327,10 +328,24 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
   if (abort.call->follows_fault && named == 0) return;
   // The entry that won was never written.
   if (history.has_faults && named >= entries_.size()) return;
+  // The history forgets a winner only when the snapshot of the loser moves past it.
+  const bool has_moved = std::ranges::any_of(
+      abort.record->calls, [&](const Call& call) { return call.snapshot != abort.snapshot; });
+  if (named == 0 && !has_moved && !CurrentSettings().has_tight_memory)
+    return Report("abort without winner", abort.call->line, "it names no transaction");
+  for (const TransactionRecord& other : history.transactions) {
+    if (named != 0 && other.lsn != 0 && (other.lsn == named) != (other.id == abort.call->winner))
+      return Report("wrong winner", abort.call->line, absl::StrCat("it did not write LSN ", named));
+  }
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
-    if (named != 0 && lsn != named) continue;
+    // A prune also loses to a later or earlier write in a repository that this entry has linked.
+    const bool may_link_winner =
+        abort.call->lost_to_use && named > abort.snapshot && named < entries_.size() &&
+        std::ranges::any_of(entry.writes,
+                            [](const auto& row) { return row.first.ends_with(":pools"); });
+    if (named != 0 && lsn != named && !may_link_winner) continue;
     RowWrites writes = entry.writes;
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));

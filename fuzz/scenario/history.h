@@ -92,6 +92,8 @@ struct Call {
   std::string result;
   uint64_t snapshot = 0;       // of the transaction after the call
   uint64_t conflict_lsn = 0;   // the entry that an abort names; 0: none
+  std::string winner;          // the transaction that it names, in hex
+  bool lost_to_use = false;    // It would have removed an object that the winner uses.
   bool follows_fault = false;  // a file-system call has failed since the store was opened
   Moment begun, ended;
   int line = 0;

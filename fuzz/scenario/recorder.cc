@@ -22,8 +22,13 @@ std::string Recorder::WordFor(const absl::Status& status) const {
 }
 
 void Recorder::Conclude(const absl::Status& status, Call* call) {
-  if (const auto conflict = locks::ConflictDetailOf(status))
-    call->conflict_lsn = conflict->conflicting_lsn.value();
+  if (const auto conflict = locks::ConflictDetailOf(status)) {
+    const bool has_winner = !conflict->conflicting_transaction.IsZero();
+    call->lost_to_use = conflict->rule == locks::ConflictRule::kObjectUsed;
+    if (has_winner) call->winner = conflict->conflicting_transaction.ToHex();
+    if (has_winner || conflict->rule == locks::ConflictRule::kTooOld)
+      call->conflict_lsn = conflict->conflicting_lsn.value();
+  }
   call->follows_fault = faults_.count() > 0;
   call->ended = Tick();
   Explain(status);

@@ -6,6 +6,7 @@
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "locks/verdict.h"
+#include "txn/activity.h"
 
 namespace repotxn::scenario {
 
@@ -58,7 +59,9 @@ std::string Session::PerformInSlot(int number, const Call& call) {
   if (!is_end) return Begin(number, call);
   std::string result = "ok";
   if (call.verb == Verb::kCommit) {
-    result = RecordCommit(recorder_, slot.record, slot.txn->Commit(), call);
+    const txn::CommitResult outcome = slot.txn->Commit();
+    result = RecordCommit(recorder_, slot.record, outcome, call);
+    CheckConflictIsReported(outcome.status, slot.txn->id(), call.line);
   } else if (call.verb == Verb::kCommitAsync) {
     ++recorder_.history().callbacks_owed;
     // The callback may run when the store closes, after this object is gone.
@@ -135,6 +138,7 @@ std::string Session::PerformAlone(const Call& call) {
       txn::CommitResult lost;
       lost.status = txn.previous_conflict();
       RecordCommit(recorder_, attempt, lost, call);
+      CheckConflictIsReported(lost.status, txn.id(), call.line);
     }
     Slot slot = NewSlot();
     attempt = slot.record = RecordBegin(txn, call.begun);
@@ -149,6 +153,23 @@ std::string Session::PerformAlone(const Call& call) {
   }
   const std::string verdict = RecordCommit(recorder_, attempt, committed, call);
   return committed.committed() ? result : verdict;
+}
+
+void Session::CheckConflictIsReported(const absl::Status& status, const TransactionId& id,
+                                      int line) {
+  if (!absl::IsAborted(status) || recorder_.WordFor(status) != "aborted") return;
+  const auto detail = locks::ConflictDetailOf(status);
+  // A repository that a fault has set aside aborts transactions too.
+  if (!detail && recorder_.faults().count() > 0) return;
+  if (!detail) return recorder_.Report({"abort without detail", line, status.ToString()});
+  const Scheduler::NoPause no_pause;
+  const std::vector<txn::Conflict> listed = store_.activity()->RecentConflicts(INT_MAX);
+  const bool is_listed = std::ranges::any_of(listed, [&](const txn::Conflict& conflict) {
+    return conflict.loser == id && conflict.winner_lsn == detail->conflicting_lsn &&
+           conflict.winner == detail->conflicting_transaction;
+  });
+  if (!is_listed || store_.Metrics().conflicts < std::ssize(listed))
+    recorder_.Report({"unreported conflict", line, status.ToString()});
 }
 
 TransactionRecord* Session::RecordBegin(const txn::Transaction& txn, const Moment& begun) {
@@ -172,6 +193,7 @@ std::string Session::RecordCall(Slot& slot, txn::Transaction& txn, Call call) {
   if (call.result == kSkipped) return kSkipped;
   call.snapshot = txn.snapshot_lsn().value();
   recorder_.Conclude(result.status(), &call);
+  CheckConflictIsReported(result.status(), txn.id(), call.line);
   // An annotation has no result.
   if (call.begun.tick > closed_tick_ && call.result != kFailed && call.verb != Verb::kAnnotate)
     recorder_.Report({"call after close", call.line, "it returned " + call.result});

@@ -60,6 +60,9 @@ class Session {
 
   Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names(), &recorder_.faults())}; }
   std::string PerformInSlot(int number, const Call& call);
+  // Requires that an abort of the transaction `id` is a conflict that is described, counted and
+  // listed.
+  void CheckConflictIsReported(const absl::Status& status, const TransactionId& id, int line);
   std::string PerformAlone(const Call& call);
   std::string PerformOnStore(const Call& call);
   std::string PerformOnBucket(const Call& call);

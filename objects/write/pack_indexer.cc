@@ -19,6 +19,7 @@ namespace {
 // index-pack prints one line of 46 or 70 bytes, then what it has read beyond the pack: at most its
 // input buffer, which has 128 KiB in Git 2.56.
 constexpr int64_t kOutputBytesMax = 1 << 20;
+constexpr int kWarningLinesMax = 1000;
 
 constexpr absl::string_view kPackTooLarge = "pack is larger than allowed";
 constexpr absl::string_view kDuplicateObject = "the pack holds an object twice";
@@ -219,6 +220,9 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
   // The child may have stopped at the trailer before the source ended.
   REPOTXN_RETURN_IF_ERROR(watched.Drain());
   if (!watched.stream().EndsInItsTrailer()) return NotAPack("unexpected data after the pack");
+  if (options_.fsck && options_.on_warnings && !result.errors.empty()) {
+    options_.on_warnings(SanitisedErrors(result.errors, kWarningLinesMax, object_snapshot));
+  }
   indexed.sent_objects = *count;
   indexed.sent_bytes = watched.stream().bytes();
   indexed.is_self_contained = options_.checks_links && result.exit_code == 0;

@@ -24,6 +24,7 @@
 #define REPOTXN_OBJECTS_PACK_INDEXER_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -59,6 +60,8 @@ class PackIndexer {
     bool checks_links = true;
     // Git hashes larger blobs without holding them in memory. 0: its own threshold of 512 MiB.
     int64_t streamed_bytes_min = 0;
+    // With `fsck`: gets what Git has printed about a pack that it accepts.
+    std::function<void(absl::string_view)> on_warnings = nullptr;
   };
 
   struct Result {

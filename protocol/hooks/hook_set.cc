@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "storage/base/client_message.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 
@@ -17,7 +18,8 @@ constexpr std::array<absl::string_view, 6> kHookNames = {"pre-receive",         
                                                          "post-receive",          "post-update"};
 
 absl::Status UnreadableHooks(absl::string_view whose, const absl::Status& why) {
-  return absl::FailedPreconditionError(absl::StrCat("cannot read ", whose, ": ", why.message()));
+  return absl::FailedPreconditionError(
+      absl::StrCat("cannot read ", whose, ": ", storage::ClientMessage(why)));
 }
 
 void HintAtIgnoredHook(absl::string_view path, storage::ProgramState state, HookSet* hooks) {

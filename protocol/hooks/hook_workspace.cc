@@ -5,6 +5,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 #include "storage/log.h"
 
 namespace repotxn::protocol {
@@ -78,9 +79,10 @@ HookWorkspace::Outcome HookWorkspace::CommitWrites(int retries_max) {
   }
   if (!result.status.ok()) {
     const bool is_unknown = result.outcome == txn::CommitOutcome::kUnknown;
-    outcome.warnings.push_back(storage::CleanLine(absl::StrCat(
-        "the push is committed, but what its hooks wrote afterwards ",
-        is_unknown ? "may not have been" : "was not", " kept: ", result.status.message())));
+    outcome.warnings.push_back(storage::CleanLine(
+        absl::StrCat("the push is committed, but what its hooks wrote afterwards ",
+                     is_unknown ? "may not have been" : "was not",
+                     " kept: ", storage::ClientMessage(result.status))));
   }
   for (const std::string& warning : outcome.warnings) {
     storage::LogWarning(absl::StrCat(client_.path.text(), ": ", warning));

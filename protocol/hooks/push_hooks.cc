@@ -7,6 +7,7 @@
 #include "objects/git_child.h"
 #include "protocol/hooks/proc_receive.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
@@ -216,8 +217,9 @@ void PushHooks::Finish(const txn::CommitResult* commit, const RepositoryId& repo
   CloseWorkspace();
   if (!hooks_.has_any_after()) return;
   if (const absl::Status status = OpenAfterCommit(repository); !status.ok()) {
-    const std::string warning = absl::StrCat(
-        "the push is committed, but the hooks that follow it could not be run: ", status.message());
+    const std::string warning =
+        absl::StrCat("the push is committed, but the hooks that follow it could not be run: ",
+                     storage::ClientMessage(status));
     storage::LogWarning(
         absl::StrCat("transaction ", context_.transaction_id.ToHex(), ": ", warning));
     Warn(warning);
@@ -317,7 +319,7 @@ std::optional<bool> PushHooks::CallOne(Hook hook, const HookCall& call) {
   const absl::StatusOr<bool> is_ok =
       workspace_->Call(PlaceOf(hook), call, context_.options->hook_timeout, context_.print);
   if (is_ok.ok()) return *is_ok;
-  const std::string why = CleanLine(is_ok.status().message());
+  const std::string why = CleanLine(storage::ClientMessage(is_ok.status()));
   context_.print(absl::StrCat("hook ", HookName(hook), ": ", why, "\n"));
   storage::LogWarning(absl::StrCat("hook ", HookName(hook), " failed in transaction ",
                                    context_.transaction_id.ToHex(), ": ", why));

@@ -15,6 +15,7 @@
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
@@ -74,6 +75,16 @@ absl::Status JudgeDeletion(txn::Transaction& txn, const RepositoryId& id, const 
   return absl::OkStatus();
 }
 
+// Update bots tell a lost race from other errors by these words of Git's, so a refusal begins with them.
+std::string CannotLock(absl::string_view name) { return absl::StrCat("error: cannot lock ref '", name, "': "); }
+
+std::string CannotLockMismatch(absl::string_view name, absl::string_view expected, absl::string_view found) {
+  const std::string absent = RefValue::Absent().ToString();
+  if (expected == absent) return CannotLock(name) + "reference already exists; ";
+  if (found == absent) return absl::StrCat(CannotLock(name), "unable to resolve reference '", name, "'; ");
+  return absl::StrCat(CannotLock(name), "is at ", found, " but expected ", expected, "; ");
+}
+
 }  // namespace
 
 absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id, const RequestSettings& request) {
@@ -128,8 +139,8 @@ void PushJudge::JudgeWithoutRepository(PushReport* report) const {
     ref.refusal = JudgeName(command);
     if (ref.ok() && !command.is_create()) {
       ref.refusal = std::string(reason::kUpdateFailed);
-      ref.detail = absl::StrCat(command.name, " is absent, the push expected ",
-                                command.old_value.ToHex());
+      ref.detail = absl::StrCat(CannotLockMismatch(command.name, command.old_value.ToHex(), RefValue::Absent().ToString()),
+                                command.name, " is absent, the push expected ", command.old_value.ToHex());
     }
   }
 }
@@ -162,8 +173,8 @@ void PushJudge::RefuseMismatch(txn::Transaction& txn, const RepositoryId& id,
   const std::string seen = absl::StrCat("at LSN ", txn.snapshot_lsn().value());
   ref->refusal = absl::StrCat(reason::kUpdateFailed, ": changed", by.empty() ? " before" : by,
                               by.empty() ? absl::StrCat(" ", seen.substr(3)) : "");
-  ref->detail = absl::StrCat(command.name, " changed", by, ": it is ", is, " ", seen,
-                             ", the push expected ", wanted);
+  ref->detail = absl::StrCat(CannotLockMismatch(command.name, ValueOf(command.old_value).ToString(), found.ToString()),
+                             command.name, " changed", by, ": it is ", is, " ", seen, ", the push expected ", wanted);
 }
 
 absl::Status PushJudge::JudgeOne(txn::Transaction& txn, const RepositoryId& id,
@@ -271,22 +282,22 @@ std::string PushJudge::NewHeadTarget(absl::string_view head_target,
 }
 
 std::string RefusalOf(const absl::Status& status, const std::string& name, std::string* detail) {
-  if (const auto conflict = locks::ConflictDetailOf(status)) {
-    *detail = absl::StrCat(name, ": ", conflict->rule_text(), " (", conflict->key,
-                           ") by transaction ", conflict->conflicting_transaction.ToHex(),
-                           " at LSN ", conflict->conflicting_lsn.value(), ", after LSN ",
-                           conflict->snapshot_lsn.value());
+  // A push that has lost an object is told which one, below.
+  const auto conflict = locks::ConflictDetailOf(status);
+  if (conflict && conflict->rule != locks::ConflictRule::kObjectRemoved) {
+    *detail = absl::StrCat(CannotLock(name), name, ": ", conflict->ToString());
     return absl::StrCat(reason::kUpdateFailed, ": changed by transaction ",
                         conflict->conflicting_transaction.ToHex(), " at LSN ",
                         conflict->conflicting_lsn.value());
   }
   if (const auto mismatch = refs::RefMismatchDetail(status)) {
-    *detail = absl::StrCat(name, " is ", mismatch->found, ", the push expected ",
-                           mismatch->expected);
+    *detail = absl::StrCat(CannotLockMismatch(name, mismatch->expected, mismatch->found), name, " is ", mismatch->found,
+                           ", the push expected ", mismatch->expected);
     return std::string(reason::kUpdateFailed);
   }
   if (const auto blocked = refs::DirectoryFileDetail(status)) {
-    *detail = absl::StrCat("cannot have both ", blocked->wanted, " and ", blocked->blocked_by,
+    *detail = absl::StrCat(CannotLock(name), "'", blocked->blocked_by, "' exists; cannot create '", blocked->wanted,
+                           "'; cannot have both ", blocked->wanted, " and ", blocked->blocked_by,
                            ": one is a directory of the other");
     return absl::StrCat(reason::kUpdateFailed, ": ", blocked->blocked_by, " exists");
   }
@@ -302,7 +313,7 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
   if (!oid.empty() && !objects::IsTagChainTooLong(status) && !absl::IsDataLoss(status)) {
     return absl::StrCat(reason::kMissingObjects, ": removed concurrently, push again");
   }
-  return absl::StrCat(reason::kUpdateFailed, ": ", status.message());
+  return absl::StrCat(reason::kUpdateFailed, ": ", storage::ClientMessage(status));
 }
 
 }  // namespace repotxn::protocol

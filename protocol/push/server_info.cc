@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "protocol/push/push_judge.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -44,7 +45,7 @@ std::string UpdateServerInfo(txn::Store& store, const RepositoryId& id, const Re
   });
   if (result.committed()) return "";
   return absl::StrCat("warning: the push is committed, but info/refs was not updated: ",
-                      CleanLine(result.status.message()), "\n");
+                      CleanLine(storage::ClientMessage(result.status)), "\n");
 }
 
 }  // namespace repotxn::protocol

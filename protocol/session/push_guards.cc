@@ -16,6 +16,7 @@
 #include "protocol/wire/host_calls.h"
 #include "protocol/wire/served_format.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
@@ -234,7 +235,7 @@ absl::Status PushGuards::RunCallback(const PushCallback& callback, txn::Transact
   if (!callback) return absl::OkStatus();
   Pending pending(*this, txn, *report);
   absl::Status status = CallHost("a push callback", [&] { return callback(pending); });
-  if (!status.ok()) report->RefuseAll(CleanLine(status.message()));
+  if (!status.ok()) report->RefuseAll(CleanLine(storage::ClientMessage(status)));
   return status;
 }
 
@@ -246,7 +247,7 @@ absl::Status PushGuards::ReserveStaged(txn::Transaction& txn, PushReport* report
   }
   if (only_deletes) return absl::OkStatus();
   absl::Status reserved = reservation_.ReserveStaged(txn, repository_);
-  if (!reserved.ok()) report->RefuseAll(CleanLine(reserved.message()));
+  if (!reserved.ok()) report->RefuseAll(CleanLine(storage::ClientMessage(reserved)));
   return reserved;
 }
 

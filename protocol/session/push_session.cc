@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
@@ -185,6 +186,9 @@ absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   storage::ChildScope children({.cancellation = context_.client->cancellation});
   storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(&children);
   const auto restore = absl::MakeCleanup([outer] { storage::ChildScope::MakeCurrent(outer); });
+  terms_.object_rules.on_fsck_warnings = [this](absl::string_view lines) {
+    out_->Progress(absl::StrCat(CleanText(absl::StripTrailingAsciiWhitespace(lines)), "\n"));
+  };
   terms_.object_rules.timeout = context_.client->deadline - absl::Now();
   if (!terms_.policy.shallow_update || request_.shallow.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(

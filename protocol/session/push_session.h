@@ -12,6 +12,7 @@
 #include "protocol/push/band_writer.h"
 #include "protocol/push/push_judge.h"
 #include "protocol/session/push_guards.h"
+#include "storage/base/client_message.h"
 
 namespace repotxn::protocol {
 
@@ -29,7 +30,7 @@ class PushSession {
   // Steps 2 to 6. The pack is read from `pack` unless nothing is left to do. Fills in `*result`.
   PushReport Execute(const txn::ByteSource& pack, BandWriter& out, Result* result);
   // Makes Execute() report `why` for every ref.
-  void RefuseAll(const absl::Status& why) { settled_.RefuseAll(CleanLine(why.message())); }
+  void RefuseAll(const absl::Status& why) { settled_.RefuseAll(CleanLine(storage::ClientMessage(why))); }
   // After Prepare(): the repository's receive.keepAlive, or else the server's option.
   absl::Duration keep_alive_interval() const {
     return terms_.policy.keep_alive.value_or(context_.options->keep_alive_interval);

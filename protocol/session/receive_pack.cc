@@ -16,6 +16,7 @@
 #include "protocol/wire/pkt_batch.h"
 #include "protocol/wire/ref_completer.h"
 #include "protocol/wire/served_format.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 
@@ -159,7 +160,7 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
   if (absl::IsResourceExhausted(result.status) && parser.request().capabilities.side_band_64k) {
     // Git would show only the status code of an HTTP error, and not which limit was passed.
     stream.BeginResponse();
-    result.status.Update(stream.Write(EncodeFatal(result.status.message())));
+    result.status.Update(stream.Write(EncodeFatal(storage::ClientMessage(result.status))));
   }
   if (!result.status.ok() || parser.request().is_probe()) return result;
 
@@ -191,7 +192,7 @@ Result ReceivePack::Serve(const Request& request, Stream& stream) {
   const PushRequest& push = parser.request();
   if (!result.status.ok()) {
     if (!push.capabilities.side_band_64k) return {SendError(result.status, stream)};
-    result.status.Update(stream.Write(EncodeFatal(result.status.message())));
+    result.status.Update(stream.Write(EncodeFatal(storage::ClientMessage(result.status))));
     return result;
   }
   if (push.commands.empty()) return result;

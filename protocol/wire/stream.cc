@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "protocol/wire/pkt_line.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
@@ -45,7 +46,7 @@ absl::Status StringStream::Write(absl::string_view bytes) {
 
 absl::Status SendError(absl::Status error, Stream& stream) {
   std::string packet;
-  AppendPkt(absl::StrCat("ERR ", storage::CleanLine(error.message())), &packet);
+  AppendPkt(absl::StrCat("ERR ", storage::CleanLine(storage::ClientMessage(error))), &packet);
   error.Update(stream.Write(packet));
   return error;
 }

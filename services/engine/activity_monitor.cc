@@ -12,6 +12,8 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
+#include "txn/commit/conflict_reporter.h"
+#include "txn/commit/conflict_text.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/retention/log_holds.h"
@@ -71,39 +73,6 @@ absl::Duration LatencyPercentile(const storage::TimeCounts& counts, double fract
   return std::max(lower, counts.total / std::max<int64_t>(counts.buckets.back(), 1));
 }
 
-const char* ConflictKindName(locks::KeyKind kind) {
-  using enum locks::KeyKind;
-  switch (kind) {
-    case kEntry:
-      return "file";
-    case kChildren:
-    case kSubtree:
-      return "directory";
-    case kRef:
-      return "ref";
-    case kRefPrefix:
-      return "ref prefix";
-    case kObjects:
-      return "objects";
-    case kKey:
-      return "key";
-    case kKeyRange:
-      return "key range";
-    case kPathEntry:
-    case kPathSubtree:
-      return "path";
-    case kPathChildren:
-      return "group";
-    case kLink:
-    case kLinksOfMember:
-    case kLinksToPool:
-      return "link";
-    case kRequest:
-      return "request";
-  }
-  return "unknown";
-}
-
 }  // namespace
 
 ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
@@ -124,10 +93,7 @@ void ActivityMonitor::RunRound() {
 }
 
 std::string ActivityMonitor::NameOf(const RepositoryId& id) {
-  if (root_->is_closed()) return id.ToHex();
-  const ScopedSnapshot snapshot(state_->registry());
-  const auto row = state_->RowOf(id, snapshot.lsn());
-  return row.ok() && row->has_value() ? (*row)->path : id.ToHex();
+  return ConflictReporter(state_, pipeline_).NameOf(id);
 }
 
 std::vector<OpenTransaction> ActivityMonitor::OpenTransactions() {
@@ -218,30 +184,7 @@ std::shared_ptr<TrackedTransaction> ActivityMonitor::TrackAs(const TransactionId
 }
 
 ConflictKey ActivityMonitor::Describe(const locks::LockKey& key) {
-  using enum locks::KeyKind;
-  ConflictKey described = {ConflictKindName(key.kind), "", key.bytes};
-  if (!key.id.IsZero()) described.repository = NameOf(key.id);
-  if ((key.kind == kEntry || key.kind == kSubtree) && key.bytes.empty()) {
-    described.kind = "repository";
-  } else if (key.kind == kLink) {
-    const auto pool = RepositoryId::FromBytes(key.bytes);
-    if (pool.ok()) described.name = NameOf(*pool);
-  } else if (key.kind == kKey || key.kind == kKeyRange) {
-    const std::optional<OwnedKey> first = SplitLoggedKey(key.bytes);
-    if (!first) return described;
-    described.name = first->key;
-    if (key.kind == kKeyRange) {
-      // A range without an end reaches to the start of the next key space.
-      const std::optional<OwnedKey> end = SplitLoggedKey(key.end);
-      absl::StrAppend(&described.name, "..", end ? end->key : "");
-    }
-    if (first->repository) {
-      described.repository = NameOf(*first->repository);
-    } else if (key.partition != wal::kNameSpacePartition) {
-      absl::StrAppend(&described.name, " (partition ", key.partition, ")");
-    }
-  }
-  return described;
+  return DescribeKey(key, [this](const RepositoryId& id) { return NameOf(id); });
 }
 
 std::vector<Conflict> ActivityMonitor::RecentConflicts(int limit) {
@@ -254,8 +197,11 @@ std::vector<Conflict> ActivityMonitor::RecentConflicts(int limit) {
     conflict.loser = entry.loser;
     conflict.loser_actor = entry.loser_actor.text();
     conflict.snapshot_lsn = entry.result.snapshot_lsn;
+    conflict.message = std::string(locks::ConflictRuleText(conflict.rule));
     if (entry.result.verdict != locks::Verdict::kConflict) continue;
+    absl::StrAppend(&conflict.message, ": ", ConflictReporter(state_, pipeline_).Describe(entry));
     conflict.key = Describe(entry.key);
+    if (entry.key.kind == locks::KeyKind::kObjects) conflict.key.name = entry.object;
     conflict.winner = entry.result.conflicting_transaction;
     conflict.winner_actor = entry.winner_actor.text();
     conflict.winner_lsn = entry.result.conflicting_lsn;

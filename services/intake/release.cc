@@ -9,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 
 namespace repotxn::txn {
@@ -62,8 +63,11 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
     return absl::UnavailableError(
         absl::StrCat("committed changes are not in its directory yet: ", fault.message()));
   }
-  if (state->changed_lsn() > transaction.snapshot_lsn())
-    return absl::AbortedError("repository changed concurrently");
+  if (state->changed_lsn() > transaction.snapshot_lsn()) {
+    const LostRace race{locks::ConflictRule::kSubtreeWritten, locks::LockKey::Subtree(id, "")};
+    return TransactionManager::ReportError(
+        transaction, WithLostRace(absl::AbortedError("repository changed concurrently"), race));
+  }
   REPOTXN_RETURN_IF_ERROR(committed.file_system()->Stat(state->directory()).status());
   REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(*committed.file_system(), transaction.id(), target));
   return row->is_removed();

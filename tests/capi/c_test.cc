@@ -200,6 +200,7 @@ TEST_F(CInterfaceTest, RunRetriesAndLetsNoExceptionOut) {
   *lost.out() = repotxn_tx_commit(tx_, nullptr);
   ASSERT_TRUE(lost && lost->conflict);
   EXPECT_EQ(lost->conflict->winner_lsn, winner.lsn);
+  EXPECT_THAT(lost->message.data, ::testing::ContainsRegex("; transaction [0-9a-f]+ .* at LSN"));
 
   const auto fails = [](repotxn_tx*) { return repotxn_error_new(0, Bytes("mine")); };
   EXPECT_EQ(RunBody(store_, fails), absl::UnknownError("mine"));

@@ -62,7 +62,7 @@ TEST_F(VerdictTest, MalformedPayloadsGiveNothing) {
 
 TEST_F(VerdictTest, EveryRuleHasItsOwnLowerCaseText) {
   std::set<std::string> texts;
-  for (int rule = 0; rule <= static_cast<int>(ConflictRule::kRequestUsed); ++rule) {
+  for (int rule = 0; rule <= static_cast<int>(ConflictRule::kObjectUsed); ++rule) {
     const absl::string_view text = ConflictRuleText(static_cast<ConflictRule>(rule));
     EXPECT_TRUE(absl::ascii_islower(static_cast<unsigned char>(text[0])));
     EXPECT_TRUE(texts.emplace(text.data(), text.size()).second) << rule;

@@ -121,30 +121,32 @@ absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, co
                             const ByteSink& sink) {
   if (!sink) return absl::InvalidArgumentError("invalid sink: expected a function");
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  const ActiveCall call(parts.outcomes, parts.changes);
-  REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
-    return FindBlob(view, blob);
-  }));
-  if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
-  return found.content->empty() ? absl::OkStatus() : sink(*found.content);
+  return parts.Call([&](const ActiveCall&) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
+      return FindBlob(view, blob);
+    }));
+    if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
+    return found.content->empty() ? absl::OkStatus() : sink(*found.content);
+  });
 }
 
 absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const RepositoryId& id,
                                          const ByteSource& source) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  const ActiveCall call(parts.outcomes, parts.changes);
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
-    REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
-    absl::StatusOr<size_t> size = ReadFromSource(source, out);
-    if (parts.changes->has_ended)
-      return absl::FailedPreconditionError("a callback has ended the transaction");
-    return size;
-  };
-  REPOTXN_ASSIGN_OR_RETURN(const std::string head, ReadBlobHead(limited));
-  if (std::ssize(head) > kStreamedBlobBytesMin) return StageLargeBlob(parts, id, head, limited);
-  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, transaction.Objects(id));
-  return git->WriteBlob(head);
+  return parts.Call([&](const ActiveCall& call) -> absl::StatusOr<ObjectId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+      REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
+      absl::StatusOr<size_t> size = ReadFromSource(source, out);
+      if (parts.changes->has_ended)
+        return absl::FailedPreconditionError("a callback has ended the transaction");
+      return size;
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const std::string head, ReadBlobHead(limited));
+    if (std::ssize(head) > kStreamedBlobBytesMin) return StageLargeBlob(parts, id, head, limited);
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, transaction.Objects(id));
+    return git->WriteBlob(head);
+  });
 }
 
 }  // namespace repotxn::txn

@@ -21,6 +21,7 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/calls/call_runner.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/capture.h"
@@ -326,45 +327,47 @@ class WriteSnapshotHandle final : public WriteSnapshot {
 
 absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<RepositoryId> ids,
                                                               const WriteSnapshotOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (ids.empty()) {
-    return absl::InvalidArgumentError("invalid write snapshot: expected at least one repository");
-  }
-  std::sort(ids.begin(), ids.end());
-  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-  std::vector<StagedRepository*> repositories;
-  for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    if (HasStagedObjects(*changes_)) REPOTXN_RETURN_IF_ERROR(PackForGit(*state_, *stager_, changes_.get(), id).status());
-    repositories.push_back(repository);
-  }
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto made, WriteDirectories::Make(state_, validator_, applier_->snapshots(), changes_.get(), repositories, options));
-  if (options.tracking == ReadTracking::kWholeRepository) {
-    for (const StagedRepository* repository : repositories) {
-      if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<WriteSnapshot*> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (ids.empty()) {
+      return absl::InvalidArgumentError("invalid write snapshot: expected at least one repository");
     }
-  }
-  REPOTXN_ASSIGN_OR_RETURN(WriteSnapshot* const handle,
-                           KeepWithTransaction(*this, ids.front(), std::make_unique<WriteSnapshotHandle>(changes_.get(), made.get())));
-  made->set_handle(handle);
-  changes_->write_snapshots.push_back(std::move(made));
-  return handle;
+    std::sort(ids.begin(), ids.end());
+    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+    std::vector<StagedRepository*> repositories;
+    for (const RepositoryId& id : ids) {
+      REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+      if (HasStagedObjects(*changes_)) REPOTXN_RETURN_IF_ERROR(PackForGit(*state_, *stager_, changes_.get(), id).status());
+      repositories.push_back(repository);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(
+        auto made, WriteDirectories::Make(state_, validator_, applier_->snapshots(), changes_.get(), repositories, options));
+    if (options.tracking == ReadTracking::kWholeRepository) {
+      for (const StagedRepository* repository : repositories) {
+        if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
+      }
+    }
+    REPOTXN_ASSIGN_OR_RETURN(WriteSnapshot* const handle,
+                             KeepWithTransaction(*this, ids.front(), std::make_unique<WriteSnapshotHandle>(changes_.get(), made.get())));
+    made->set_handle(handle);
+    changes_->write_snapshots.push_back(std::move(made));
+    return handle;
+  });
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot* snapshot) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
-                                [snapshot](const auto& each) { return each->handle() == snapshot; });
-  if (own == changes_->write_snapshots.end()) {
-    return absl::InvalidArgumentError("write snapshot belongs to another transaction");
-  }
-  WriteDirectories& directories = **own;
-  if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was already captured");
-  const TransactionParts parts{this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
-  return CaptureDirectories(parts, &directories);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<CapturedChanges>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
+                                  [snapshot](const auto& each) { return each->handle() == snapshot; });
+    if (own == changes_->write_snapshots.end()) {
+      return absl::InvalidArgumentError("write snapshot belongs to another transaction");
+    }
+    WriteDirectories& directories = **own;
+    if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was already captured");
+    const TransactionParts parts{this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
+    return CaptureDirectories(parts, &directories);
+  });
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const TransactionParts& parts, WriteDirectories* directories) {

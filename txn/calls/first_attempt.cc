@@ -15,6 +15,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> BeginFirstAttempt(Store& store,
   }
   REPOTXN_ASSIGN_OR_RETURN(auto transaction, store.Begin(begin));
   TransactionManager::ChangesOf(*transaction)->has_turn = false;
+  TransactionManager::ChangesOf(*transaction)->has_retry = true;
   return transaction;
 }
 

@@ -172,9 +172,10 @@ class CommandRun {
 absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
                               std::vector<std::string> arguments, const GitOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  const ActiveCall call(parts.outcomes, parts.changes);
-  REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
-  return CommandRun(parts, id, options).Run(std::move(arguments));
+  return parts.Call([&](const ActiveCall& call) -> absl::StatusOr<GitRun> {
+    REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
+    return CommandRun(parts, id, options).Run(std::move(arguments));
+  });
 }
 
 }  // namespace repotxn::txn

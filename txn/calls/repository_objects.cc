@@ -15,6 +15,7 @@
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/calls/call_runner.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
@@ -171,13 +172,15 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
-    const ActiveCall call(parts_.outcomes, parts_.changes);
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const auto live,
-                             parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
-    REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
-    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*parts_.state, *parts_.changes, {id_}));
-    return live->Objects();
+    return parts_.Call(
+        [&](const ActiveCall& call) -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
+          REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+          REPOTXN_ASSIGN_OR_RETURN(const auto live,
+                                   parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
+          REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
+          REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*parts_.state, *parts_.changes, {id_}));
+          return live->Objects();
+        });
   }
 
   absl::StatusOr<std::string> Version() override {
@@ -233,15 +236,16 @@ class TransactionObjects final : public StoredObjects {
 }  // namespace
 
 absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (repository->objects_handle == nullptr) {
-    const TransactionParts parts{
-        this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
-    repository->objects_handle = std::make_shared<TransactionObjects>(parts, *repository);
-  }
-  return repository->objects_handle.get();
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryObjects*> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (repository->objects_handle == nullptr) {
+      const TransactionParts parts{
+          this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
+      repository->objects_handle = std::make_shared<TransactionObjects>(parts, *repository);
+    }
+    return repository->objects_handle.get();
+  });
 }
 
 absl::StatusOr<StoredObjects*> StoredObjects::Of(Transaction& transaction, const RepositoryId& id) {

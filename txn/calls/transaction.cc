@@ -1,4 +1,5 @@
 #include "txn/apply/entry_applier.h"
+#include "txn/calls/call_runner.h"
 #include "txn/calls/transaction_committer.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/staging/object_stager.h"
@@ -209,317 +210,333 @@ wal::Lsn Transaction::snapshot_lsn() const { return changes_->snapshot_lsn; }
 const absl::Status& Transaction::previous_conflict() const { return changes_->previous_conflict; }
 
 absl::Status Transaction::Extend() {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  return validator_->ExtendSnapshot(changes_.get());
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    return validator_->ExtendSnapshot(changes_.get());
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (changes_->paths.count(path.text()) == 0) {
-    changes_->reads.repository_paths.push_back(path.text());
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
-  // No server may offer the pool of a fork network under a name of its own.
-  if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
-    return RepositoryNotFound(path);
-  }
-  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
-  return *row->repository;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (changes_->paths.count(path.text()) == 0) {
+      changes_->reads.repository_paths.push_back(path.text());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+    // No server may offer the pool of a fork network under a name of its own.
+    if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
+      return RepositoryNotFound(path);
+    }
+    REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
+    return *row->repository;
+  });
 }
 
 absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, const refs::RefName& name) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
-  return ReadSnapshotRef(changes_.get(), *repository, name);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<refs::RefValue> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
+    return ReadSnapshotRef(changes_.get(), *repository, name);
+  });
 }
 
 absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ListRefs(
     const RepositoryId& id, absl::string_view prefix) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  std::map<std::string, std::pair<refs::RefName, refs::RefValue>> listed;
-  if (repository->live != nullptr) {
-    changes_->reads.ref_prefixes.push_back({id, std::string(prefix.data(), prefix.size())});
-    REPOTXN_ASSIGN_OR_RETURN(auto refs, repository->live->ListRefs(prefix, changes_->snapshot_lsn));
-    if (repository->refs.empty()) {
-      std::vector<std::pair<refs::RefName, refs::RefValue>> all;
-      all.reserve(refs.size());
-      for (refs::NamedRef& ref : refs) all.emplace_back(std::move(ref.name), std::move(ref.value));
-      return all;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    std::map<std::string, std::pair<refs::RefName, refs::RefValue>> listed;
+    if (repository->live != nullptr) {
+      changes_->reads.ref_prefixes.push_back({id, std::string(prefix.data(), prefix.size())});
+      REPOTXN_ASSIGN_OR_RETURN(auto refs, repository->live->ListRefs(prefix, changes_->snapshot_lsn));
+      if (repository->refs.empty()) {
+        std::vector<std::pair<refs::RefName, refs::RefValue>> all;
+        all.reserve(refs.size());
+        for (refs::NamedRef& ref : refs) all.emplace_back(std::move(ref.name), std::move(ref.value));
+        return all;
+      }
+      for (refs::NamedRef& ref : refs) {
+        std::string text = ref.name.text();
+        listed.emplace(std::move(text), std::make_pair(std::move(ref.name), std::move(ref.value)));
+      }
     }
-    for (refs::NamedRef& ref : refs) {
-      std::string text = ref.name.text();
-      listed.emplace(std::move(text), std::make_pair(std::move(ref.name), std::move(ref.value)));
+    for (const refs::RefName& name : repository->refs.StagedNamesWith(prefix)) {
+      if (name.IsHead()) continue;
+      const refs::RefValue value = *repository->refs.Staged(name);
+      listed.erase(name.text());
+      if (!value.is_absent()) listed.emplace(name.text(), std::make_pair(name, value));
     }
-  }
-  for (const refs::RefName& name : repository->refs.StagedNames()) {
-    if (name.IsHead() || !absl::StartsWith(name.view(), prefix)) continue;
-    const refs::RefValue value = *repository->refs.Staged(name);
-    listed.erase(name.text());
-    if (!value.is_absent()) listed.emplace(name.text(), std::make_pair(name, value));
-  }
-  std::vector<std::pair<refs::RefName, refs::RefValue>> all;
-  for (auto& [text, ref] : listed) all.push_back(std::move(ref));
-  return all;
+    std::vector<std::pair<refs::RefName, refs::RefValue>> all;
+    for (auto& [text, ref] : listed) all.push_back(std::move(ref));
+    return all;
+  });
 }
 
 absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  prefixes = refs::DisjointPrefixes(std::move(prefixes));
-  absl::StatusOr<RefSelection> selection =
-      repository->live != nullptr
-          ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
-          : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
-  if (!selection.ok()) return selection;
-  std::vector<refs::RefList::Override> staged;
-  for (const refs::RefName& name : repository->refs.StagedNames()) {
-    const auto matches = [&name](const std::string& prefix) { return absl::StartsWith(name.view(), prefix); };
-    if (name.IsHead() || std::none_of(prefixes.begin(), prefixes.end(), matches)) continue;
-    staged.push_back({name.text(), *repository->refs.Staged(name)});
-  }
-  std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
-  selection->refs.Apply(std::move(staged));
-  if (repository->live != nullptr) {
-    for (std::string& prefix : prefixes) changes_->reads.ref_prefixes.push_back({id, std::move(prefix)});
-  }
-  return selection;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RefSelection> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    prefixes = refs::DisjointPrefixes(std::move(prefixes));
+    absl::StatusOr<RefSelection> selection =
+        repository->live != nullptr
+            ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
+            : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
+    if (!selection.ok()) return selection;
+    std::vector<refs::RefList::Override> staged;
+    for (const std::string& prefix : prefixes) {
+      for (const refs::RefName& name : repository->refs.StagedNamesWith(prefix)) {
+        if (!name.IsHead()) staged.push_back({name.text(), *repository->refs.Staged(name)});
+      }
+    }
+    std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
+    selection->refs.Apply(std::move(staged));
+    if (repository->live != nullptr) {
+      for (std::string& prefix : prefixes) changes_->reads.ref_prefixes.push_back({id, std::move(prefix)});
+    }
+    return selection;
+  });
 }
 
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (update.value.is_object() && update.value.oid().format() != repository->format()) {
-    return absl::InvalidArgumentError("object id does not match the repository's object format");
-  }
-  ObjectId old_tip;
-  const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
-    auto value = ReadSnapshotRef(changes_.get(), *repository, name);
-    // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
-    // Nor with an inventory, whose digest has the value that was lost.
-    if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr &&
-        !repository->live->SummaryOfInventory().value_or(InventorySummary())) {
-      value = refs::RefValue::Absent();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (update.value.is_object() && update.value.oid().format() != repository->format()) {
+      return absl::InvalidArgumentError("object id does not match the repository's object format");
     }
-    if (value.ok() && value->is_object()) old_tip = value->oid();
-    return value;
-  };
-  const auto current = [&](const refs::RefName& name) {
-    auto staged = repository->refs.Staged(name);
-    return staged ? absl::StatusOr<refs::RefValue>(*std::move(staged)) : lookup(name);
-  };
-  // The checks come first and staging last, so that an error stages nothing. They judge the name that is written.
-  std::optional<refs::RefName> behind_symbolic;
-  absl::StatusOr<refs::RefValue> before = current(update.name);
-  if (!before.ok()) return before.status();
-  if (before->is_symbolic() && !update.no_deref && !update.value.is_symbolic()) {
-    REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
-    behind_symbolic = std::move(resolved.name);
-    before = std::move(resolved.value);
-  }
-  const refs::RefName& target = behind_symbolic ? *behind_symbolic : update.name;
-  if (update.value.is_symbolic() && update.value.target() == target) {
-    return absl::InvalidArgumentError("symbolic ref cannot point to itself");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue& checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
-  const bool is_absent = update.value.is_absent();
-  const bool is_created = !is_absent && !target.IsHead() && before->is_absent();
-  if (is_created) {
-    TransactionView view(repository, changes_->snapshot_lsn);
-    REPOTXN_ASSIGN_OR_RETURN(const auto conflict, refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
-    if (conflict) {
-      // Whoever goes on without this ref relies on what stood in its way.
-      changes_->reads.refs.push_back({id, conflict->blocked_by});
-      return refs::DirectoryFileError(*conflict);
+    ObjectId old_tip;
+    const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
+      auto value = ReadSnapshotRef(changes_.get(), *repository, name);
+      // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
+      // Nor with an inventory, whose digest has the value that was lost.
+      if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr &&
+          !repository->live->SummaryOfInventory().value_or(InventorySummary())) {
+        value = refs::RefValue::Absent();
+      }
+      if (value.ok() && value->is_object()) old_tip = value->oid();
+      return value;
+    };
+    const auto current = [&](const refs::RefName& name) {
+      auto staged = repository->refs.Staged(name);
+      return staged ? absl::StatusOr<refs::RefValue>(*std::move(staged)) : lookup(name);
+    };
+    // The checks come first and staging last, so that an error stages nothing. They judge the name that is written.
+    std::optional<refs::RefName> behind_symbolic;
+    absl::StatusOr<refs::RefValue> before = current(update.name);
+    if (!before.ok()) return before.status();
+    if (before->is_symbolic() && !update.no_deref && !update.value.is_symbolic()) {
+      REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
+      behind_symbolic = std::move(resolved.name);
+      before = std::move(resolved.value);
     }
-  }
-  REPOTXN_RETURN_IF_ERROR(repository->refs.StageAt(target, *before, update.expected, checked));
-  if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
-  if (is_created) {
-    repository->absent.erase(target.text());
-    repository->present.insert(target.text());
-  } else if (is_absent) {
-    if (repository->present.erase(target.text()) > 0) {
-      if (const auto first = lookup(target); first.ok() && first->is_absent()) {
-        DeclareBlockersRead(changes_.get(), id, target.text());
+    const refs::RefName& target = behind_symbolic ? *behind_symbolic : update.name;
+    if (update.value.is_symbolic() && update.value.target() == target) {
+      return absl::InvalidArgumentError("symbolic ref cannot point to itself");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue& checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
+    const bool is_absent = update.value.is_absent();
+    const bool is_created = !is_absent && !target.IsHead() && before->is_absent();
+    if (is_created) {
+      TransactionView view(repository, changes_->snapshot_lsn);
+      REPOTXN_ASSIGN_OR_RETURN(const auto conflict, refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
+      if (conflict) {
+        // Whoever goes on without this ref relies on what stood in its way.
+        changes_->reads.refs.push_back({id, conflict->blocked_by});
+        return refs::DirectoryFileError(*conflict);
       }
     }
-    repository->absent.insert(target.text());
-  }
-  return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(repository->refs.StageAt(target, *before, update.expected, checked));
+    if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
+    if (is_created) {
+      repository->absent.erase(target.text());
+      repository->present.insert(target.text());
+    } else if (is_absent) {
+      if (repository->present.erase(target.text()) > 0) {
+        if (const auto first = lookup(target); first.ok() && first->is_absent()) {
+          DeclareBlockersRead(changes_.get(), id, target.text());
+        }
+      }
+      repository->absent.insert(target.text());
+    }
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  REPOTXN_ASSIGN_OR_RETURN(const FileState state,
-                           ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
-  if (state.kind != FileState::Kind::kFile) return FileNotFound(id, path);
-  return FileValue{*state.content, state.mode};
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<FileValue> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState state,
+                             ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
+    if (state.kind != FileState::Kind::kFile) return FileNotFound(id, path);
+    return FileValue{*state.content, state.mode};
+  });
 }
 
 absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path, FileValue value) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
-  if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
-    return absl::InvalidArgumentError("file content is larger than 64 MiB");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  const std::string text(path.data(), path.size());
-  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
-  if (before.kind == FileState::Kind::kDirectory) {
-    return absl::FailedPreconditionError("path is a directory");
-  }
-  const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
-  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));
-  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
-  return StageWithParents(changes_.get(), repository, text,
-                          FileState{FileState::Kind::kFile, value.mode,
-                                    std::make_shared<const std::string>(std::move(value.content))});
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
+    if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
+      return absl::InvalidArgumentError("file content is larger than 64 MiB");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    const std::string text(path.data(), path.size());
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    if (before.kind == FileState::Kind::kDirectory) {
+      return absl::FailedPreconditionError("path is a directory");
+    }
+    const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+    REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));
+    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
+    return StageWithParents(changes_.get(), repository, text,
+                            FileState{FileState::Kind::kFile, value.mode,
+                                      std::make_shared<const std::string>(std::move(value.content))});
+  });
 }
 
 absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  const std::string text(path.data(), path.size());
-  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
-  if (before.kind != FileState::Kind::kFile) return FileNotFound(id, path);
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
-  REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
-  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
-  repository->files[text] = FileState{};
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    const std::string text(path.data(), path.size());
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    if (before.kind != FileState::Kind::kFile) return FileNotFound(id, path);
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+    REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
+    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
+    repository->files[text] = FileState{};
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  const std::string text(path.data(), path.size());
-  // Not a declared read: making a directory that is there commutes with making it.
-  REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
-  if (before.kind == FileState::Kind::kFile) {
-    changes_->reads.files.push_back({id, text});
-    return absl::FailedPreconditionError("path is a file");
-  }
-  return StageWithParents(changes_.get(), repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    const std::string text(path.data(), path.size());
+    // Not a declared read: making a directory that is there commutes with making it.
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
+    if (before.kind == FileState::Kind::kFile) {
+      changes_->reads.files.push_back({id, text});
+      return absl::FailedPreconditionError("path is a file");
+    }
+    return StageWithParents(changes_.get(), repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+  });
 }
 
 absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  const std::string text(path.data(), path.size());
-  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
-  if (before.kind == FileState::Kind::kFile) return absl::FailedPreconditionError("path is a file");
-  if (!names.empty()) return absl::FailedPreconditionError("directory is not empty");
-  if (before.kind == FileState::Kind::kAbsent) return absl::NotFoundError("directory does not exist");
-  repository->files[text] = FileState{FileState::Kind::kAbsent, 0, nullptr};
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    const std::string text(path.data(), path.size());
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
+    if (before.kind == FileState::Kind::kFile) return absl::FailedPreconditionError("path is a file");
+    if (!names.empty()) return absl::FailedPreconditionError("directory is not empty");
+    if (before.kind == FileState::Kind::kAbsent) return absl::NotFoundError("directory does not exist");
+    repository->files[text] = FileState{FileState::Kind::kAbsent, 0, nullptr};
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const RepositoryId& id,
                                                                    absl::string_view path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-  std::set<std::string> names;
-  if (repository->live != nullptr) {
-    changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});
-    REPOTXN_ASSIGN_OR_RETURN(const auto listed,
-                             repository->live->ListDirectory(path, changes_->snapshot_lsn));
-    names.insert(listed.begin(), listed.end());
-  } else if (path.empty()) {
-    names.insert(kSkeletonFile);
-  }
-  const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
-  for (const auto& [staged, state] : repository->files) {
-    if (!absl::StartsWith(staged, prefix)) continue;
-    const std::string rest = staged.substr(prefix.size());
-    const size_t slash = rest.find('/');
-    if (state.kind != FileState::Kind::kAbsent) {
-      names.insert(rest.substr(0, slash));
-    } else if (slash == std::string::npos) {
-      names.erase(rest);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::string>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    std::set<std::string> names;
+    if (repository->live != nullptr) {
+      changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});
+      REPOTXN_ASSIGN_OR_RETURN(const auto listed,
+                               repository->live->ListDirectory(path, changes_->snapshot_lsn));
+      names.insert(listed.begin(), listed.end());
+    } else if (path.empty()) {
+      names.insert(kSkeletonFile);
     }
-  }
-  return std::vector<std::string>(names.begin(), names.end());
+    const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
+    for (auto it = repository->files.lower_bound(prefix); it != repository->files.end(); ++it) {
+      const auto& [staged, state] = *it;
+      if (!absl::StartsWith(staged, prefix)) break;
+      const std::string rest = staged.substr(prefix.size());
+      const size_t slash = rest.find('/');
+      if (state.kind != FileState::Kind::kAbsent) {
+        names.insert(rest.substr(0, slash));
+      } else if (slash == std::string::npos) {
+        names.erase(rest);
+      }
+    }
+    return std::vector<std::string>(names.begin(), names.end());
+  });
 }
 
 absl::Status Transaction::ReadWholeRepository(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
-  changes_->reads.whole_repositories.push_back(id);
-  DeclareAllKeysRead(changes_.get(), *repository, id);
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
+    changes_->reads.whole_repositories.push_back(id);
+    DeclareAllKeysRead(changes_.get(), *repository, id);
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const ObjectId& oid) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
-  if (objects == nullptr) return false;
-  REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
-  if (!exists || changes_->access == Access::kReadOnly) return exists;
-  repository->needed_objects.push_back(oid);
-  // Declares where it was looked for.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
-  return exists;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<bool> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
+    if (objects == nullptr) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
+    if (!exists || changes_->access == Access::kReadOnly) return exists;
+    repository->needed_objects.push_back(oid);
+    // Declares where it was looked for.
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
+    return exists;
+  });
 }
 
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
-  if (staged == nullptr) {
-    return absl::InvalidArgumentError("staged objects belong to another store");
-  }
-  if (staged->transaction_id() != changes_->id) {
-    return absl::InvalidArgumentError("staged objects belong to another transaction");
-  }
-  if (staged->format() != repository->format()) {
-    return absl::InvalidArgumentError("pack does not match the repository's object format");
-  }
-  if (!staged->has_pack()) return absl::OkStatus();
-  if (repository->objects != nullptr && repository->objects != staged) {
-    return absl::FailedPreconditionError("repository already has a staged pack");
-  }
-  REPOTXN_RETURN_IF_ERROR(staged->Seal());
-  auto previous = std::exchange(repository->objects, std::move(staged));
-  const size_t needed = repository->needed_objects.size();
-  absl::Status checked = CheckShallowPack(*state_, changes_.get(), repository);
-  if (!checked.ok()) {
-    repository->objects = std::move(previous);
-    repository->needed_objects.resize(needed);
-  }
-  return checked;
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
+    if (staged == nullptr) {
+      return absl::InvalidArgumentError("staged objects belong to another store");
+    }
+    if (staged->transaction_id() != changes_->id) {
+      return absl::InvalidArgumentError("staged objects belong to another transaction");
+    }
+    if (staged->format() != repository->format()) {
+      return absl::InvalidArgumentError("pack does not match the repository's object format");
+    }
+    if (!staged->has_pack()) return absl::OkStatus();
+    if (repository->objects != nullptr && repository->objects != staged) {
+      return absl::FailedPreconditionError("repository already has a staged pack");
+    }
+    REPOTXN_RETURN_IF_ERROR(staged->Seal());
+    auto previous = std::exchange(repository->objects, std::move(staged));
+    const size_t needed = repository->needed_objects.size();
+    absl::Status checked = CheckShallowPack(*state_, changes_.get(), repository);
+    if (!checked.ok()) {
+      repository->objects = std::move(previous);
+      repository->needed_objects.resize(needed);
+    }
+    return checked;
+  });
 }
 
 void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
@@ -534,34 +551,37 @@ void Transaction::SetPushOptions(std::vector<std::string> options) {
 
 absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action,
                                         std::any* result) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
-  std::map<std::string, std::any>& results = changes_->memo->results;
-  const std::string key(step.data(), step.size());
-  auto it = results.find(key);
-  // The action may have steps of its own, so nothing is held over it.
-  if (it == results.end()) it = results.insert_or_assign(key, action()).first;
-  *result = it->second;
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
+    std::map<std::string, std::any>& results = changes_->memo->results;
+    const std::string key(step.data(), step.size());
+    auto it = results.find(key);
+    // The action may have steps of its own, so nothing is held over it.
+    if (it == results.end()) it = results.insert_or_assign(key, action()).first;
+    *result = it->second;
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::DryRun() {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  return validator_->DryRunChanges(*changes_);
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    return validator_->DryRunChanges(*changes_);
+  });
 }
 
 absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  PendingCommit commit;
-  REPOTXN_RETURN_IF_ERROR(validator_->DeriveFootprint(*changes_, &commit));
-  std::vector<std::string> described;
-  for (const PendingCommit::Part& part : commit.parts) {
-    for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
-  }
-  return described;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::string>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    PendingCommit commit;
+    REPOTXN_RETURN_IF_ERROR(validator_->DeriveFootprint(*changes_, &commit));
+    std::vector<std::string> described;
+    for (const PendingCommit::Part& part : commit.parts) {
+      for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
+    }
+    return described;
+  });
 }
 
 namespace {
@@ -583,7 +603,9 @@ CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes,
 
 CommitResult Transaction::Commit() {
   const ActiveCall call(outcomes_, changes_.get());
-  if (const absl::Status open = call.CheckOpen(); !open.ok()) return RefusedCommit(*outcomes_, *changes_, open);
+  if (const absl::Status& open = call.CheckOpen(); !open.ok()) {
+    return RefusedCommit(*outcomes_, *changes_, validator_->Report(open, changes_.get(), /*holds_snapshot=*/false));
+  }
   CommitResult result = committer_->CommitChanges(changes_.get());
   committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
   changes_->result = result;
@@ -615,7 +637,7 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
       if (commit == nullptr) changes_->result = result;
       committer_->End(changes_.get(), /*outcome_unknown=*/false);
     } else {
-      result = RefusedCommit(*outcomes_, *changes_, result.status);
+      result = RefusedCommit(*outcomes_, *changes_, validator_->Report(result.status, changes_.get(), /*holds_snapshot=*/false));
     }
   }
   // From here on the callback may run and destroy this transaction.

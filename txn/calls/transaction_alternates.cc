@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
 #include "txn/repository_settings.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/network_staging.h"
@@ -31,122 +32,127 @@ bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
 }  // namespace
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Members(const RepositoryId& pool) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), pool).status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(*state_, changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
-  return std::vector<RepositoryId>(members.begin(), members.end());
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<RepositoryId>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), pool).status());
+    REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(*state_, changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
+    return std::vector<RepositoryId>(members.begin(), members.end());
+  });
 }
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Alternates(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), id).status());
-  return LinkGraph(*state_, changes_.get()).Pools(id);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<RepositoryId>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), id).status());
+    return LinkGraph(*state_, changes_.get()).Pools(id);
+  });
 }
 
 absl::Status Transaction::LinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(*state_, changes_.get(), pool));
-  if (borrower->format() != lender->format()) {
-    return absl::FailedPreconditionError("repositories have different object formats");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
-  if (Contains(alternates, pool)) {
-    return absl::AlreadyExistsError("repository is already linked to this pool");
-  }
-  alternates.push_back(pool);
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(member, alternates));
-  // The member's readers follow the link at once, although they have passed the gate without the pool.
-  if (borrower->live != nullptr) REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {pool}));
-  auto previous = std::exchange(borrower->alternates, alternates);
-  const size_t needed = borrower->needed_objects.size();
-  if (absl::Status checked = CheckShallowLink(*state_, changes_.get(), borrower, pool); !checked.ok()) {
-    borrower->alternates = std::move(previous);
-    borrower->needed_objects.resize(needed);
-    return checked;
-  }
-  borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
+    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(*state_, changes_.get(), pool));
+    if (borrower->format() != lender->format()) {
+      return absl::FailedPreconditionError("repositories have different object formats");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
+    if (Contains(alternates, pool)) {
+      return absl::AlreadyExistsError("repository is already linked to this pool");
+    }
+    alternates.push_back(pool);
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(member, alternates));
+    // The member's readers follow the link at once, although they have passed the gate without the pool.
+    if (borrower->live != nullptr) REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {pool}));
+    auto previous = std::exchange(borrower->alternates, alternates);
+    const size_t needed = borrower->needed_objects.size();
+    if (absl::Status checked = CheckShallowLink(*state_, changes_.get(), borrower, pool); !checked.ok()) {
+      borrower->alternates = std::move(previous);
+      borrower->needed_objects.resize(needed);
+      return checked;
+    }
+    borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
-  const auto link = std::find(alternates.begin(), alternates.end(), pool);
-  if (link == alternates.end()) return absl::NotFoundError("repository is not linked to this pool");
-  if (borrower->live == nullptr || borrower->alternates) {
-    return absl::FailedPreconditionError("alternates were changed by the same transaction");
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member, /*has_borrowers=*/true));
-  REPOTXN_RETURN_IF_ERROR(
-      ConflictOr(*state_, *validator_, changes_.get(), member,
-                 StageBorrowedObjects(*state_, *validator_, *stager_, changes_.get(), borrower, pool)));
-  alternates.erase(link);
-  // An undeletion restores the links that it names.
-  for (wal::Operation& operation : borrower->operations) {
-    if (auto* const set_path = std::get_if<wal::SetPath>(&operation)) set_path->facts.alternates = alternates;
-  }
-  borrower->alternates = alternates;
-  borrower->operations.push_back(wal::UnlinkAlternate{member, pool, std::move(alternates)});
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
+    const auto link = std::find(alternates.begin(), alternates.end(), pool);
+    if (link == alternates.end()) return absl::NotFoundError("repository is not linked to this pool");
+    if (borrower->live == nullptr || borrower->alternates) {
+      return absl::FailedPreconditionError("alternates were changed by the same transaction");
+    }
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member, /*has_borrowers=*/true));
+    REPOTXN_RETURN_IF_ERROR(
+        ConflictOr(*state_, *validator_, changes_.get(), member,
+                   StageBorrowedObjects(*state_, *validator_, *stager_, changes_.get(), borrower, pool)));
+    alternates.erase(link);
+    // An undeletion restores the links that it names.
+    for (wal::Operation& operation : borrower->operations) {
+      if (auto* const set_path = std::get_if<wal::SetPath>(&operation)) set_path->facts.alternates = alternates;
+    }
+    borrower->alternates = alternates;
+    borrower->operations.push_back(wal::UnlinkAlternate{member, pool, std::move(alternates)});
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& source,
                                                          const RepositoryPath& path,
                                                          const ForkOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
-  if (original->live == nullptr) return CreatedInSameTransaction();
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, source));
-  const std::shared_ptr<RepositoryState> live = original->live;
-  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
-  REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, network.PoolOf(source));
-  if (!pool) {
-    const absl::Status plain = LinkGraph(*state_, changes_.get()).CheckNewBorrower(source);
-    if (!absl::IsFailedPrecondition(plain)) REPOTXN_RETURN_IF_ERROR(plain);
-    if (options.network || !plain.ok()) {
-      // Joining reads every pack, so the cheap refusal comes first.
-      REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
-      REPOTXN_ASSIGN_OR_RETURN(pool, JoinBy(&network, source));
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
+    if (original->live == nullptr) return CreatedInSameTransaction();
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, source));
+    const std::shared_ptr<RepositoryState> live = original->live;
+    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, network.PoolOf(source));
+    if (!pool) {
+      const absl::Status plain = LinkGraph(*state_, changes_.get()).CheckNewBorrower(source);
+      if (!absl::IsFailedPrecondition(plain)) REPOTXN_RETURN_IF_ERROR(plain);
+      if (options.network || !plain.ok()) {
+        // Joining reads every pack, so the cheap refusal comes first.
+        REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+        REPOTXN_ASSIGN_OR_RETURN(pool, JoinBy(&network, source));
+      }
     }
-  }
-  // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
-  const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
-  REPOTXN_RETURN_IF_ERROR(head.status());
-  CreateOptions create;
-  create.format = live->format();
-  REPOTXN_ASSIGN_OR_RETURN(create.ref_format, options.ref_format ? *options.ref_format : RefFormatOf(changes_.get(), *original));
-  if (head->is_symbolic()) create.head_target = head->target().text();
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
-  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
-  changes_->repositories[id].is_fork = true;
-  if (pool) REPOTXN_RETURN_IF_ERROR(network.HandOn(source, *pool, id));
-  REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
-  REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, pool.value_or(source)));
-  // The fork has a configuration of its own, so it would show the refs that its source hides.
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(*this, source));
-  REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
-  for (const std::string& prefix : options.ref_prefixes) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs,
-                             live->ListRefs(prefix, changes_->snapshot_lsn));
-    for (const refs::NamedRef& ref : refs) {
-      if (objects::IsRefHidden(hidden, ref.name.text())) continue;
-      refs::RefUpdate update{.name = ref.name, .value = ref.value};
-      update.no_deref = true;
-      REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), source, UpdateRef(id, update)));
+    // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
+    const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
+    REPOTXN_RETURN_IF_ERROR(head.status());
+    CreateOptions create;
+    create.format = live->format();
+    REPOTXN_ASSIGN_OR_RETURN(create.ref_format, options.ref_format ? *options.ref_format : RefFormatOf(changes_.get(), *original));
+    if (head->is_symbolic()) create.head_target = head->target().text();
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+    auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
+    changes_->repositories[id].is_fork = true;
+    if (pool) REPOTXN_RETURN_IF_ERROR(network.HandOn(source, *pool, id));
+    REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
+    REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, pool.value_or(source)));
+    // The fork has a configuration of its own, so it would show the refs that its source hides.
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(*this, source));
+    REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
+    for (const std::string& prefix : options.ref_prefixes) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs,
+                               live->ListRefs(prefix, changes_->snapshot_lsn));
+      for (const refs::NamedRef& ref : refs) {
+        if (objects::IsRefHidden(hidden, ref.name.text())) continue;
+        refs::RefUpdate update{.name = ref.name, .value = ref.value};
+        update.no_deref = true;
+        REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), source, UpdateRef(id, update)));
+      }
     }
-  }
-  std::move(undo).Cancel();
-  network.Keep();
-  StagePath(path, id, changes_.get());
-  return id;
+    std::move(undo).Cancel();
+    network.Keep();
+    StagePath(path, id, changes_.get());
+    return id;
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::JoinBy(NetworkStaging* network, const RepositoryId& id) {
@@ -159,21 +165,23 @@ absl::StatusOr<RepositoryId> Transaction::JoinBy(NetworkStaging* network, const 
 }
 
 absl::StatusOr<RepositoryId> Transaction::JoinNetwork(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, JoinBy(&network, id));
-  network.Keep();
-  return pool;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, JoinBy(&network, id));
+    network.Keep();
+    return pool;
+  });
 }
 
 absl::StatusOr<int64_t> Transaction::SharePacks(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
-  REPOTXN_ASSIGN_OR_RETURN(const int64_t moved, network.Share(id));
-  network.Keep();
-  return moved;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<int64_t> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t moved, network.Share(id));
+    network.Keep();
+    return moved;
+  });
 }
 
 }  // namespace repotxn::txn

@@ -17,8 +17,10 @@
 #include "objects/read/object_set.h"
 #include "objects/repack/derived_files.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
@@ -132,7 +134,7 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   if (absl::IsDataLoss(files.status())) {
     // Nothing is missing when what Git looked for lay loose, and is packed now.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
-    if (now != loose) return absl::AbortedError("loose objects were packed concurrently");
+    if (now != loose) return LostToPackChange("loose objects were packed concurrently", id);
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, files.status()));
   const objects::DerivedFiles& written = *files;
@@ -147,16 +149,17 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
 
 }  // namespace
 absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return CreatedInSameTransaction();
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
-  auto indexes = StageIndexes(*state_, *validator_, *stager_, *this, changes_.get(), repository);
-  // A purge on demand does not wait, and may have taken the directory away during the call.
-  if (!indexes.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-  return indexes;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<DerivedIndexes> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    const std::shared_ptr<RepositoryState> live = repository->live;
+    if (live == nullptr) return CreatedInSameTransaction();
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
+    auto indexes = StageIndexes(*state_, *validator_, *stager_, *this, changes_.get(), repository);
+    // A purge on demand does not wait, and may have taken the directory away during the call.
+    if (!indexes.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
+    return indexes;
+  });
 }
 
 }  // namespace repotxn::txn

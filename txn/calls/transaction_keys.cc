@@ -2,13 +2,16 @@
 //
 // In the log and in the tables a key of a repository is "r<id><key>" in the repository's partition, any other "p<key>".
 #include <algorithm>
-#include <map>
+#include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
+#include "txn/staging/empty_key_ranges.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/state/committed_state.h"
@@ -42,95 +45,137 @@ absl::Status CheckKey(absl::string_view key) {
                                    : absl::OkStatus();
 }
 
+using KeyRows = std::vector<std::pair<std::string, std::string>>;
+
+// Reads the keys of a snapshot in ascending order, a page at a time.
+class StoredKeys {
+ public:
+  StoredKeys(RowSpace* rows, const Place& place, wal::Lsn at, size_t expected)
+      : rows_(rows), partition_(KeyOfKeySpace(place.partition, "")), space_(partition_ + place.prefix), at_(at),
+        page_size_(static_cast<int>(std::min<size_t>(expected, kReadKeysAtOnce))) {}
+
+  // Returns the first row from `from` on, or null. Each call asks for a key at least as high as the one before.
+  absl::StatusOr<Row*> Seek(const std::string& from) {
+    while (next_ < page_.size() && page_[next_].key < from) ++next_;
+    if (next_ == page_.size() && !is_last_page_) {
+      // A scan begins behind its argument, so that key is asked for alone.
+      REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> exact, rows_->Get(partition_ + from, at_));
+      REPOTXN_ASSIGN_OR_RETURN(page_, rows_->Scan(space_, partition_ + from, at_, page_size_));
+      is_last_page_ = std::ssize(page_) < page_size_;
+      for (Row& row : page_) row.key.erase(0, partition_.size());
+      if (exact) page_.insert(page_.begin(), Row{from, exact->version, std::move(exact->value)});
+      next_ = 0;
+      page_size_ = std::min(2 * page_size_, kReadKeysAtOnce);
+    }
+    return next_ < page_.size() ? &page_[next_] : nullptr;
+  }
+
+ private:
+  RowSpace* const rows_;
+  const std::string partition_, space_;  // Both are prefixes of the keys of rows.
+  const wal::Lsn at_;
+  int page_size_;
+  std::vector<Row> page_;
+  size_t next_ = 0;
+  bool is_last_page_ = false;
+};
+
+// The first `limit` keys in [from, to) as the transaction sees them.
+absl::StatusOr<KeyRows> MergeKeys(CommittedState& committed, const StagedChanges* changes, const Place& place,
+                                  const std::string& from, const std::string& to, size_t limit) {
+  const EmptyKeyRanges* const empty = changes->memo != nullptr ? changes->memo->empty_keys.get() : nullptr;
+  StoredKeys stored(committed.rows(), place, changes->snapshot_lsn, limit);
+  const EmptyKeyRanges::Key end{place.partition, to};
+  KeyRows rows;
+  for (EmptyKeyRanges::Key at{place.partition, from}; rows.size() < limit; at.second.push_back('\0')) {
+    if (empty != nullptr) at = empty->Skip(at);
+    if (at >= end) break;
+    REPOTXN_ASSIGN_OR_RETURN(Row* const row, stored.Seek(at.second));
+    const auto staged = changes->keys.lower_bound(at);
+    at.second = row != nullptr ? row->key : to;
+    const bool is_staged = staged != changes->keys.end() && staged->first <= at;
+    if (is_staged) at = staged->first;
+    if (at >= end) break;
+    std::optional<std::string> value = is_staged ? staged->second : std::move(row->value);
+    if (value) rows.emplace_back(at.second.substr(place.prefix.size()), *std::move(value));
+  }
+  return rows;
+}
+
 }  // namespace
 
 absl::StatusOr<std::optional<std::string>> Transaction::GetKey(const KeySpace& space,
                                                                absl::string_view key) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-  const std::string name = place.Of(key);
-  const auto staged = changes_->keys.find({place.partition, name});
-  if (staged != changes_->keys.end()) return staged->second;
-  changes_->reads.keys.push_back({place.partition, name});
-  REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row,
-                           state_->rows()->Get(KeyOfKeySpace(place.partition, name), changes_->snapshot_lsn));
-  return row ? std::optional<std::string>(std::move(row->value)) : std::nullopt;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::optional<std::string>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(CheckKey(key));
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    const std::string name = place.Of(key);
+    const auto staged = changes_->keys.find({place.partition, name});
+    if (staged != changes_->keys.end()) return staged->second;
+    changes_->reads.keys.push_back({place.partition, name});
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row,
+                             state_->rows()->Get(KeyOfKeySpace(place.partition, name), changes_->snapshot_lsn));
+    return row ? std::optional<std::string>(std::move(row->value)) : std::nullopt;
+  });
 }
 
 absl::Status Transaction::PutKey(const KeySpace& space, absl::string_view key, absl::string_view value) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-  if (value.size() > kValueBytesMax) return absl::InvalidArgumentError("value is larger than 1 MiB");
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-  changes_->keys[{place.partition, place.Of(key)}] = std::string(value.data(), value.size());
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckKey(key));
+    if (value.size() > kValueBytesMax) return absl::InvalidArgumentError("value is larger than 1 MiB");
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    changes_->keys[{place.partition, place.Of(key)}] = std::string(value.data(), value.size());
+    if (changes_->memo != nullptr && changes_->memo->empty_keys != nullptr) {
+      changes_->memo->empty_keys->Remove({place.partition, place.Of(key)});
+    }
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::DeleteKey(const KeySpace& space, absl::string_view key) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-  changes_->keys[{place.partition, place.Of(key)}] = std::nullopt;
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckKey(key));
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    changes_->keys[{place.partition, place.Of(key)}] = std::nullopt;
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::ScanKeys(
     const KeySpace& space, absl::string_view first, absl::string_view end, int limit) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (limit <= 0) {
-    return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-  const std::string from = place.Of(first);
-  const std::string to = end.empty() ? storage::PrefixEnd(place.prefix) : place.Of(end);
-  std::map<std::string, std::optional<std::string>> found;
-  for (auto it = changes_->keys.lower_bound({place.partition, from});
-       it != changes_->keys.end() && it->first.first == place.partition && it->first.second < to; ++it) {
-    found.emplace(it->first.second, it->second);
-  }
-  const std::string row_prefix = KeyOfKeySpace(place.partition, place.prefix);
-  const size_t cut = KeyOfKeySpace(place.partition, "").size();
-  std::string after = KeyOfKeySpace(place.partition, from);
-  // A scan begins behind `after`: the first key itself is asked for alone.
-  REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> exact, state_->rows()->Get(after, changes_->snapshot_lsn));
-  if (exact && from < to) found.emplace(from, std::move(exact->value));
-  for (bool is_done = from >= to; !is_done;) {
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<Row> rows, state_->rows()->Scan(row_prefix, after, changes_->snapshot_lsn,
-                                                                         std::min(limit, kReadKeysAtOnce)));
-    is_done = rows.empty();
-    for (Row& row : rows) {
-      std::string name = row.key.substr(cut);
-      if (name >= to) {
-        is_done = true;
-        break;
-      }
-      after = row.key;
-      found.emplace(std::move(name), std::move(row.value));
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::pair<std::string, std::string>>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (limit <= 0) {
+      return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
     }
-    // Complete up to `after` only: what is staged beyond it must not end the scan.
-    int present = 0;
-    const auto complete = found.upper_bound(after.substr(cut));
-    for (auto it = found.begin(); it != complete; ++it) present += it->second ? 1 : 0;
-    if (present >= limit) is_done = true;
-  }
-  std::vector<std::pair<std::string, std::string>> rows;
-  for (auto& [name, value] : found) {
-    if (static_cast<int>(rows.size()) >= limit) break;
-    if (value) rows.emplace_back(name.substr(place.prefix.size()), *std::move(value));
-  }
-  // What a cut-off scan did not look at is not read.
-  std::string read_end = to;
-  if (static_cast<int>(rows.size()) >= limit) {
-    read_end = place.Of(rows.back().first);
-    read_end.push_back('\0');
-  }
-  changes_->reads.key_ranges.push_back({place.partition, from, std::move(read_end)});
-  return rows;
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    const std::string from = place.Of(first);
+    const std::string to = end.empty() ? storage::PrefixEnd(place.prefix) : place.Of(end);
+    REPOTXN_ASSIGN_OR_RETURN(KeyRows rows, MergeKeys(*state_, changes_.get(), place, from, to, static_cast<size_t>(limit)));
+    // Only its own deletions can make a transaction pass over the same keys again and again.
+    if (!changes_->keys.empty()) {
+      if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
+      std::shared_ptr<EmptyKeyRanges>& empty = changes_->memo->empty_keys;
+      if (empty == nullptr) empty = std::make_shared<EmptyKeyRanges>();
+      std::string gap = from;
+      for (const auto& [key, value] : rows) {
+        empty->Add({place.partition, std::move(gap)}, {place.partition, place.Of(key)});
+        gap = place.Of(key) + '\0';
+      }
+      if (std::ssize(rows) < limit) empty->Add({place.partition, std::move(gap)}, {place.partition, to});
+    }
+    // What a cut-off scan did not look at is not read.
+    std::string read_end = to;
+    if (static_cast<int>(rows.size()) >= limit) {
+      read_end = place.Of(rows.back().first);
+      read_end.push_back('\0');
+    }
+    changes_->reads.key_ranges.push_back({place.partition, from, std::move(read_end)});
+    return rows;
+  });
 }
 
 }  // namespace repotxn::txn

@@ -9,8 +9,11 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "locks/verdict.h"
+#include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
+#include "txn/commit/conflict_reporter.h"
 #include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {
@@ -116,7 +119,7 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     }
   });
   absl::Duration backoff = kFirstBackoff;
-  int retries_left = options.retries_max;
+  call.retries_left = options.retries_max;
   for (int attempt = 1;; ++attempt) {
     call.is_retry = attempt > 1;
     result = RunAttempt(&call, body);
@@ -133,19 +136,32 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     }
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
-      if (retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
+      if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
         retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
+        ExplainLastConflict(call, &result.status);
         return result;
       }
       call.previous_conflict = result.status;
       retries_.fetch_add(1, std::memory_order_relaxed);
     }
+    if (call.memo != nullptr) call.memo->empty_keys.reset();
     AwaitRetry(&call, result, backoff);
     if (!call.was_put_off) backoff = std::min(2 * backoff, kBackoffMax);
     if (absl::Status over = call.limit.Check(); !over.ok()) {
       result.status = std::move(over);
       return result;
     }
+  }
+}
+
+void TransactionManager::ExplainLastConflict(const RunCall& call, absl::Status* lost) {
+  if (call.memo == nullptr || !call.memo->unexplained || storage::HasHostText(*lost)) return;
+  // The body may have returned another abort than the one that it got.
+  const auto detail = locks::ConflictDetailOf(*lost);
+  const ConflictLog::Entry& conflict = *call.memo->unexplained;
+  if (detail && detail->rule == conflict.result.rule &&
+      detail->conflicting_lsn == conflict.result.conflicting_lsn) {
+    *lost = ConflictReporter(state_, pipeline_).Explain(*lost, conflict);
   }
 }
 
@@ -207,6 +223,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   StagedChanges* const changes = (*transaction)->changes_.get();
   changes->previous_conflict = call->previous_conflict;
   changes->memo = call->memo;
+  changes->has_retry = call->retries_left != 0;
   changes->has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
   // What the body expects may not hold any more because the request was committed: that comes
   // first.
@@ -232,6 +249,8 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   if (result.status.ok() || changes->result) {
     result = changes->result ? *changes->result : (*transaction)->Commit();
   } else {
+    // The store's own bodies also stage changes without a call of the transaction.
+    result.status = ReportError(**transaction, result.status);
     NoteLossInBody(result.status, changes);
   }
   if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(*changes);
@@ -282,8 +301,13 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
                                      std::bind_front(&TransactionManager::RecordRequest, this));
 }
 
+absl::Status TransactionManager::ReportError(Transaction& transaction, const absl::Status& error) {
+  if (!absl::IsAborted(error)) return error;
+  return transaction.Call([&error](const ActiveCall&) { return error; });
+}
+
 absl::Status TransactionManager::CheckOpen(Transaction& transaction) {
-  return ActiveCall(transaction.outcomes_, transaction.changes_.get()).CheckOpen();
+  return transaction.Call([](const ActiveCall& call) { return call.CheckOpen(); });
 }
 
 void TransactionManager::AddTo(StoreMetrics* metrics) const {

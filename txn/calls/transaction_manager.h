@@ -39,6 +39,8 @@ class TransactionManager {
 
   // For maintenance work that stages operations which Transaction does not offer.
   static StagedChanges* ChangesOf(Transaction& transaction) { return transaction.changes_.get(); }
+  // Returns `error` as a call of the transaction would, for work that was done on it from outside.
+  static absl::Status ReportError(Transaction& transaction, const absl::Status& error);
   // Fails as a call of the transaction would: once it has ended, or the store is closed.
   static absl::Status CheckOpen(Transaction& transaction);
   ObjectStager* stager() { return &stager_; }
@@ -56,6 +58,7 @@ class TransactionManager {
     bool is_unknown = false;  // The outcome of the last commit.
     bool is_id_given = false;
     bool is_retry = false;
+    int retries_left = 0;
     bool has_run_body = false;
     // The contended keys to queue on, and the turn that was granted.
     Claims lines;
@@ -70,6 +73,8 @@ class TransactionManager {
   absl::StatusOr<std::unique_ptr<Transaction>> Open(
       const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record);
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
+  // Explains the conflict of an attempt that was to be retried, but has turned out to be the last.
+  void ExplainLastConflict(const RunCall& call, absl::Status* lost);
   // For a slow body that has returned the conflict `lost` of Extend() or a similar call.
   void NoteLossInBody(const absl::Status& lost, StagedChanges* changes);
   // Waits for the conflicting commit, then for a turn in the intent queue or for the backoff.

@@ -25,6 +25,7 @@
 #include "objects/repack/pack_merge.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/staging/derived_staging.h"
@@ -261,54 +262,57 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
 }  // namespace
 
 absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return CreatedInSameTransaction();
-  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
-  auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
-  // A purge on demand does not wait, and may have taken the directory away during the call.
-  if (!merge.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-  return merge;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<PackMerge> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    const std::shared_ptr<RepositoryState> live = repository->live;
+    if (live == nullptr) return CreatedInSameTransaction();
+    if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
+    auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
+    // A purge on demand does not wait, and may have taken the directory away during the call.
+    if (!merge.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
+    return merge;
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
                                                      const RepositoryPath& path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
-  const std::shared_ptr<RepositoryState> live = borrower->live;
-  if (live == nullptr) return CreatedInSameTransaction();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
-  if (!alternates.empty()) {
-    return absl::FailedPreconditionError(
-        "cannot create a pool from a repository that borrows objects");
-  }
-  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member));
-  CreateOptions create;
-  create.format = live->format();
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
-  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
-  StagedRepository& pool = changes_->repositories[id];
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
-  const LinkedObjects wanted{.from = {member}, .with_staged = true, .is_long_step = true};
-  const absl::Status pooled = StageLinkedObjects(*state_, *validator_, *stager_, changes_.get(), wanted, &pool);
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
-  if (borrower->objects != nullptr)
-    REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
-  for (const auto& written : borrower->written_packs) {
-    const absl::Status checked = CheckPushedPackInPool(*state_, changes_.get(), *written, pool);
-    // Unlike a pushed pack, it is built again by a retry.
-    REPOTXN_RETURN_IF_ERROR(absl::IsFailedPrecondition(checked) ? absl::AbortedError(checked.message()) : checked);
-  }
-  REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
-  REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
-  std::move(undo).Cancel();
-  StagePath(path, id, changes_.get());
-  return id;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
+    const std::shared_ptr<RepositoryState> live = borrower->live;
+    if (live == nullptr) return CreatedInSameTransaction();
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
+    if (!alternates.empty()) {
+      return absl::FailedPreconditionError(
+          "cannot create a pool from a repository that borrows objects");
+    }
+    REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member));
+    CreateOptions create;
+    create.format = live->format();
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+    auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
+    StagedRepository& pool = changes_->repositories[id];
+    REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
+    const LinkedObjects wanted{.from = {member}, .with_staged = true, .is_long_step = true};
+    const absl::Status pooled = StageLinkedObjects(*state_, *validator_, *stager_, changes_.get(), wanted, &pool);
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
+    if (borrower->objects != nullptr)
+      REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
+    for (const auto& written : borrower->written_packs) {
+      const absl::Status checked = CheckPushedPackInPool(*state_, changes_.get(), *written, pool);
+      // Unlike a pushed pack, it is built again by a retry.
+      if (absl::IsFailedPrecondition(checked)) return LostToPrune(absl::AbortedError(checked.message()), *state_, changes_.get(), member);
+      REPOTXN_RETURN_IF_ERROR(checked);
+    }
+    REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
+    REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
+    std::move(undo).Cancel();
+    StagePath(path, id, changes_.get());
+    return id;
+  });
 }
 
 }  // namespace repotxn::txn

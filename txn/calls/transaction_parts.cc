@@ -14,13 +14,14 @@ constexpr int64_t kPendingObjectBytesMax = 32 << 20;
 }  // namespace
 
 absl::Status TransactionParts::PrepareToWrite(const RepositoryId& id) const {
-  const ActiveCall call(outcomes, changes);
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
-  const auto& pending = repository->pending_objects;
-  if (pending == nullptr || pending->memory_bytes() <= kPendingObjectBytesMax)
-    return absl::OkStatus();
-  return PackPendingObjects(*stager, changes->id, repository);
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
+    const auto& pending = repository->pending_objects;
+    if (pending == nullptr || pending->memory_bytes() <= kPendingObjectBytesMax)
+      return absl::OkStatus();
+    return PackPendingObjects(*stager, changes->id, repository);
+  });
 }
 
 void TransactionParts::Keep(const RepositoryId& id, objects::ObjectBatch&& batch) const {

@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "objects/write/object_batch.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
 #include "txn/capture.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/object_view.h"
@@ -23,20 +24,28 @@ struct TransactionParts {
   // Opens the repository `id` too, and fails as Transaction::Objects() does.
   static absl::StatusOr<TransactionParts> Of(Transaction& transaction, const RepositoryId& id);
 
+  // See txn/calls/call_runner.h.
+  template <typename Body>
+  auto Call(Body body) const {
+    return RunTransactionCall(outcomes, validator, changes, body);
+  }
   // Runs `body`, which returns a StatusOr, as a call of the transaction on the objects of `id`.
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(const RepositoryId& id, Body body) const {
-    const ActiveCall call(outcomes, changes);
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
-    ObjectView view(state, changes, repository);
-    REPOTXN_RETURN_IF_ERROR(view.Open());
-    auto result = body(view);
-    if (!absl::IsDataLoss(result.status())) return result;
-    // A staged object may name one that was pruned before the snapshot was extended.
-    if (view.HasPruneSinceBegin())
-      return absl::AbortedError("objects were removed during the transaction");
-    return ConflictOr(*state, *validator, changes, id, result.status());
+    return Call([&](const ActiveCall& call) -> std::invoke_result_t<Body, ObjectView&> {
+      REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+      REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
+      ObjectView view(state, changes, repository);
+      REPOTXN_RETURN_IF_ERROR(view.Open());
+      auto result = body(view);
+      if (!absl::IsDataLoss(result.status())) return result;
+      // A staged object may name one that was pruned before the snapshot was extended.
+      if (view.HasPruneSinceBegin()) {
+        return LostToPrune(absl::AbortedError("objects were removed during the transaction"),
+                           *state, changes, id);
+      }
+      return ConflictOr(*state, *validator, changes, id, result.status());
+    });
   }
 
   // Precedes a call that writes objects. Fails if the transaction cannot write.

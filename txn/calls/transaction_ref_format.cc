@@ -19,6 +19,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/ref_storage_check.h"
+#include "txn/calls/call_runner.h"
 #include "txn/format/layout.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
@@ -119,39 +120,42 @@ absl::Status CheckIsNotRefStorage(StagedChanges* changes, const StagedRepository
 }
 
 absl::StatusOr<RefFormat> Transaction::ReadRefFormat(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
-  return RefFormatOf(changes_.get(), *repository);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RefFormat> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository,
+                             Touch(*state_, changes_.get(), id));
+    return RefFormatOf(changes_.get(), *repository);
+  });
 }
 
 absl::Status Transaction::SetRefFormat(const RepositoryId& id, RefFormat format) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(format));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_ASSIGN_OR_RETURN(const RefFormat current, RefFormatOf(changes_.get(), *repository));
-  if (current == format) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(
-      CheckOwnDirectoryIsFree(changes_.get(), *repository, refs::RefBackend::Of(format)));
-  RefFormat committed = RefFormat::kFiles;
-  if (repository->live != nullptr) {
-    RepositoryState* const live = repository->live.get();
-    REPOTXN_ASSIGN_OR_RETURN(committed, live->RefFormatAt(changes_->snapshot_lsn));
-    REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(*applier_, live, changes_->snapshot_lsn));
-    // The conversion peels tags.
-    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
-    REPOTXN_RETURN_IF_ERROR(SyncDownloads(*state_, *applier_, *changes_));
-  }
-  absl::StatusOr<FileValue> config = ReadFile(id, "config");
-  if (absl::IsNotFound(config.status())) {
-    config = FileValue{objects::SkeletonConfig(repository->format())};
-  }
-  REPOTXN_RETURN_IF_ERROR(config.status());
-  REPOTXN_RETURN_IF_ERROR(StageRefFormat(repository, *config, format));
-  // A change that this transaction takes back needs no conversion and no new format level.
-  if (format == committed) repository->ref_format.reset();
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(format));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat current, RefFormatOf(changes_.get(), *repository));
+    if (current == format) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(
+        CheckOwnDirectoryIsFree(changes_.get(), *repository, refs::RefBackend::Of(format)));
+    RefFormat committed = RefFormat::kFiles;
+    if (repository->live != nullptr) {
+      RepositoryState* const live = repository->live.get();
+      REPOTXN_ASSIGN_OR_RETURN(committed, live->RefFormatAt(changes_->snapshot_lsn));
+      REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(*applier_, live, changes_->snapshot_lsn));
+      // The conversion peels tags.
+      REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
+      REPOTXN_RETURN_IF_ERROR(SyncDownloads(*state_, *applier_, *changes_));
+    }
+    absl::StatusOr<FileValue> config = ReadFile(id, "config");
+    if (absl::IsNotFound(config.status())) {
+      config = FileValue{objects::SkeletonConfig(repository->format())};
+    }
+    REPOTXN_RETURN_IF_ERROR(config.status());
+    REPOTXN_RETURN_IF_ERROR(StageRefFormat(repository, *config, format));
+    // A change that this transaction takes back needs no conversion and no new format level.
+    if (format == committed) repository->ref_format.reset();
+    return absl::OkStatus();
+  });
 }
 
 }  // namespace repotxn::txn

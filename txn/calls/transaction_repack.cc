@@ -17,9 +17,11 @@
 #include "refs/ref_inspection.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/calls/call_runner.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/derived_staging.h"
@@ -193,7 +195,7 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
     // Nothing is missing when what it was looked for in has been packed anew meanwhile.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed, id));
     if (now != request.packs) {
-      return absl::AbortedError("packs of the repository changed concurrently");
+      return LostToPackChange("packs of the repository changed concurrently", id);
     }
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, repacked.status()));
@@ -259,23 +261,24 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
 }  // namespace
 
 absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return CreatedInSameTransaction();
-  REPOTXN_RETURN_IF_ERROR(CheckUsable(*state_, *live, RepositoryUse::kBorrowObjects, changes_->snapshot_lsn));
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
-  // One: what a second one relies on may be what the first one gives up.
-  for (const auto& [other, staged] : changes_->repositories) {
-    if (staged.removes_packs() || !staged.given_up_objects.empty()) {
-      return absl::FailedPreconditionError("transaction already repacks a repository");
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<Repack> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    const std::shared_ptr<RepositoryState> live = repository->live;
+    if (live == nullptr) return CreatedInSameTransaction();
+    REPOTXN_RETURN_IF_ERROR(CheckUsable(*state_, *live, RepositoryUse::kBorrowObjects, changes_->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
+    // One: what a second one relies on may be what the first one gives up.
+    for (const auto& [other, staged] : changes_->repositories) {
+      if (staged.removes_packs() || !staged.given_up_objects.empty()) {
+        return absl::FailedPreconditionError("transaction already repacks a repository");
+      }
     }
-  }
-  auto repack = StageRepack(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options);
-  // A purge on demand does not wait, and may have taken the directory away during the call.
-  if (!repack.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-  return repack;
+    auto repack = StageRepack(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options);
+    // A purge on demand does not wait, and may have taken the directory away during the call.
+    if (!repack.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
+    return repack;
+  });
 }
 
 }  // namespace repotxn::txn

@@ -4,9 +4,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "locks/derivation.h"
 #include "objects/write/repository_skeleton.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/calls/call_runner.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/network_staging.h"
 #include "txn/staging/staged_changes.h"
@@ -89,8 +92,9 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, 
       found.emplace(path, decoded);
     }
   }
-  for (const auto& [path, row] : changes.paths) {
-    if (!absl::StartsWith(path, prefix) || path.find('/', prefix.size()) != std::string::npos) continue;
+  for (auto it = changes.paths.lower_bound(prefix); it != changes.paths.end() && absl::StartsWith(it->first, prefix); ++it) {
+    const auto& [path, row] = *it;
+    if (path.find('/', prefix.size()) != std::string::npos) continue;
     found.erase(path);
     if (row && !(row->repository && locks::IsNetworkPool(*row->repository, path))) found.emplace(path, *row);
   }
@@ -101,96 +105,119 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, 
   return entries;
 }
 
+// The refusal to delete a pool. It names the first few members, and declares no read of them.
+absl::Status StillBorrowed(CommittedState& committed, const StagedChanges& changes, const std::vector<RepositoryId>& members) {
+  constexpr size_t kNamedMax = 5;
+  std::vector<std::string> paths;
+  for (const RepositoryId& member : absl::MakeConstSpan(members).subspan(0, kNamedMax)) {
+    if (const StagedRepository* const staged = changes.Find(member)) {
+      paths.push_back(PathOf(committed, changes, *staged).value_or(member.ToHex()));
+    } else {
+      const auto row = committed.RowOf(member, changes.snapshot_lsn).value_or(std::nullopt);
+      paths.push_back(row ? row->path : member.ToHex());
+    }
+  }
+  std::sort(paths.begin(), paths.end());
+  if (members.size() > kNamedMax) paths.emplace_back("and more");
+  const std::string refusal = absl::StrCat("repository is an alternate of ", members.size(), " other repositories: unlink them first");
+  return storage::WithHostText(absl::FailedPreconditionError(refusal), absl::StrCat(" (", absl::StrJoin(paths, ", "), ")"));
+}
+
 }  // namespace
 
 absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
-  if (IsOwnCreation(*repository)) {
-    return RepositoryInfo{id, path, repository->created->format, wal::Lsn(), repository->created->partition};
-  }
-  if (Undeletion(repository) != nullptr) {
-    return RepositoryInfo{id, path, repository->format(), wal::Lsn(), repository->live->partition()};
-  }
-  REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info,
-                           state_->Describe(id, changes_->snapshot_lsn));
-  changes_->reads.repository_paths.push_back(info.path);
-  info.path = path;
-  return info;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryInfo> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
+    if (IsOwnCreation(*repository)) {
+      return RepositoryInfo{id, path, repository->created->format, wal::Lsn(), repository->created->partition};
+    }
+    if (Undeletion(repository) != nullptr) {
+      return RepositoryInfo{id, path, repository->format(), wal::Lsn(), repository->live->partition()};
+    }
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info,
+                             state_->Describe(id, changes_->snapshot_lsn));
+    changes_->reads.repository_paths.push_back(info.path);
+    info.path = path;
+    return info;
+  });
 }
 
 absl::Status Transaction::EnsureGroup(absl::string_view text) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
-  std::vector<std::string> groups = path.Ancestors();
-  groups.push_back(path.text());
-  for (const std::string& group : groups) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
-    if (row && row->repository) {
-      changes_->reads.repository_paths.push_back(group);
-      return absl::AlreadyExistsError("the group path or one of its parents is a repository");
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+    REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
+    std::vector<std::string> groups = path.Ancestors();
+    groups.push_back(path.text());
+    for (const std::string& group : groups) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+      if (row && row->repository) {
+        changes_->reads.repository_paths.push_back(group);
+        return absl::AlreadyExistsError("the group path or one of its parents is a repository");
+      }
     }
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
-  for (const std::string& group : groups) {
-    changes_->groups.insert(group);
-    changes_->removed_groups.erase(group);
-    changes_->paths[group] = PathRow{};
-  }
-  return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
+    for (const std::string& group : groups) {
+      changes_->groups.insert(group);
+      changes_->removed_groups.erase(group);
+      changes_->paths[group] = PathRow{};
+    }
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::RemoveGroup(absl::string_view text) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
-  // Declared in every case: if the group is created again below, no operation locks it.
-  changes_->reads.repository_paths.push_back(path.text());
-  if (!row || row->repository) return absl::NotFoundError("group does not exist");
-  changes_->reads.groups.push_back(path.text());
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*state_, *changes_, path.text()));
-  if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
-  REPOTXN_ASSIGN_OR_RETURN(const auto committed, state_->LookUpPath(path.text(), changes_->snapshot_lsn));
-  changes_->groups.erase(path.text());
-  // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
-  if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
-  changes_->paths[path.text()] = std::nullopt;
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+    // Declared in every case: if the group is created again below, no operation locks it.
+    changes_->reads.repository_paths.push_back(path.text());
+    if (!row || row->repository) return absl::NotFoundError("group does not exist");
+    changes_->reads.groups.push_back(path.text());
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*state_, *changes_, path.text()));
+    if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
+    REPOTXN_ASSIGN_OR_RETURN(const auto committed, state_->LookUpPath(path.text(), changes_->snapshot_lsn));
+    changes_->groups.erase(path.text());
+    // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
+    if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
+    changes_->paths[path.text()] = std::nullopt;
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<std::vector<GroupEntry>> Transaction::ListGroup(absl::string_view text) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  std::string group(text.data(), text.size());
-  if (!group.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
-    group = path.text();
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
-    if (!row || row->repository) {
-      changes_->reads.repository_paths.push_back(group);
-      return absl::NotFoundError("group does not exist");
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<GroupEntry>> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    std::string group(text.data(), text.size());
+    if (!group.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+      group = path.text();
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+      if (!row || row->repository) {
+        changes_->reads.repository_paths.push_back(group);
+        return absl::NotFoundError("group does not exist");
+      }
     }
-  }
-  changes_->reads.groups.push_back(group);
-  return EntriesBelow(*state_, *changes_, group);
+    changes_->reads.groups.push_back(group);
+    return EntriesBelow(*state_, *changes_, group);
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  wal::PartitionId partition = wal::kNameSpacePartition;
-  while (partition == wal::kNameSpacePartition) {
-    partition = storage::NextUint64(*state_->root().random());
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
-  StagePath(path, id, changes_.get());
-  return id;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    wal::PartitionId partition = wal::kNameSpacePartition;
+    while (partition == wal::kNameSpacePartition) {
+      partition = storage::NextUint64(*state_->root().random());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
+    StagePath(path, id, changes_.get());
+    return id;
+  });
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
@@ -222,121 +249,121 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
 
 absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  absl::StatusOr<RepositoryId> existing = OpenRepository(path);
-  if (!absl::IsNotFound(existing.status())) return existing;
-  return CreateRepository(path, options);
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    absl::StatusOr<RepositoryId> existing = OpenRepository(path);
+    if (!absl::IsNotFound(existing.status())) return existing;
+    return CreateRepository(path, options);
+  });
 }
 
 absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
-  if (Undeletion(repository) != nullptr) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository undeleted in the same transaction");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, Members(id));
-  if (!members.empty()) {
-    return absl::FailedPreconditionError(absl::StrCat("repository is an alternate of ",
-                                                      members.size(),
-                                                      " other repositories: unlink them first"));
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
-  REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
-                           state_->Describe(id, changes_->snapshot_lsn));
-  DeclareAllKeysRead(changes_.get(), *repository, id);
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
-  // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
-  DropMoves(repository);
-  repository->is_removed = true;
-  changes_->paths[path] = std::nullopt;
-  repository->operations.push_back(wal::RemoveRepository{id, std::move(before.path), std::move(facts), false});
-  return absl::OkStatus();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    if (Undeletion(repository) != nullptr) {
+      return absl::FailedPreconditionError(
+          "operation is not supported on a repository undeleted in the same transaction");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, Members(id));
+    if (!members.empty()) return StillBorrowed(*state_, *changes_, members);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
+                             state_->Describe(id, changes_->snapshot_lsn));
+    DeclareAllKeysRead(changes_.get(), *repository, id);
+    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
+    // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
+    DropMoves(repository);
+    repository->is_removed = true;
+    changes_->paths[path] = std::nullopt;
+    repository->operations.push_back(wal::RemoveRepository{id, std::move(before.path), std::move(facts), false});
+    return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::MoveRepository(const RepositoryId& id, const RepositoryPath& to) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(to));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
-  if (from == to.text()) {
-    changes_->reads.repository_paths.push_back(from);
-    return absl::OkStatus();
-  }
-  // The path that it leaves is free for it and for everybody.
-  const std::optional<PathRow> left = changes_->paths.count(from) > 0 ? changes_->paths[from] : PathRow{id};
-  changes_->paths[from] = std::nullopt;
-  if (absl::Status free = CheckPathIsFree(*state_, changes_.get(), to); !free.ok()) {
-    changes_->paths[from] = left;
-    return free;
-  }
-  if (wal::SetPath* const back = Undeletion(repository)) {
-    back->path = to.text();
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(to));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
+    if (from == to.text()) {
+      changes_->reads.repository_paths.push_back(from);
+      return absl::OkStatus();
+    }
+    // The path that it leaves is free for it and for everybody.
+    const std::optional<PathRow> left = changes_->paths.count(from) > 0 ? changes_->paths[from] : PathRow{id};
+    changes_->paths[from] = std::nullopt;
+    if (absl::Status free = CheckPathIsFree(*state_, changes_.get(), to); !free.ok()) {
+      changes_->paths[from] = left;
+      return free;
+    }
+    if (wal::SetPath* const back = Undeletion(repository)) {
+      back->path = to.text();
+      StagePath(to, id, changes_.get());
+      return absl::OkStatus();
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
+                             state_->Describe(id, changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
     StagePath(to, id, changes_.get());
+    // Only the last move counts.
+    DropMoves(repository);
+    if (before.path != to.text()) {
+      repository->operations.push_back(wal::SetPath{id, to.text(), before.path, std::move(facts)});
+    }
     return absl::OkStatus();
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
-                           state_->Describe(id, changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
-  StagePath(to, id, changes_.get());
-  // Only the last move counts.
-  DropMoves(repository);
-  if (before.path != to.text()) {
-    repository->operations.push_back(wal::SetPath{id, to.text(), before.path, std::move(facts)});
-  }
-  return absl::OkStatus();
+  });
 }
 
 absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const RepositoryPath& path) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
-                           state_->RowOf(id, changes_->snapshot_lsn));
-  DeclareRepositoryRead(changes_.get(), id, row.has_value());
-  if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
-  if (changes_->repositories.count(id) > 0) {
-    return absl::FailedPreconditionError("repository was already used in the same transaction");
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
-  wal::RowFacts facts;
-  facts.partition = row->partition;
-  facts.format = row->format;
-  facts.removed_at_ns = row->removed_at_ns;
-  REPOTXN_ASSIGN_OR_RETURN(facts.alternates,
-                           state_->AlternatesOf(id, changes_->snapshot_lsn));
-  for (const RepositoryId& pool : facts.alternates) {
-    if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
-      return absl::IsNotFound(there) ? absl::FailedPreconditionError(absl::StrCat(
-                                           "it borrows objects from repository ", pool.ToHex(),
-                                           ", which no longer exists: undelete that one first"))
-                                     : there;
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
+                             state_->RowOf(id, changes_->snapshot_lsn));
+    DeclareRepositoryRead(changes_.get(), id, row.has_value());
+    if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
+    if (changes_->repositories.count(id) > 0) {
+      return absl::FailedPreconditionError("repository was already used in the same transaction");
     }
-  }
-  // Its pools may have been linked further while it was deleted.
-  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
-  if (facts.alternates.size() == 1) REPOTXN_RETURN_IF_ERROR(network.MakeRoomBelow(facts.alternates.front()));
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
-  // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
-  std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
-  locks::DeclaredReads root;
-  root.files.push_back({id, ""});
-  REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(root, changes_->snapshot_lsn));
-  StagedRepository& repository = changes_->repositories[id];
-  repository.id = id;
-  repository.live = std::move(live);
-  repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
-  StagePath(path, id, changes_.get());
-  network.Keep();
-  return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+    wal::RowFacts facts;
+    facts.partition = row->partition;
+    facts.format = row->format;
+    facts.removed_at_ns = row->removed_at_ns;
+    REPOTXN_ASSIGN_OR_RETURN(facts.alternates,
+                             state_->AlternatesOf(id, changes_->snapshot_lsn));
+    for (const RepositoryId& pool : facts.alternates) {
+      if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
+        return absl::IsNotFound(there) ? absl::FailedPreconditionError(absl::StrCat(
+                                             "it borrows objects from repository ", pool.ToHex(),
+                                             ", which no longer exists: undelete that one first"))
+                                       : there;
+      }
+    }
+    // Its pools may have been linked further while it was deleted.
+    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    if (facts.alternates.size() == 1) REPOTXN_RETURN_IF_ERROR(network.MakeRoomBelow(facts.alternates.front()));
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
+    // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
+    std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
+    locks::DeclaredReads root;
+    root.files.push_back({id, ""});
+    REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(root, changes_->snapshot_lsn));
+    StagedRepository& repository = changes_->repositories[id];
+    repository.id = id;
+    repository.live = std::move(live);
+    repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
+    StagePath(path, id, changes_.get());
+    network.Keep();
+    return absl::OkStatus();
+  });
 }
 
 }  // namespace repotxn::txn

@@ -13,6 +13,7 @@
 #include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/commit/conflict_reporter.h"
 #include "txn/format/transaction_id.h"
 #include "txn/read_only.h"
 #include "wal/format/format_level.h"
@@ -220,7 +221,12 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   commit->actor = ShortName(manifest.note.actor);
   const int64_t manifest_bytes = commit->prepared.body_payload.size;
   CommitResult result = committer_->Commit(commit.get());
-  if (result.outcome == CommitOutcome::kNotCommitted) return result;
+  if (result.outcome == CommitOutcome::kNotCommitted) {
+    // The store repeats its own work, so nobody would read a longer message.
+    ConflictReporter(state_, this)
+        .Record({commit->id, commit->actor, commit->snapshot_lsn}, &result.status);
+    return result;
+  }
   payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes,
                          /*file_bytes=*/0, /*is_in_place=*/true);
   return result;

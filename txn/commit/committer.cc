@@ -12,6 +12,7 @@
 #include "storage/base/critical_section.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/lost_race.h"
 #include "txn/state/repository_state.h"
 #include "wal/format/manifest_codec.h"
 
@@ -56,6 +57,13 @@ class Stopwatch {
 struct FailedCheck {
   const PendingCommit::Part* part = nullptr;
   locks::CheckResult result;
+
+  bool has_key() const { return result.verdict == locks::Verdict::kConflict; }
+  const locks::LockKey& key() const { return part->footprint.locks()[result.lock_index].key; }
+  absl::Status ToStatus() const {
+    const absl::Status aborted = locks::ToStatus(result, part->footprint);
+    return has_key() ? WithLostRace(aborted, {result.rule, key()}) : aborted;
+  }
 };
 
 FailedCheck CheckParts(const PendingCommit& commit) {
@@ -159,7 +167,6 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   const wal::Lsn oldest = registry_->OldestReader();
   std::string encoded_drops;
   FailedCheck failed;
-  wal::Lsn reserved;
   absl::Duration held;
   const auto note_time = absl::MakeCleanup([&] { section_times_.Add(held); });  // outside of the section
   {
@@ -173,10 +180,14 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
       if (!REPOTXN_PLANT("check.ref_packing")) DropWrittenRefs(commit);
       if (!commit->dropped.empty()) encoded_drops = wal::EncodeDropped(commit->dropped);
       // Recovery could not decode a longer list.
-      if (std::ssize(encoded_drops) > wal::kDroppedBytesMax) return absl::AbortedError("too many refs changed while they were packed");
+      if (std::ssize(encoded_drops) > wal::kDroppedBytesMax) {
+        return WithLostRace(absl::AbortedError("too many refs changed while they were packed"),
+                            {locks::ConflictRule::kRefPrefixWritten, locks::LockKey::RefPrefix(commit->dropped[0].id, "")});
+      }
       const auto lsn = queue_->Reserve(&commit->prepared, &encoded_drops, &commit->ticket);
       if (!lsn.ok()) return lsn.status();
-      reserved = *lsn;
+      // Before the history has the entry, so that whoever loses to it finds its actor.
+      conflict_log_.NoteReserved(*lsn, commit->actor);
       publisher_->Register(commit);
       for (const PendingCommit::Part& part : commit->parts) {
         part.partition->history.SetOldestSnapshot(oldest);
@@ -184,19 +195,13 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
       }
     }
   }
-  if (commit->are_looks_outdated()) {
-    return absl::AbortedError("objects were removed or referenced concurrently");
-  }
-  if (failed.part == nullptr) {
-    conflict_log_.NoteReserved(reserved, commit->actor);
-    return absl::OkStatus();
-  }
-  conflicts_.fetch_add(1, std::memory_order_relaxed);
-  if (failed.result.verdict == locks::Verdict::kConflict) {
-    commit->lost_on = failed.part->footprint.locks()[failed.result.lock_index].key;
-  }
-  conflict_log_.Add(clock_->Now(), failed.result, commit->lost_on ? &*commit->lost_on : nullptr, commit->id, commit->actor);
-  return locks::ToStatus(failed.result, failed.part->footprint);
+  // This is no conflict yet: the caller looks at the objects again, and aborts only if that finds one.
+  if (commit->are_looks_outdated()) return absl::AbortedError("objects were removed or referenced concurrently");
+  if (failed.part == nullptr) return absl::OkStatus();
+  ConflictLog::Entry conflict{clock_->Now(), failed.result, {}, commit->id, commit->actor, {}};
+  if (failed.has_key()) commit->lost_on = conflict.written = conflict.key = failed.key();
+  NoteConflict(&conflict);
+  return failed.ToStatus();
 }
 
 absl::Status Committer::Reserve(PendingCommit* commit) {
@@ -405,8 +410,7 @@ absl::Status Committer::DryRun(const PendingCommit& commit) {
     const PartitionLocks locks(commit.parts);
     failed = CheckParts(commit);
   }
-  return failed.part == nullptr ? absl::OkStatus()
-                                : locks::ToStatus(failed.result, failed.part->footprint);
+  return failed.part == nullptr ? absl::OkStatus() : failed.ToStatus();
 }
 
 void Committer::Poison(const absl::Status& why) {

@@ -133,6 +133,10 @@ class Committer {
   // Of each commit that succeeded, from PendingCommit::begun_at until it was visible.
   storage::TimeCounts commit_times() const { return commit_times_.counts(); }
   const ConflictLog& conflict_log() const { return conflict_log_; }
+  // Counts and lists a conflict, as ConflictLog::AddOnce() describes.
+  void NoteConflict(ConflictLog::Entry* conflict) {
+    if (conflict_log_.AddOnce(conflict)) conflicts_.fetch_add(1, std::memory_order_relaxed);
+  }
 
  private:
   absl::Status Admit(const PendingCommit& commit);

@@ -50,19 +50,37 @@ ShortName ConflictLog::ActorOf(wal::Lsn lsn) const {
 
 void ConflictLog::Add(absl::Time now, const locks::CheckResult& result, const locks::LockKey* key,
                       const TransactionId& loser, const ShortName& loser_actor) {
-  const ShortName winner_actor = key != nullptr ? ActorOf(result.conflicting_lsn) : ShortName();
+  Entry entry{now, result, key != nullptr ? *key : locks::LockKey(), loser, loser_actor, {}};
+  entry.written = entry.key;
+  if (key != nullptr) entry.winner_actor = ActorOf(result.conflicting_lsn);
   const storage::MutexLock lock(&mutex_);
+  Append(entry);
+}
+
+bool ConflictLog::AddOnce(Entry* conflict) {
+  const locks::CheckResult& result = conflict->result;
+  if (conflict->winner_actor.empty() && !result.conflicting_transaction.IsZero())
+    conflict->winner_actor = ActorOf(result.conflicting_lsn);
+  const storage::MutexLock lock(&mutex_);
+  for (size_t age = 0; age < ring_.size(); ++age) {
+    Entry& entry = ring_[(added_ - 1 - age) % kLoggedConflictsMax];
+    if (entry.loser != conflict->loser || entry.result.snapshot_lsn != result.snapshot_lsn ||
+        entry.result.conflicting_lsn != result.conflicting_lsn) {
+      continue;
+    }
+    conflict->time = entry.time;
+    entry = *conflict;
+    return false;
+  }
+  Append(*conflict);
+  return true;
+}
+
+void ConflictLog::Append(const Entry& conflict) {
   if (ring_.size() < kLoggedConflictsMax) ring_.emplace_back();
-  // Assigning to the old entry reuses the memory of its key.
-  Entry& entry = ring_[added_++ % kLoggedConflictsMax];
-  entry.time = now;
-  entry.result = result;
-  entry.loser = loser;
-  entry.loser_actor = loser_actor;
-  entry.winner_actor = winner_actor;
-  if (key == nullptr) return;
-  entry.key = *key;
-  Count(*key, now);
+  // Assigning to the old entry reuses the memory of its keys.
+  ring_[added_++ % kLoggedConflictsMax] = conflict;
+  if (conflict.result.verdict == locks::Verdict::kConflict) Count(conflict.key, conflict.time);
 }
 
 void ConflictLog::Count(const locks::LockKey& key, absl::Time now) {
@@ -81,11 +99,7 @@ std::vector<ConflictLog::Entry> ConflictLog::Recent(size_t limit) const {
   std::vector<Entry> recent;
   const storage::MutexLock lock(&mutex_);
   for (size_t age = 0; age < std::min(limit, ring_.size()); ++age) {
-    Entry& entry = recent.emplace_back(ring_[(added_ - 1 - age) % kLoggedConflictsMax]);
-    // The loser can get here before the winner has written its slot.
-    if (entry.winner_actor.empty() && entry.result.verdict == locks::Verdict::kConflict) {
-      entry.winner_actor = ActorOf(entry.result.conflicting_lsn);
-    }
+    recent.push_back(ring_[(added_ - 1 - age) % kLoggedConflictsMax]);
   }
   return recent;
 }

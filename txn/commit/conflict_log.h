@@ -1,5 +1,5 @@
-// Remembers recent conflicts and counts them by key, in bounded memory. It is used outside the
-// critical section. A commit without a conflict only writes one slot, without a lock.
+// Remembers recent conflicts and counts them by key, in bounded memory. A commit without a conflict
+// only writes one slot, without a lock. All else happens outside the critical section.
 //
 // Thread-safe. Mutex: rank kLeaf.
 #ifndef REPOTXN_TXN_COMMIT_CONFLICT_LOG_H_
@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <string>
 #include <tuple>
 #include <vector>
 
@@ -33,6 +34,11 @@ class ConflictLog {
     locks::LockKey key;  // Only for Verdict::kConflict.
     TransactionId loser;
     ShortName loser_actor, winner_actor;
+    // What the winner wrote that the loser's key covers. The effect is kNone if it is not known.
+    locks::LockKey written = {};
+    locks::Effect effect = locks::Effect::kNone;
+    std::string object = {};  // In hex, if the race was about one object.
+    std::map<RepositoryId, std::string> old_paths = {};  // At the loser's snapshot.
   };
   struct KeyCount {
     int64_t conflicts = 0;
@@ -45,6 +51,13 @@ class ConflictLog {
   // `key` is null if the snapshot was too old.
   void Add(absl::Time now, const locks::CheckResult& result, const locks::LockKey* key,
            const TransactionId& loser, const ShortName& loser_actor) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same, and fills in the winner's actor. Several calls of a transaction can run into one
+  // conflict. Then this only updates its entry, and returns false.
+  bool AddOnce(Entry* conflict) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the actor of entry `lsn` may be forgotten once `newest` is reserved.
+  static bool MayHaveLostActor(wal::Lsn lsn, wal::Lsn newest) {
+    return newest.value() >= lsn.value() + kActorSlots;
+  }
 
   // Newest first.
   std::vector<Entry> Recent(size_t limit) const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -66,6 +79,7 @@ class ConflictLog {
 
   // Empty if it is not known.
   ShortName ActorOf(wal::Lsn lsn) const;
+  void Append(const Entry& conflict) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Count(const locks::LockKey& key, absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   std::vector<ActorSlot> actors_ = std::vector<ActorSlot>(kActorSlots);  // By LSN.

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
+#include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_roots.h"
 #include "txn/history/history_table.h"
@@ -178,8 +179,11 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
   // say that nothing has changed.
   REPOTXN_ASSIGN_OR_RETURN(const auto at_snapshot, state_->RowOf(id, snapshot));
   REPOTXN_ASSIGN_OR_RETURN(const auto at_present, state_->RowOf(id, wal::Lsn::Max()));
-  if (at_snapshot && !at_present)
-    return absl::AbortedError("repository was purged after the snapshot of the transaction");
+  if (at_snapshot && !at_present) {
+    // A read of the directory fails for the same reason, and reports the conflict on its way out.
+    REPOTXN_RETURN_IF_ERROR(transaction.ListDirectory(id, "").status());
+    return LostToPurge("repository was purged after the snapshot of the transaction", id);
+  }
   REPOTXN_RETURN_IF_ERROR(read.status());
   const RefValuesByName& wanted = *read;
   if (options.ref && current.empty() && wanted.empty())

@@ -14,6 +14,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/visible_objects.h"
 
@@ -153,7 +154,7 @@ class ObjectLinker {
     }
     if (wanted.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
-    if (!row) return absl::AbortedError("an alternate was purged concurrently");
+    if (!row) return LostToPurge("an alternate was purged concurrently", id);
     REPOTXN_ASSIGN_OR_RETURN(
         auto staged,
         stager_.StageObjectsOf(changes_->id, committed_.OpenState(id, *row), row->format));

@@ -7,6 +7,7 @@
 #include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -41,10 +42,11 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
   for (const std::string& name : listed) {
     if (committed.condemned().Contains(live.id(), name)) {
       if (removed == RemovedPacks::kLeftOut) continue;
-      return absl::AbortedError("packs of the repository were removed concurrently");
+      return LostToPackChange("packs of the repository were removed concurrently", live.id(), name);
     }
-    REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));
-    if (was_there) packs.push_back(name);
+    const absl::StatusOr<bool> was_there = live.HadPackAt(name, at);
+    if (!was_there.ok()) return LostToPackChange(was_there.status().message(), live.id(), name);
+    if (*was_there) packs.push_back(name);
   }
   return packs;
 }

@@ -14,6 +14,7 @@
 #include "objects/read/pack_list.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/format/lost_race.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -63,6 +64,11 @@ absl::Status Gone(const ObjectId& oid) {
                              oid.ToHex());
 }
 
+// Marks `aborted` as lost to the entry `winner`, or else to the newest one that wrote `written`.
+absl::Status LostToUse(absl::Status aborted, const ObjectRemoval& removal, const locks::LockKey& written, wal::Lsn winner = {}) {
+  return WithLostRace(std::move(aborted), {locks::ConflictRule::kObjectUsed, locks::LockKey::Objects(removal.id), written, winner});
+}
+
 // Gives `commit` a part for a partition in which it has nothing to check, so that its history can be asked.
 Partition* TakePartition(PartitionTable& table, wal::PartitionId id, PendingCommit* commit) {
   const auto at = std::lower_bound(
@@ -85,7 +91,7 @@ absl::Status CheckLooseLinks(storage::FileSystem* fs, const RepositoryState& liv
     if (info.ok() && info->type == objects::ObjectType::kBlob) continue;
     const auto object = info.ok() ? objects::ReadLooseObject(*fs, file, objects::kLinkingBytesMax) : info.status();
     if (absl::IsNotFound(object.status())) {
-      return absl::AbortedError("loose objects were packed concurrently");
+      return LostToPackChange("loose objects were packed concurrently", live.id());
     }
     REPOTXN_RETURN_IF_ERROR(object.status());
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> links,
@@ -113,8 +119,12 @@ absl::Status ObjectLooks::Take() {
     if (!REPOTXN_PLANT("txn.look_again_at_once")) pipeline_->AwaitWinner(commit_->looks_outdated_by, changes_->limit);
   }
   if (rounds_ > kRoundsMax) {
-    return absl::AbortedError(
-        "cannot validate objects: concurrent transactions keep removing or referencing them");
+    const absl::Status outrun =
+        absl::AbortedError("cannot validate objects: concurrent transactions keep removing or referencing them");
+    if (removal != nullptr) return LostToUse(outrun, *removal, locks::LockKey::BorrowedObjects(removal->id), commit_->looks_outdated_by);
+    const auto last_removal = [](const PendingCommit::ObjectUse& use) { return use.repository->objects_removed(); };
+    REPOTXN_DCHECK(!commit_->object_uses.empty());
+    return LostToPrune(outrun, *state_, changes_, std::ranges::max_element(commit_->object_uses, {}, last_removal)->removals.id);
   }
   if (removal != nullptr && rounds_ > kRoundsBeforeTurn && !turn_.is_held()) TakeTurn(*removal);
   // Later files stay and later writes are remembered; those before are looked at.
@@ -201,14 +211,15 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   const std::vector<StagedObjects*> stagings = repository->stagings();
   const std::vector<ObjectId> tips = repository->refs.NewObjects();
   if (!UsesObjects(*repository, stagings, !tips.empty())) return absl::OkStatus();
+  const auto lost = [&](absl::Status aborted) { return LostToPrune(std::move(aborted), *state_, changes_, repository->id); };
   // Too much to prove again here; who adopts looks again.
-  if (IsAdoptedBorrower(*repository)) return absl::AbortedError("borrowed objects were removed concurrently");
+  if (IsAdoptedBorrower(*repository)) return lost(absl::AbortedError("borrowed objects were removed concurrently"));
   if (repository->has_unproved_links) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(*repository));
     for (const PendingCommit::ObjectUse& use : commit_->object_uses) {
       if (use.repository->objects_removed() > changes_->first_snapshot_lsn &&
           std::binary_search(chain.begin(), chain.end(), use.repository->id())) {
-        return absl::AbortedError("objects of the fork network were removed concurrently");
+        return lost(absl::AbortedError("objects of the fork network were removed concurrently"));
       }
     }
   }
@@ -222,7 +233,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects));
     if (!missing) continue;
     // What this transaction has packed itself it packs anew.
-    if (staging != repository->objects.get()) return Gone(*missing);
+    if (staging != repository->objects.get()) return lost(Gone(*missing));
     return objects::WithDetail(
         absl::FailedPreconditionError("an object that the pack depends on was removed "
                                       "concurrently; resend the pack with that object"),
@@ -232,7 +243,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   needed.insert(needed.end(), repository->needed_objects.begin(), repository->needed_objects.end());
   for (const ObjectId& oid : needed) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, exists(oid));
-    if (!is_there) return Gone(oid);
+    if (!is_there) return lost(Gone(oid));
   }
   if (repository->given_up_objects.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(*state_, *changes_, repository->id));
@@ -241,7 +252,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
                                                     PackingOptions(*state_, repository->format()).is_condemned));
   for (const ObjectId& oid : repository->given_up_objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, borrowed->Holds(oid));
-    if (!is_there) return Gone(oid);
+    if (!is_there) return lost(Gone(oid));
   }
   return absl::OkStatus();
 }
@@ -273,7 +284,7 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
     const absl::Status looked = LookAtUser(id, is_new, removal, at);
     // A purge takes the directory away before it is published.
     if (!looked.ok() && !watched.live->CheckNotPurged().ok()) {
-      return absl::AbortedError("a repository of the fork network was purged concurrently");
+      return LostToPurge("a repository of the fork network was purged concurrently", id);
     }
     REPOTXN_RETURN_IF_ERROR(looked);
   }
@@ -287,7 +298,8 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   const PackUse use = turn_.is_held() ? PackUse::kIfCached : PackUse::kUpkeep;
   const absl::StatusOr<FileHold> hold = state_->HoldOnly({id}, {HoldOwner::kTransaction, {use, changes_->limit}});
   if (turn_.is_held() && IsEvicted(hold.status())) {
-    return absl::AbortedError("a repository with evicted packs was linked or changed concurrently");
+    return LostToUse(absl::AbortedError("a repository with evicted packs was linked or changed concurrently"), *removal,
+                     locks::LockKey::Subtree(id, ""));
   }
   REPOTXN_RETURN_IF_ERROR(hold.status());
   // In a flood the directory never stands still. Any change to its own packs after `at` brings another round.
@@ -300,27 +312,40 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   if (has_packed_anew) to_read = packs;
   const std::set<std::string> left = id == removal->id ? Without(packs, removal->removed_packs) : packs;
   PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));
+  const locks::LockKey link = locks::LockKey::Entry(id, "objects/info/alternates");
+  absl::string_view in_pack;  // The pack that is being read, if any.
   const auto check = [&](const ObjectId& oid) -> absl::Status {
     if (!removal->objects.contains(oid)) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.Contains(oid));
     if (is_own) return absl::OkStatus();
     REPOTXN_PROBE("txn.removal_met_a_use");
-    return objects::WithDetail(
-        absl::AbortedError("an object that would be removed is referenced again"), "oid",
-        oid.ToHex());
+    const absl::Status used =
+        objects::WithDetail(absl::AbortedError("an object that would be removed is referenced again"), "oid", oid.ToHex());
+    if (const auto ref = watched.live->FindRefSetTo(oid, changes_->first_snapshot_lsn)) {
+      return LostToUse(used, *removal, locks::LockKey::Ref(id, ref->first), ref->second);
+    }
+    if (!in_pack.empty() && !watched.live->HadPackAt(in_pack, changes_->first_snapshot_lsn).value_or(false)) {
+      return LostToUse(used, *removal, locks::LockKey::Entry(id, objects::PackFilePath(in_pack, objects::PathKind::kPack)));
+    }
+    // The use is an old one. Either the repository has begun to borrow, or it has given up its own copy.
+    if (is_new) return LostToUse(used, *removal, link);
+    return LostToUse(used, *removal,
+                     has_packed_anew ? locks::LockKey::Children(id, objects::kPackDirectory) : locks::LockKey::BorrowedObjects(id));
   };
   // Only one that was adopted has any, and it gets no more.
   if (is_new) REPOTXN_RETURN_IF_ERROR(CheckLooseLinks(fs, *watched.live, check));
   for (const std::string& name : to_read) {
+    in_pack = name;
     // Where a history is cut may change; with parents taken for links all the same nothing is lost by it.
     REPOTXN_RETURN_IF_ERROR(objects::VisitPackLinks(
         *fs, watched.live->directory() / objects::kPackDirectory, name, removal->format, objects::ShallowCommits(),
         [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
           absl::Status status;
-          for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = check(*link);
+          for (auto each = links.begin(); each != links.end() && status.ok(); ++each) status = check(*each);
           return status;
         }));
   }
+  in_pack = "";
   watched.packs = packs;
   // Of a new one nobody has looked at the refs; they may be older than the opening, and no change then.
   if (is_new || has_packed_anew || watched.live->changed_lsn() > watched.refs_seen) {
@@ -335,7 +360,10 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   }
   if (removal->grace) {
     REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, at));
-    if (grace > *removal->grace) return absl::AbortedError("a borrower has asked for a longer grace period concurrently");
+    if (grace > *removal->grace) {
+      return LostToUse(absl::AbortedError("a borrower has asked for a longer grace period concurrently"), *removal,
+                       is_new ? link : locks::LockKey::Entry(id, "config"));
+    }
   }
   watched.refs_seen = at;
   return absl::OkStatus();

@@ -18,6 +18,7 @@
 #include "locks/intent_queue.h"
 #include "refs/ref_update.h"
 #include "storage/wait_limit.h"
+#include "txn/commit/conflict_log.h"
 #include "txn/format/entry_effects.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/staging/write_directories.h"
@@ -30,6 +31,7 @@
 
 namespace repotxn::txn {
 
+class EmptyKeyRanges;
 class PackJob;
 struct ObjectRemoval;
 
@@ -91,6 +93,10 @@ struct RunMemo {
   std::map<std::string, std::any> results;
   // The repositories whose packs are held. A replay, which may have a turn, thus downloads nothing again.
   std::map<RepositoryId, PackHold> pack_holds = {};
+  // The last conflict, in case the deadline leaves no time for the retry.
+  std::optional<ConflictLog::Entry> unexplained = {};
+  // Of the current attempt alone. It is here because most transactions never need it.
+  std::shared_ptr<EmptyKeyRanges> empty_keys = {};
 };
 
 // Kept within 1,032 bytes, the most that glibc's malloc serves from its per-thread cache.
@@ -116,6 +122,7 @@ struct StagedChanges {
   storage::WaitLimit limit;
   std::string request_id;
   bool is_attempt = false;  // of Run: the id stays live between attempts
+  bool has_retry = false;   // Another attempt follows a conflict.
   std::optional<CommitResult> result;  // of Commit(), which the body of Run may call itself
   bool has_ended = false;   // by its owner
   // Commits of keys for which others stand in line are put off: unless this is one whose turn it is.

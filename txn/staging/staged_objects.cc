@@ -148,6 +148,7 @@ absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& 
   indexer.cancellation = context_.options.limit.cancellation;
   if (context_.options.streams_blobs) indexer.streamed_bytes_min = kStreamedBlobBytesMin;
   indexer.fsck = options.fsck_objects;
+  indexer.on_warnings = options.on_fsck_warnings;
   indexer.refuses_malformed_trees = true;
   indexer.fsck_severities = options.fsck_severities;
   indexer.fsck_skip_files = options.fsck_skip_files;

@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 #include "txn/state/committed_state.h"
 
@@ -87,7 +88,7 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
     CommittedState::NoteLive(live.get(), changes->snapshot_lsn);
   }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, committed.WasPurgedAfter(id, changes->snapshot_lsn));
-  if (is_purged) return absl::AbortedError("repository left the store after the snapshot of the transaction");
+  if (is_purged) return LostToPurge("repository left the store after the snapshot of the transaction", id);
   StagedRepository& repository = changes->repositories[id];
   repository.id = id;
   repository.live = std::move(live);

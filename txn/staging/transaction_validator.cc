@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/commit/conflict_reporter.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/manifest_builder.h"
 
@@ -38,6 +41,20 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
   if (!REPOTXN_PLANT("check.extend")) REPOTXN_RETURN_IF_ERROR(Validate(*changes));
   MoveSnapshot(changes, extended);
   return absl::OkStatus();
+}
+
+absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
+                                          bool holds_snapshot) {
+  if (!absl::IsAborted(error)) return error;
+  ConflictReporter reporter(state_, pipeline_);
+  ConflictReporter::Loser loser{changes->id, changes->record->actor(), changes->first_snapshot_lsn};
+  if (holds_snapshot && !changes->has_ended) loser.snapshot = changes->snapshot_lsn;
+  std::optional<ConflictLog::Entry> conflict = reporter.Record(loser, &error);
+  if (!conflict) return error;
+  if (!changes->has_retry) return reporter.Explain(error, *std::move(conflict));
+  if (changes->memo == nullptr) changes->memo = std::make_shared<RunMemo>();
+  changes->memo->unexplained = std::move(conflict);
+  return error;
 }
 
 void TransactionValidator::MoveSnapshot(StagedChanges* changes, const ScopedSnapshot& snapshot) {

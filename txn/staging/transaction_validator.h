@@ -29,6 +29,9 @@ class TransactionValidator {
   absl::Status ExtendSnapshot(StagedChanges* changes);
   // Sets the snapshot and the locks of `commit` without writing any payload.
   absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
+  // Returns `error` as the caller of a transaction gets it. If a concurrent commit has caused it,
+  // that is recorded, and explained unless Store::Run() is going to retry.
+  absl::Status Report(absl::Status error, StagedChanges* changes, bool holds_snapshot);
   // Makes `snapshot` that of the transaction.
   void MoveSnapshot(StagedChanges* changes, const ScopedSnapshot& snapshot);
 

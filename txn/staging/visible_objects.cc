@@ -9,6 +9,7 @@
 #include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_validator.h"
@@ -232,10 +233,26 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
   for (const RepositoryId& each : chain) {
     const auto state = committed.FindState(each);
     if (state != nullptr &&
-        state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from))
-      return absl::AbortedError("objects were removed after the snapshot of the transaction");
+        state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from)) {
+      return LostToPrune(
+          absl::AbortedError("objects were removed after the snapshot of the transaction"),
+          committed, changes, id);
+    }
   }
   return status;
+}
+
+absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,
+                         const RepositoryId& id) {
+  LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(id)};
+  for (const RepositoryId& each :
+       LinkGraph(committed, changes).Chain(id).value_or(std::vector{id})) {
+    const auto state = committed.FindState(each);
+    if (state == nullptr || state->objects_removed() <= race.winner) continue;
+    race.written = locks::LockKey::Objects(each);
+    race.winner = state->objects_removed();
+  }
+  return WithLostRace(std::move(aborted), race);
 }
 
 }  // namespace repotxn::txn

@@ -59,6 +59,10 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
                                       const RepositoryId& id, bool has_borrowers = false);
 
+// Marks `aborted` as lost to the newest prune of the repository `id` or of one of its pools.
+absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,
+                         const RepositoryId& id);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_VISIBLE_OBJECTS_H_

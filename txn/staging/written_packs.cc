@@ -47,8 +47,11 @@ absl::Status CheckWrittenLinks(CommittedState& committed, StagedChanges* changes
   if (!missing) return absl::OkStatus();
   ObjectView view(&committed, changes, repository);
   REPOTXN_RETURN_IF_ERROR(view.Open());
-  if (view.HasPruneSinceBegin())
-    return absl::AbortedError("objects were removed during the transaction");
+  if (view.HasPruneSinceBegin()) {
+    const absl::Status gone = absl::AbortedError("objects were removed during the transaction");
+    return LostToPrune(objects::WithDetail(gone, "oid", missing->ToHex()), committed, changes,
+                       repository->id);
+  }
   return objects::WithDetail(absl::FailedPreconditionError(absl::StrCat(
                                  "a new object names ", missing->ToHex(), ", which is missing")),
                              "oid", missing->ToHex());

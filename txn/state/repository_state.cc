@@ -12,6 +12,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
+#include "txn/format/lost_race.h"
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
 #include "txn/state/file_listing.h"
@@ -638,7 +639,7 @@ void RepositoryState::NotePurged() {
 
 absl::Status RepositoryState::CheckNotPurged() const {
   if (!is_purged_.load()) return absl::OkStatus();
-  return MarkUnusable(Unusable::kPurged, absl::AbortedError("repository was purged after the snapshot of the transaction"));
+  return MarkUnusable(Unusable::kPurged, LostToPurge("repository was purged after the snapshot of the transaction", id()));
 }
 
 void RepositoryState::NotePacksChanged(wal::Lsn lsn) {

@@ -186,6 +186,10 @@ class RepositoryState : public PackCounts {
   // The newest entry that added or removed a pack while this object existed. It may not be published yet.
   wal::Lsn packs_changed() const { return wal::Lsn(packs_changed_.load()); }
   void NotePacksChanged(wal::Lsn lsn);
+  // See RepositoryVersions.
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid, wal::Lsn after) const ABSL_LOCKS_EXCLUDED(mutex_) {
+    return Lock(&versions_)->FindRefSetTo(oid, after);
+  }
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
 
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.

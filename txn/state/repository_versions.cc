@@ -39,6 +39,18 @@ std::map<std::string, refs::RefValue> RepositoryVersions::NewestLooseRefs() {
   return loose;
 }
 
+std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefSetTo(
+    const ObjectId& oid, wal::Lsn after) const {
+  for (const auto& [name, chain] : refs_.chains()) {
+    for (const auto& version : chain) {
+      const refs::RefValue& value = version.state.value;
+      if (version.lsn > after && value.is_object() && value.oid() == oid)
+        return std::pair(name, version.lsn);
+    }
+  }
+  return std::nullopt;
+}
+
 absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
   const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
   if (young == young_packs_.end() || young->second.lsn <= at) return true;

@@ -56,6 +56,10 @@ class RepositoryVersions {
       : changed_lsn_(changed), materialized_lsn_(materialized) {}
 
   const VersionTable<RefState>& refs() const { return refs_; }
+  // A ref that an entry after `after` has set to `oid`, and that entry. It searches all versions
+  // in memory, so it is only for explaining a conflict.
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid,
+                                                               wal::Lsn after) const;
   const VersionTable<FileState>& files() const { return files_; }
   // Null until the refs are read.
   const std::shared_ptr<const refs::RefImage>& disk() const { return disk_; }

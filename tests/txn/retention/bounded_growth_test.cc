@@ -338,8 +338,9 @@ TEST_P(LongStepTest, SoDoTheOtherLongCalls) {
 }
 
 TEST_P(LongStepTest, ARepackStillSeesNewUsesOfWhatItRemoves) {
-  const auto is_used_again = ::testing::Property(
-      &absl::Status::message, "an object that would be removed is referenced again");
+  const auto is_used_again = ::testing::ResultOf(
+      [](const absl::Status& status) { return std::string(status.message()); },
+      ::testing::StartsWith("an object that would be removed is referenced again: object "));
   const refs::RefValue c4 = refs::RefValue::Object(Oid(4));
   EXPECT_THAT(RepackDuring([&] { EXPECT_THAT(SetRef(id_, "refs/heads/back", c4), IsOk()); }),
               is_used_again);

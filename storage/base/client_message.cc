@@ -1,0 +1,25 @@
+#include "storage/base/client_message.h"
+
+#include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
+#include "storage/base/status_payload.h"
+
+namespace repotxn::storage {
+
+absl::Status WithHostText(const absl::Status& status, absl::string_view text) {
+  REPOTXN_DCHECK(!status.ok());
+  absl::Status told = WithPayloadsOf({status.code(), absl::StrCat(status.message(), text)}, status);
+  SetPayloadText(told, kClientMessagePayload, ClientMessage(status));
+  return told;
+}
+
+bool HasHostText(const absl::Status& status) {
+  return status.GetPayload(kClientMessagePayload).has_value();
+}
+
+std::string ClientMessage(const absl::Status& status) {
+  const auto kept = status.GetPayload(kClientMessagePayload);
+  return kept ? std::string(*kept) : std::string(status.message());
+}
+
+}  // namespace repotxn::storage

@@ -1,0 +1,285 @@
+#include <functional>
+#include <map>
+#include <set>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "locks/verdict.h"
+#include "storage/base/client_message.h"
+#include "tests/txn/git_world.h"
+#include "txn/activity.h"
+#include "txn/commit/conflict_text.h"
+
+namespace host_with_printers {
+
+// A host of an earlier release had to write these itself.
+std::ostream& operator<<(std::ostream& out, repotxn::wal::Lsn lsn) {
+  return out << "#" << lsn.value();
+}
+template <typename Tag>
+std::ostream& operator<<(std::ostream& out, const repotxn::Id128<Tag>&) {
+  return out << "id";
+}
+
+TEST(PrintingTest, TheOperatorsOfAHostComeFirst) {
+  std::ostringstream out;
+  out << repotxn::wal::Lsn(7) << repotxn::RepositoryId();
+  EXPECT_EQ(out.str(), "#7id");
+}
+
+}  // namespace host_with_printers
+
+namespace repotxn::testing {
+namespace {
+
+TEST(PrintingTest, IdsPathsLsnsAndDetailsCanBePrinted) {
+  std::ostringstream out;
+  out << wal::Lsn(7) << " " << Path("team/app") << " " << Branch("a") << " " << TransactionId()
+      << " " << MakeCommit(1).oid << " "
+      << locks::ConflictDetail{locks::ConflictRule::kKeyWritten, "k", wal::Lsn(1), wal::Lsn(2), {}};
+  EXPECT_EQ(
+      out.str(),
+      absl::StrCat("7 team/app refs/heads/a ", std::string(32, '0'), " ", MakeCommit(1).oid.ToHex(),
+                   " key was written after the snapshot (k) at LSN 2, after LSN 1"));
+}
+
+// team/app has a tagged blob and an unreachable one. team/fork borrows from it.
+class RaceScene {
+ public:
+  using Body = std::function<absl::Status(txn::Transaction&)>;
+
+  RaceScene() {
+    Win([this](txn::Transaction& t) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(app, t.CreateRepository(Path("team/app"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(pool, t.CreateRepository(Path("team/pool"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(auto* objects, t.Objects(app));
+      REPOTXN_ASSIGN_OR_RETURN(kept, objects->WriteBlob("kept"));
+      REPOTXN_ASSIGN_OR_RETURN(garbage, objects->WriteBlob("garbage"));
+      REPOTXN_RETURN_IF_ERROR(t.MakeDirectory(app, "custom"));
+      return Tag(t, app, "v1", kept);
+    });
+    Win([this](txn::Transaction& t) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(app, Path("team/fork"), {}));
+      return absl::OkStatus();
+    });
+  }
+
+  static absl::Status Tag(txn::Transaction& t, const RepositoryId& id, const std::string& name,
+                          const ObjectId& oid) {
+    return t.UpdateRef(id, {Ref("refs/tags/" + name), std::nullopt, refs::RefValue::Object(oid)});
+  }
+  txn::Store& store() { return world_.store(); }
+  txn::KeySpace keys() const { return txn::KeySpace::OfRepository(app); }
+  txn::CommitResult Win(const Body& body, const std::string& actor = "ann") {
+    txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) {
+      t.SetActor(actor, "test");
+      return body(t);
+    });
+    EXPECT_OK(result.status);
+    return result;
+  }
+
+  RepositoryId app, pool, fork;
+  ObjectId kept, garbage;
+
+ private:
+  GitWorld world_;
+};
+
+using RaceMove = absl::Status (*)(RaceScene&, txn::Transaction&);
+
+const std::map<std::string, RaceMove>& RaceMoves() {
+  static const std::map<std::string, RaceMove> moves = {
+      {"put", [](auto& s, auto& t) { return t.PutFile(s.app, "custom/note", {"x"}); }},
+      {"list", [](auto& s, auto& t) { return t.ListDirectory(s.app, "custom").status(); }},
+      {"rmdir", [](auto& s, auto& t) { return t.RemoveDirectory(s.app, "custom"); }},
+      {"tag a", [](auto& s, auto& t) { return s.Tag(t, s.fork, "a", s.kept); }},
+      {"tag a/b", [](auto& s, auto& t) { return s.Tag(t, s.fork, "a/b", s.kept); }},
+      {"tag garbage", [](auto& s, auto& t) { return s.Tag(t, s.fork, "old", s.garbage); }},
+      {"list tags", [](auto& s, auto& t) { return t.ListRefs(s.fork, "refs/tags/").status(); }},
+      {"delete fork", [](auto& s, auto& t) { return t.DeleteRepository(s.fork); }},
+      {"move fork", [](auto& s, auto& t) { return t.MoveRepository(s.fork, Path("team/new")); }},
+      {"create", [](auto&, auto& t) { return t.CreateRepository(Path("team/new"), {}).status(); }},
+      {"list group", [](auto&, auto& t) { return t.ListGroup("team").status(); }},
+      {"delete pool", [](auto& s, auto& t) { return t.DeleteRepository(s.pool); }},
+      {"link", [](auto& s, auto& t) { return t.LinkAlternate(s.app, s.pool); }},
+      {"unlink", [](auto& s, auto& t) { return t.UnlinkAlternate(s.fork, s.app); }},
+      {"get key", [](auto& s, auto& t) { return t.GetKey(s.keys(), "frozen").status(); }},
+      {"put key", [](auto& s, auto& t) { return t.PutKey(s.keys(), "frozen", "yes"); }},
+      {"put odd key", [](auto& s, auto& t) { return t.PutKey(s.keys(), "g\n'\xff", ""); }},
+      {"scan", [](auto& s, auto& t) { return t.ScanKeys(s.keys(), "a", "z", 9).status(); }},
+      {"scan all", [](auto& s, auto& t) { return t.ScanKeys(s.keys(), "", "", 9).status(); }},
+      {"prune",
+       [](auto& s, auto& t) {
+         return t.RepackObjects(s.app, {.expire_before = absl::InfiniteFuture()}).status();
+       }},
+      {"write tree", [](RaceScene& s, txn::Transaction& t) {
+         const std::string tree = absl::StrCat("100644 f", std::string(1, '\0'), s.garbage.bytes());
+         return t.Objects(s.app).value()->Write(objects::ObjectType::kTree, tree).status();
+       }}};
+  return moves;
+}
+
+TEST(ConflictMessageTest, EveryRuleSaysWhatWasLostWhereAndToWhom) {
+  using enum locks::ConflictRule;
+  const struct {
+    const char *loser, *winner;
+    locks::ConflictRule rule;
+    const char *lost, *deed;  // The deed is a regular expression.
+  } races[] = {
+      {"put", "put", kEntryWritten, "path 'custom/note' in team/app", "changed it"},
+      {"create", "create", kEntryWritten, "path 'team/new'", "created it"},
+      {"list", "put", kChildrenWritten, "directory 'custom' in team/app",
+       "changed path 'custom/note' in team/app"},
+      {"list group", "create", kChildrenWritten, "group 'team'", "created path 'team/new'"},
+      {"delete fork", "tag a", kSubtreeWritten, "repository team/fork",
+       "created ref 'refs/tags/a' in team/fork"},
+      {"put", "rmdir", kAncestorRemoved, "path 'custom' in team/app", "removed it"},
+      {"tag a", "delete fork", kAncestorRemoved, "repository team/fork", "removed it"},
+      {"tag a", "move fork", kAncestorRemoved, "repository team/fork (now team/new)", "changed it"},
+      {"list group", "delete fork", kChildrenWritten, "group 'team'",
+       "moved or deleted path 'team/fork'"},
+      {"scan all", "put key", kKeyRangeWritten, "all keys in team/app",
+       "changed key 'frozen' in team/app"},
+      {"tag a", "tag a", kRefWritten, "ref 'refs/tags/a' in team/fork", "changed it"},
+      {"list tags", "tag a", kRefPrefixWritten, "ref prefix 'refs/tags/' in team/fork",
+       "created ref 'refs/tags/a' in team/fork"},
+      {"unlink", "tag a", kRefPrefixWritten, "all refs in team/fork",
+       "created ref 'refs/tags/a' in team/fork"},
+      {"tag a/b", "tag a", kRefAbove, "ref 'refs/tags/a/b' in team/fork",
+       "created ref 'refs/tags/a' in team/fork"},
+      {"tag a", "tag a/b", kRefBelow, "ref 'refs/tags/a' in team/fork",
+       "created ref 'refs/tags/a/b' in team/fork"},
+      {"get key", "put key", kKeyWritten, "key 'frozen' in team/app", "changed it"},
+      {"scan", "put odd key", kKeyRangeWritten, "key range 'a..z' in team/app",
+       R"(changed key 'g\\n\\'\\xff' in team/app)"},
+      {"delete pool", "link", kLinkWritten, "the links to team/pool",
+       "created the link from team/app to team/pool"},
+      {"tag garbage", "prune", kObjectRemoved, "object OID in team/fork",
+       "pruned objects in team/app"},
+      {"prune", "tag garbage", kObjectUsed, "object OID in team/app",
+       "created ref 'refs/tags/old' in team/fork"},
+      {"prune", "write tree", kObjectUsed, "object OID in team/app",
+       "created path 'objects/pack/pack-[0-9a-f]+.pack' in team/app"},
+  };
+  std::set<locks::ConflictRule> rules = {kTooOld, kRequestUsed};  // The next test has these.
+  for (const auto& race : races) {
+    SCOPED_TRACE(absl::StrCat(race.loser, " loses to ", race.winner));
+    RaceScene scene;
+    ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+    ASSERT_OK(RaceMoves().at(race.loser)(scene, *loser));
+    ASSERT_OK(loser->PutKey(txn::KeySpace::OfStore(), "writes", "too"));
+    const txn::CommitResult won =
+        scene.Win([&](auto& t) { return RaceMoves().at(race.winner)(scene, t); });
+    // A later commit to the same repository must not be blamed.
+    scene.Win([&](auto& t) { return scene.Tag(t, scene.app, "later", scene.kept); }, "bystander");
+    const absl::Status lost = loser->Commit().status;
+
+    const std::string start =
+        absl::StrCat(locks::ConflictRuleText(race.rule), ": ",
+                     absl::StrReplaceAll(race.lost, {{"OID", scene.garbage.ToHex()}}),
+                     "; transaction ", won.transaction_id.ToHex(), " by 'ann' ");
+    const std::string message(lost.message());
+    EXPECT_EQ(message.substr(0, start.size()), start);
+    EXPECT_THAT(message, ::testing::ContainsRegex(
+                             absl::StrCat("'ann' ", race.deed, " at LSN ", won.lsn.value(), "$")));
+    EXPECT_EQ(storage::ClientMessage(lost), locks::ConflictRuleText(race.rule));
+    const auto detail = locks::ConflictDetailOf(lost).value_or(locks::ConflictDetail());
+    EXPECT_EQ(detail.rule, race.rule);
+    EXPECT_EQ(detail.conflicting_lsn, won.lsn);
+    EXPECT_EQ(detail.conflicting_transaction, won.transaction_id);
+    EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+    EXPECT_THAT(scene.store().activity()->RecentConflicts(9),
+                ::testing::ElementsAre(::testing::Field(&txn::Conflict::message, message)));
+    rules.insert(race.rule);
+  }
+  EXPECT_EQ(locks::ConflictRuleText(static_cast<locks::ConflictRule>(rules.size() + 1)),
+            locks::ConflictRuleText(kNone))
+      << "a rule has no row";
+}
+
+// A request id is held while its transaction is open, so only the store's own fences can lose on
+// it.
+TEST(ConflictMessageTest, RulesWithoutARepositoryAreWordedToo) {
+  txn::ConflictLog::Entry conflict;
+  conflict.key = conflict.written = locks::LockKey::Request("r1");
+  conflict.effect = locks::Effect::kCreate;
+  conflict.result.conflicting_lsn = wal::Lsn(4);
+  EXPECT_EQ(txn::DescribeLoss(conflict, [](const RepositoryId& id) { return id.ToHex(); }),
+            "request 'r1'; a transaction created it at or before LSN 4");
+  EXPECT_EQ(locks::ToStatus({locks::ConflictRule::kTooOld, "", {}, {}, {}}).message(),
+            "snapshot is older than the conflict history");
+}
+
+TEST(ConflictMessageTest, SeveralCallsThatMeetOneConflictCountItOnce) {
+  RaceScene scene;
+  ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+  const auto put = [&](txn::Transaction& t) { return RaceMoves().at("put")(scene, t); };
+  ASSERT_OK(put(*loser));
+  scene.Win(put);
+  const absl::Status first = loser->DryRun();
+  EXPECT_THAT(std::string(first.message()), ::testing::HasSubstr("by 'ann'"));
+  EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+  EXPECT_EQ(loser->Extend(), first);
+  EXPECT_EQ(loser->Commit().status, first);
+  EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+}
+
+TEST(ConflictMessageTest, RunWordsOnlyTheConflictThatItReturns) {
+  for (const bool ends_by_deadline : {false, true}) {
+    World world;
+    txn::StoreOptions store_options = World::Options();
+    store_options.intent_queue = false;
+    ASSERT_OK(world.Open(store_options));
+    const RepositoryId id = world.Create("team/app");
+    txn::RunOptions options;
+    options.retries_max = ends_by_deadline ? 5 : 1;
+    if (ends_by_deadline) options.begin.deadline = world.clock().Now() + absl::Milliseconds(15);
+    std::vector<std::string> previous;
+    const txn::CommitResult result = world.store().Run(options, [&](txn::Transaction& t) {
+      previous.emplace_back(t.previous_conflict().message());
+      EXPECT_OK(world.Set(id, Branch("a"), World::At(static_cast<int>(previous.size()))).status);
+      return t.UpdateRef(id, {Branch("a"), std::nullopt, World::At(9)});
+    });
+    EXPECT_THAT(previous, ::testing::ElementsAre("", "ref was written after the snapshot"));
+    EXPECT_THAT(
+        std::string(result.status.message()),
+        ::testing::MatchesRegex("ref was written after the snapshot: ref 'refs/heads/a' in "
+                                "team/app; transaction [0-9a-f]+ changed it at LSN [0-9]+"));
+  }
+}
+
+TEST(ConflictMessageTest, AWinnerIsNamedAfterThousandsOfOtherCommits) {
+  World world;
+  txn::StoreOptions options = World::Options();
+  options.segment_bytes = 1 << 20;
+  ASSERT_OK(world.Open(options));
+  const auto put = [&](const char* actor, const char* key) {
+    const auto transaction = world.Begin();
+    transaction->SetActor(actor, "test");
+    REPOTXN_RETURN_IF_ERROR(transaction->PutKey(txn::KeySpace::OfStore(), key, ""));
+    return transaction->Commit().status;
+  };
+  const auto loser = world.Begin();
+  ASSERT_OK(loser->GetKey(txn::KeySpace::OfStore(), "k"));
+  ASSERT_OK(put("ann", "k"));
+  for (int i = 0; i < 4100; ++i) ASSERT_OK(put("bystander", "other"));
+  EXPECT_THAT(std::string(loser->Extend().message()), ::testing::HasSubstr("by 'ann' changed it"));
+}
+
+TEST(ConflictMessageTest, APoolNamesItsBorrowersToTheHostAlone) {
+  RaceScene scene;
+  const absl::Status refused = scene.store().Begin({}).value()->DeleteRepository(scene.app);
+  const std::string released =
+      "repository is an alternate of 1 other repositories: unlink them first";
+  EXPECT_EQ(refused.message(), released + " (team/fork)");
+  EXPECT_EQ(storage::ClientMessage(refused), released);
+}
+
+}  // namespace
+}  // namespace repotxn::testing
