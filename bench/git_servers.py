@@ -2,6 +2,7 @@
 
 import ctypes
 import http.client
+import json
 import os
 import re
 import resource
@@ -10,6 +11,7 @@ import subprocess
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
 GIT_ENVIRONMENT = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C",
@@ -102,6 +104,7 @@ class Repotxnd(Server):
         super().__init__("repotxn", object_format)
         self._cli = binaries / "repotxn"
         self._store = directory
+        self.repository = "r"  # The one that the following calls concern.
         with open(f"{directory}.log", "wb") as log:
             self._process = subprocess.Popen(
                 [binaries / "repotxnd", "serve", "--store", directory, "--listen", "127.0.0.1:0", *flags],
@@ -114,13 +117,14 @@ class Repotxnd(Server):
         self.port = int(address[1])
 
     def create_repository(self, ref_format: str = "files") -> None:
-        self._admin("repo", "create", "r", "--object-format", self.object_format, "--ref-format", ref_format)
+        self._admin("repo", "create", self.repository, "--object-format", self.object_format,
+                    "--ref-format", ref_format)
 
     def import_repository(self, source: Path) -> None:
-        self._admin("repo", "import", str(source), "r")
+        self._admin("repo", "import", str(source), self.repository)
 
     def migrate(self, ref_format: str) -> None:
-        self._admin("repo", "migrate", "r", "--ref-format", ref_format)
+        self._admin("repo", "migrate", self.repository, "--ref-format", ref_format)
 
     def stop(self) -> float:
         """Returns the CPU seconds of the server's whole life, with its children; 0 if it was stopped before."""
@@ -137,6 +141,23 @@ class Repotxnd(Server):
         if ctypes.CDLL(None).clock_getcpuclockid(self._process.pid, ctypes.byref(clock)) != 0:
             raise BenchmarkError("cannot read the CPU time of repotxnd")
         return time.clock_gettime(clock.value)
+
+    def cpu_seconds_with_children(self) -> float:
+        """The same with the children that have ended."""
+        fields = Path(f"/proc/{self._process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return self.cpu_seconds() + (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+
+    def pause_housekeeping(self) -> None:
+        self._admin("housekeeping", "pause")
+
+    def routine_housekeeping(self) -> None:
+        self._admin("housekeeping", "run", self.repository, "--task", "merge-packs,repack,indexes")
+
+    def pack_bytes(self) -> int:
+        """The packs with their indexes, by the inventory. The directory may still have replaced ones."""
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
+            connection.request("GET", f"/api/repositories/{self.repository}")
+            return int(json.load(connection.getresponse())["bytes"])
 
     def children_memory_mib(self) -> float:
         """The resident memory of the server's child processes now, with the packs that they have mapped."""
@@ -160,10 +181,10 @@ class Repotxnd(Server):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=3600)
         try:
             if body is None:
-                connection.request("GET", f"/r.git/info/refs?service=git-{service}", headers=headers)
+                connection.request("GET", f"/{self.repository}.git/info/refs?service=git-{service}", headers=headers)
             else:
                 headers["Content-Type"] = f"application/x-git-{service}-request"
-                connection.request("POST", f"/r.git/git-{service}", body, headers)
+                connection.request("POST", f"/{self.repository}.git/git-{service}", body, headers)
             response = connection.getresponse()
             answer = response.read()
         finally:
@@ -176,7 +197,7 @@ class Repotxnd(Server):
         # A task that the background is running is refused. The wait counts as part of the time.
         for _ in range(600):
             try:
-                return self._admin("housekeeping", "run", "r", "--all")
+                return self._admin("housekeeping", "run", self.repository, "--all")
             except BenchmarkError as error:
                 if "already" not in str(error):
                     raise
@@ -188,7 +209,7 @@ class Repotxnd(Server):
             self.push(updates[at:at + 5000], empty_pack)
 
     def install_hook(self, script: Path) -> None:
-        self._admin("file", "put", "r", "hooks/pre-receive", "--content-of", str(script), "--mode", "0755")
+        self._admin("file", "put", self.repository, "hooks/pre-receive", "--content-of", str(script), "--mode", "0755")
 
     def _admin(self, *words: str) -> None:
         done = subprocess.run([self._cli, "--server", f"http://127.0.0.1:{self.port}", *words],
@@ -214,6 +235,10 @@ class StockGit(Server):
 
     def housekeeping(self) -> None:
         git(self._directory, "gc", "-q")
+
+    def pack_bytes(self) -> int:
+        files = (self._directory / "objects/pack").iterdir()
+        return sum(file.stat().st_size for file in files if file.suffix in (".pack", ".idx", ".rev"))
 
     def create_refs(self, updates: Sequence[Update], empty_pack: bytes) -> None:
         # Without its header the file may be unsorted; Git then rewrites it sorted and peeled.

@@ -60,6 +60,8 @@ struct HousekeepingRun {
   storage::ProgressCallback progress{};
   // As in RepackOptions. To remove every copy of an object, use services/expunge.h.
   std::vector<ObjectId> expire_now{};
+  // As in RepackOptions. It needs `all`.
+  bool aggressive = false;
 };
 
 struct HousekeepingPlan {

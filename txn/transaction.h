@@ -112,6 +112,8 @@ struct RepackOptions {
   absl::Time history_since = absl::InfiniteFuture();
   // Removes these objects in spite of the three fields above, unless a ref or an object that stays names them.
   std::vector<ObjectId> expire_now = {};
+  // Searches all objects for deltas, also those that were searched before or arrived in a large push. That takes long.
+  bool aggressive = false;
 };
 // What a repack does.
 struct Repack {

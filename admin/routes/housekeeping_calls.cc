@@ -106,7 +106,8 @@ absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& cal
     REPOTXN_ASSIGN_OR_RETURN(const HousekeepingTask task, txn::ParseHousekeepingTask(absl::AsciiStrToLower(name)));
     run.tasks.push_back(task);
   }
-  REPOTXN_ASSIGN_OR_RETURN(run.all, fields.BoolOr("all", false));
+  REPOTXN_ASSIGN_OR_RETURN(run.aggressive, fields.BoolOr("aggressive", false));
+  REPOTXN_ASSIGN_OR_RETURN(run.all, fields.BoolOr("all", run.aggressive));
   if (run.all && names) {
     return FieldError("invalid task selection: expected all tasks or a list of tasks, not both",
                       "tasks");

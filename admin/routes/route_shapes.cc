@@ -123,7 +123,7 @@ ShapeTable ContentShapes() {
 }
 
 ShapeTable UpkeepShapes() {
-  const std::string run = "tasks:[string] all:bool grace_seconds:int";
+  const std::string run = "tasks:[string] all:bool aggressive:bool grace_seconds:int";
   const std::string scrub =
       "path verified_at:string? pass_completed_at:string? repositories_checked:int "
       "repositories_damaged:int files_repaired:int damaged!:bool damage!:[{}] summary!";

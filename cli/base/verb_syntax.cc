@@ -78,6 +78,7 @@ const std::vector<admin::OptionSpec>& CommonVerbOptions() {
       {"accept-objects", "", "also accept missing and changed packs; their objects stay lost"},
       {"after", "NAME", "start the list after NAME"},
       {"all", "", "run all tasks, needed or not"},
+      {"aggressive", "", "like --all, and search every object for deltas again"},
       {"confirm", "DIGEST", "accept the loss; without it, only print the loss and its DIGEST"},
       {"content-of", "LOCAL-FILE", "take the content from LOCAL-FILE instead of CONTENT"},
       {"dry-run", "", "report what would be done and change nothing"},

@@ -207,7 +207,9 @@ CallOr HousekeepingRun(const Arguments& a) {
   Json body = Json::object();
   if (a.operands.empty()) body["run"] = true;
   if (a.options.count("all") > 0) body["all"] = true;
+  if (a.options.count("aggressive") > 0) body["aggressive"] = true;
   if (a.options.count("task") > 0) {
+    if (body.contains("aggressive")) return absl::InvalidArgumentError("--aggressive and --task are mutually exclusive");
     if (body.contains("all")) {
       return absl::InvalidArgumentError("--all and --task are mutually exclusive");
     }
@@ -402,7 +404,7 @@ VerbGroup BasicVerbs() {
        KeyList, {.list = "keys", .columns = {"key", "value"}, .page = "first"}},
       {{{"housekeeping", "plan"}, "show the tasks that one or all repositories need, and why", {"PATH"}, 0, {}},
        HousekeepingPlan, {.list = "plan", .columns = {"path", "task", "reason"}}},
-      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones", {"PATH"}, 0, {"all", "task", "expire"}},
+      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones", {"PATH"}, 0, {"all", "aggressive", "task", "expire"}},
        HousekeepingRun, {.list = "tasks", .columns = {"path", "task", "outcome", "message"}}},
       {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each", {"PATH"}, 0, {}},
        HousekeepingStatus,

@@ -37,6 +37,14 @@ absl::StatusOr<std::unique_ptr<PackIndex>> PackIndex::Open(storage::FileSystem& 
   return FromFile(std::move(file), path.text(), format);
 }
 
+absl::StatusOr<std::unique_ptr<PackIndex>> PackIndex::OpenWhole(storage::FileSystem& fs, const storage::StorePath& path,
+                                                                ObjectFormat format) {
+  // This checks the size of a large file against its count of objects, before so much memory is taken.
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<PackIndex> index, Open(fs, path, format));
+  if (index->file_ != nullptr) REPOTXN_RETURN_IF_ERROR(index->Load(index->size_));
+  return index;
+}
+
 absl::StatusOr<std::unique_ptr<PackIndex>> PackIndex::FromFile(
     std::unique_ptr<storage::ReadableFile> file, std::string name, ObjectFormat format,
     int64_t resident_bytes_max) {

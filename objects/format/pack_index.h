@@ -59,6 +59,9 @@ class PackIndex {
   static absl::StatusOr<std::unique_ptr<PackIndex>> Open(storage::FileSystem& fs,
                                                          const storage::StorePath& path,
                                                          ObjectFormat format);
+  // The same for a pass over most rows: the index is kept in memory whatever its size.
+  static absl::StatusOr<std::unique_ptr<PackIndex>> OpenWhole(storage::FileSystem& fs, const storage::StorePath& path,
+                                                              ObjectFormat format);
   // The same on an open file; `name` is used in errors. `resident_bytes_max` as kResidentBytesMax.
   static absl::StatusOr<std::unique_ptr<PackIndex>> FromFile(
       std::unique_ptr<storage::ReadableFile> file, std::string name, ObjectFormat format,

@@ -14,12 +14,16 @@
 namespace repotxn::objects {
 namespace {
 
-// A client waits in silence while these are read.
+// A clone may wait in silence while these are read.
 constexpr int64_t kBitmappedPackBytesMax = int64_t{1} << 30;
 // Each fetch opens them all.
 constexpr size_t kBitmappedPacksMax = 64;
 constexpr int64_t kTableBytesPerEntry = sizeof(PackTable::Entry) + sizeof(ObjectId) + 8;
 constexpr int64_t kTableFixedBytes = 260 << 10;
+// A load sorts the entries and hashes the packs. It is enough to know its time within a small
+// factor.
+constexpr absl::Duration kLoadTimePerEntry = absl::Microseconds(1);
+constexpr absl::Duration kLoadTimePerByte = absl::Nanoseconds(1);
 constexpr size_t kFetchReaderCacheBytes = 16 << 20;
 
 }  // namespace
@@ -39,8 +43,14 @@ absl::StatusOr<std::optional<storage::StorePath>> BitmappedPacks::Find(const Obj
   return std::nullopt;
 }
 
-absl::Status BitmappedPacks::LoadTable(storage::FileSystem& fs, ObjectFormat format,
-                                       int64_t memory_bytes_max) {
+absl::StatusOr<std::unique_ptr<storage::ReadableFile>> BitmappedPacks::Measure(
+    storage::FileSystem& fs, const storage::StorePath& bitmap, ObjectFormat format) {
+  directory_ = bitmap.Parent();
+  const absl::string_view index_name = kMultiPackIndex.substr(kPackDirectory.size() + 1);
+  REPOTXN_ASSIGN_OR_RETURN(auto index, fs.OpenForRead(directory_ / index_name));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo file, fs.Stat(bitmap));
+  memory_bytes_ = kTableFixedBytes + file.size;
+  REPOTXN_ASSIGN_OR_RETURN(packs_, ReadPackNames(*index, kMultiPackIndex, format));
   if (packs_.empty() || packs_.size() > kBitmappedPacksMax)
     return absl::OutOfRangeError("the index has no packs or too many");
   std::vector<int64_t> counts;
@@ -53,17 +63,34 @@ absl::Status BitmappedPacks::LoadTable(storage::FileSystem& fs, ObjectFormat for
     counts.push_back(pack->count());
     stored_bytes += pack->size();
     memory_bytes_ += pack->count() * kTableBytesPerEntry;
+    load_time_ += pack->count() * kLoadTimePerEntry + pack->size() * kLoadTimePerByte;
   }
-  if (memory_bytes_ > memory_bytes_max || stored_bytes > kBitmappedPackBytesMax)
+  if (stored_bytes > kBitmappedPackBytesMax)
     return absl::OutOfRangeError("the packs are too large to keep their table");
   // Housekeeping prefers the pack with the most objects. CheckOrder() notices any other choice.
   const auto preferred = packs_.begin() + (std::ranges::max_element(counts) - counts.begin());
   std::rotate(packs_.begin(), preferred, preferred + 1);
+  return index;
+}
+
+absl::StatusOr<BitmappedPacks::Cost> BitmappedPacks::Estimate(storage::FileSystem& fs,
+                                                              const storage::StorePath& bitmap,
+                                                              ObjectFormat format) {
+  BitmappedPacks packs;
+  REPOTXN_RETURN_IF_ERROR(packs.Measure(fs, bitmap, format).status());
+  return Cost{packs.load_time_, packs.memory_bytes_};
+}
+
+absl::Status BitmappedPacks::LoadTable(storage::FileSystem& fs, ObjectFormat format,
+                                       const storage::CancellationToken& cancellation) {
+  const ReadPacer cancel = [&](int64_t) {
+    return storage::WaitLimit{.cancellation = cancellation}.Check();
+  };
   for (const std::string& name : packs_) {
-    REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory_, name, PathKind::kPack));
+    REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory_, name, PathKind::kPack, cancel));
     REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory_, name, PathKind::kPackIndex));
   }
-  REPOTXN_ASSIGN_OR_RETURN(table_, PackTable::Open(fs, directory_, packs_, format, {}));
+  REPOTXN_ASSIGN_OR_RETURN(table_, PackTable::Open(fs, directory_, packs_, format, cancellation));
   table_->CloseFiles();
   return absl::OkStatus();
 }
@@ -88,17 +115,14 @@ absl::Status BitmappedPacks::CheckOrder(const storage::ReadableFile& index) cons
 
 absl::StatusOr<std::shared_ptr<const BitmappedPacks>> BitmappedPacks::Load(
     storage::FileSystem& fs, const storage::StorePath& bitmap, ObjectFormat format,
-    int64_t memory_bytes_max) {
+    int64_t memory_bytes_max, const storage::CancellationToken& cancellation) {
   auto packs = std::make_shared<BitmappedPacks>();
-  packs->directory_ = bitmap.Parent();
-  const absl::string_view index_name = kMultiPackIndex.substr(kPackDirectory.size() + 1);
-  REPOTXN_ASSIGN_OR_RETURN(const auto index, fs.OpenForRead(packs->directory_ / index_name));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index, packs->Measure(fs, bitmap, format));
+  if (packs->memory_bytes_ > memory_bytes_max)
+    return absl::OutOfRangeError("the table would take too much memory");
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs.OpenForRead(bitmap));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t file_bytes, file->Size());
-  packs->memory_bytes_ = kTableFixedBytes + file_bytes;
-  REPOTXN_ASSIGN_OR_RETURN(packs->packs_, ReadPackNames(*index, kMultiPackIndex, format));
-  REPOTXN_RETURN_IF_ERROR(packs->LoadTable(fs, format, memory_bytes_max));
-
+  REPOTXN_RETURN_IF_ERROR(packs->LoadTable(fs, format, cancellation));
   REPOTXN_ASSIGN_OR_RETURN(const std::string checksum,
                            VerifyTrailingChecksum(*index, kMultiPackIndex, format));
   REPOTXN_RETURN_IF_ERROR(packs->CheckOrder(*index));
@@ -111,10 +135,6 @@ absl::StatusOr<std::shared_ptr<const BitmappedPacks>> BitmappedPacks::Load(
   for (size_t set = 0; set < packs->bitmap_.size(); ++set)
     packs->sets_[packs->table_->by_id()[packs->bitmap_.RowOf(set)]] = set;
   return packs;
-}
-
-storage::StorePath BitmappedPacks::FirstPack() const {
-  return directory_ / PackFileName(packs_.front(), PathKind::kPack);
 }
 
 bool BitmappedPacks::AddReachable(uint32_t commit, ObjectBits* bits) const {

@@ -11,6 +11,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "objects/format/bitmap_file.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/pack_table.h"
@@ -22,25 +23,38 @@ class BitmappedPacks {
   // The path of the first bitmap in the lookup's object directory and its alternates.
   static absl::StatusOr<std::optional<storage::StorePath>> Find(const ObjectLookup& lookup);
 
+  struct Cost {
+    absl::Duration time;
+    int64_t memory_bytes = 0;
+  };
+  // What Load() would take. It reads only the headers of the files. Errors: those of Load().
+  static absl::StatusOr<Cost> Estimate(storage::FileSystem& fs, const storage::StorePath& bitmap,
+                                       ObjectFormat format);
+
   // Reads and verifies all files, so that no damage stays in memory after its repair.
   // Errors: kOutOfRange if it would take more than `memory_bytes_max`, or too long to read;
   // kUnimplemented if the bitmap numbers objects otherwise than a PackTable does; kDataLoss; those
   // of `fs`.
   static absl::StatusOr<std::shared_ptr<const BitmappedPacks>> Load(
       storage::FileSystem& fs, const storage::StorePath& bitmap, ObjectFormat format,
-      int64_t memory_bytes_max);
+      int64_t memory_bytes_max, const storage::CancellationToken& cancellation);
 
   const PackTable& table() const { return *table_; }
   int64_t memory_bytes() const { return memory_bytes_; }
-  // The file of the pack with the most objects, with which the table begins.
-  storage::StorePath FirstPack() const;
+  // In the order of the table, which begins with the pack that has the most objects.
+  const std::vector<std::string>& names() const { return packs_; }
   // Adds all that a commit of the table reaches. False if that commit has no bitmap.
   bool AddReachable(uint32_t commit, ObjectBits* bits) const;
   // The reader must not outlive this object. kNotFound if a pack has been removed.
   absl::StatusOr<PackTable::Reader> OpenReader(storage::FileSystem& fs) const;
 
  private:
-  absl::Status LoadTable(storage::FileSystem& fs, ObjectFormat format, int64_t memory_bytes_max);
+  // Sets the names of the packs and the sizes. Returns the open index.
+  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> Measure(storage::FileSystem& fs,
+                                                                 const storage::StorePath& bitmap,
+                                                                 ObjectFormat format);
+  absl::Status LoadTable(storage::FileSystem& fs, ObjectFormat format,
+                         const storage::CancellationToken& cancellation);
   absl::Status CheckOrder(const storage::ReadableFile& index) const;
 
   storage::StorePath directory_;
@@ -49,6 +63,7 @@ class BitmappedPacks {
   BitmapFile bitmap_;
   absl::flat_hash_map<uint32_t, size_t> sets_;  // By commit.
   int64_t memory_bytes_ = 0;
+  absl::Duration load_time_;
 };
 
 }  // namespace repotxn::objects

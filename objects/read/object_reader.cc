@@ -70,6 +70,13 @@ absl::StatusOr<std::shared_ptr<const Pack>> Pack::Open(storage::FileSystem& fs,
   return OpenWithIndex(fs, directory, name, format, "");
 }
 
+absl::StatusOr<std::shared_ptr<const Pack>> Pack::OpenForPass(storage::FileSystem& fs, const storage::StorePath& directory,
+                                                              absl::string_view name, ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(auto index, PackIndex::OpenWhole(fs, directory / PackFileName(name, PathKind::kPackIndex), format));
+  REPOTXN_ASSIGN_OR_RETURN(auto file, PackFile::Open(fs, directory / PackFileName(name, PathKind::kPack), format));
+  return FromParts(std::move(index), std::move(file));
+}
+
 absl::StatusOr<std::shared_ptr<const Pack>> Pack::OpenWithIndex(storage::FileSystem& fs, const storage::StorePath& directory,
                                                                 absl::string_view name, ObjectFormat format, std::string index) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath idx,

@@ -47,6 +47,9 @@ class Pack {
                                                           const storage::StorePath& directory,
                                                           absl::string_view name,
                                                           ObjectFormat format);
+  // The same with PackIndex::OpenWhole().
+  static absl::StatusOr<std::shared_ptr<const Pack>> OpenForPass(storage::FileSystem& fs, const storage::StorePath& directory,
+                                                                 absl::string_view name, ObjectFormat format);
   // The same without reading the index file, unless `index`, its content, is empty.
   static absl::StatusOr<std::shared_ptr<const Pack>> OpenWithIndex(storage::FileSystem& fs, const storage::StorePath& directory,
                                                                    absl::string_view name, ObjectFormat format,

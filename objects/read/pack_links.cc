@@ -11,7 +11,7 @@ namespace repotxn::objects {
 
 absl::Status VisitPackLinks(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view name,
                             ObjectFormat format, const ShallowCommits& shallow, const LinkVisitor& visit) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, Pack::Open(fs, directory, name, format));
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, Pack::OpenForPass(fs, directory, name, format));
   for (int64_t row = 0; row < pack->index().count(); ++row) {
     REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, pack->index().OffsetAt(row));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, pack->Info(offset));

@@ -70,7 +70,7 @@ absl::StatusOr<std::unique_ptr<PackTable>> PackTable::Open(
   for (const std::string& pack : packs) {
     REPOTXN_ASSIGN_OR_RETURN(
         const auto index,
-        PackIndex::Open(fs, directory / PackFileName(pack, PathKind::kPackIndex), format));
+        PackIndex::OpenWhole(fs, directory / PackFileName(pack, PathKind::kPackIndex), format));
     REPOTXN_ASSIGN_OR_RETURN(auto file,
                              fs.OpenForRead(directory / PackFileName(pack, PathKind::kPack)));
     table->reader_.AddFile(std::move(file));

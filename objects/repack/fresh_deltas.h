@@ -1,18 +1,13 @@
-// Makes a repack choose new deltas for the newest versions of files.
+// Makes a repack search some of its objects for deltas, while it reuses the deltas of the others.
 //
-// A push stores a changed file as a delta against its previous version, and pack-objects reuses
-// stored deltas. The newest versions, which are read most, would so end up at the ends of long
-// chains. Packing them once more among themselves hides those deltas from the repack, which can
-// then make them the bases.
+// pack-objects can only reuse all stored deltas or none, and never compares the whole objects of
+// one pack. So the objects are first searched among themselves. The repack then takes them from
+// that scratch pack, and compares what is whole in it with what is whole in the others.
 //
 // Private to the library. Thread-safe; one call for one snapshot at a time.
 #ifndef REPOTXN_OBJECTS_FRESH_DELTAS_H_
 #define REPOTXN_OBJECTS_FRESH_DELTAS_H_
 
-#include <string>
-#include <vector>
-
-#include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -22,13 +17,6 @@
 #include "storage/object_id.h"
 
 namespace repotxn::objects {
-
-// The newest versions that one of `packs` in `directory` stores as a delta against an older
-// version; none if there are too many to be worth the work. Errors: those of PackTable.
-absl::StatusOr<absl::flat_hash_set<ObjectId>> FindBackwardDeltas(
-    storage::FileSystem& fs, const storage::StorePath& directory,
-    const std::vector<std::string>& packs, absl::FunctionRef<bool(const ObjectId&)> is_newest,
-    const ObjectPackingOptions& options);
 
 // Packs `ids` with new deltas into a scratch pack of `snapshot`, and returns the result of
 // `repack`. Git prefers the pack that it used last, so `repack` must list `ids` first. The scratch

@@ -81,7 +81,7 @@ class PackDirectoryGuard {
 absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
                         const std::string& pack_name, const IdFile& ids, ObjectFormat format) {
   const StorePath path = snapshot / PackFilePath(pack_name, PathKind::kPackIndex);
-  REPOTXN_ASSIGN_OR_RETURN(const auto index, PackIndex::Open(fs, path, format));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index, PackIndex::OpenWhole(fs, path, format));
   const auto look_up = [&index](const ObjectId& oid) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(oid));
     if (offset) return absl::OkStatus();
@@ -95,16 +95,6 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
 // Only a large pack is worth taking several cores from pushes and fetches for its delta search.
 unsigned DeltaThreads(int64_t objects) {
   return objects < 50'000 ? 1 : std::clamp(std::thread::hardware_concurrency(), 1u, 4u);
-}
-
-GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
-                       const ObjectPackingOptions& options) {
-  GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
-  command.settings = {absl::StrCat("pack.threads=", options.uses_one_core ? 1 : DeltaThreads(objects)), "pack.windowMemory=256m",
-                      "pack.writeReverseIndex=true"};
-  if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
-  if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
-  return command;
 }
 
 absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
@@ -128,6 +118,16 @@ absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const Stor
 }
 
 }  // namespace
+
+GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
+                       const ObjectPackingOptions& options) {
+  GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
+  command.settings = {absl::StrCat("pack.threads=", options.uses_one_core ? 1 : DeltaThreads(objects)), "pack.windowMemory=256m",
+                      "pack.writeReverseIndex=true"};
+  if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
+  if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
+  return command;
+}
 
 absl::StatusOr<PackedObjects> RewritePacks(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
                                            const StorePath& directory, const std::vector<std::string>& sources,

@@ -55,6 +55,11 @@ struct PackedObjects {
   friend bool operator==(const PackedObjects&, const PackedObjects&) = default;
 };
 
+// The `git pack-objects` that packs so many objects in the absolute path `snapshot`. `destination` is the start of the
+// files' names, or "--stdout".
+GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
+                       const ObjectPackingOptions& options);
+
 // Writes the objects that `ids` lists, each once, as one pack to `snapshot`'s objects/pack; `snapshot` is an object snapshot
 // whose chain reaches them.
 //

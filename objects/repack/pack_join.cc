@@ -213,8 +213,8 @@ class PackJoin {
   }
 
   absl::Status CopySource(size_t number) {
-    REPOTXN_ASSIGN_OR_RETURN(auto pack,
-                             Pack::Open(fs_, sources_.directory, sources_.names[number], format_));
+    REPOTXN_ASSIGN_OR_RETURN(
+        auto pack, Pack::OpenForPass(fs_, sources_.directory, sources_.names[number], format_));
     JoinSource source(std::move(pack));
     REPOTXN_RETURN_IF_ERROR(source.Load());
     if (source.entries().size() != rows_[number].size()) return UnjoinablePack();

@@ -1,8 +1,9 @@
 // Streams the entries of large packs into one pack, without inflating them or searching for deltas.
 //
-// Unlike CopyPacks(), it keeps neither content nor ids in memory: it needs 24 bytes for each object
-// and 16 more for those of one source. Of several copies it takes that of the first source. Every
-// entry is checked against the CRC in its index, which the caller must have verified. Thread-safe.
+// Unlike CopyPacks(), it keeps no content in memory: it needs 24 bytes for each object,
+// and 16 more and the index for those of one source. Of several copies it takes that of the first
+// source. Every entry is checked against the CRC in its index, which the caller must have verified.
+// Thread-safe.
 #ifndef REPOTXN_OBJECTS_REPACK_PACK_JOIN_H_
 #define REPOTXN_OBJECTS_REPACK_PACK_JOIN_H_
 

@@ -24,7 +24,6 @@
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
-#include "objects/repack/delta_trial.h"
 #include "objects/repack/fresh_deltas.h"
 #include "objects/repack/index_coverage.h"
 #include "storage/base/checksum.h"
@@ -48,6 +47,14 @@ constexpr size_t kHashedCopiesMax = 10'000;
 // pack-objects uses only the end of a path.
 constexpr size_t kPathSuffixBytes = 32;
 
+// A search that saves less is not worth a new pack, which every node and backup has to fetch.
+constexpr int64_t kSearchGainBytesMin = 2 << 10;
+
+struct ObjectAtPath {
+  size_t at = 0;             // in OwnObjects
+  absl::string_view path{};  // Its end is enough.
+};
+
 enum class Fate : uint8_t { kUnreachable, kReachable, kBorrowed, kExpired };
 
 uint32_t SecondsOf(absl::Time time) {
@@ -61,6 +68,7 @@ struct OldPack {
   uint32_t time = 0;
   int64_t bytes = 0;
   bool is_kept = false;
+  bool is_searched = true;
   std::optional<std::vector<uint32_t>> times;  // of a cruft pack, by row
 
   uint32_t TimeOf(int64_t row) const { return times ? (*times)[static_cast<size_t>(row)] : time; }
@@ -71,7 +79,7 @@ absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& pa
   OldPack pack;
   REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, PathKind::kPackIndex));
   pack.name = name;
-  REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / PackFileName(name, PathKind::kPackIndex), format));
+  REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::OpenWhole(fs, packs / PackFileName(name, PathKind::kPackIndex), format));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / PackFileName(name, PathKind::kPack)));
   pack.bytes = info.size;
   pack.time = SecondsOf(now.value_or(info.modified));
@@ -91,7 +99,7 @@ struct OwnObjects {
   std::vector<uint32_t> times;
   std::vector<bool> is_met;  // by the walk from the tips
   std::vector<bool> is_in_kept_pack;
-  std::vector<bool> is_newest;  // the first object that the walk met at its path
+  std::vector<bool> is_searched;  // A searched pack has it.
 
   std::optional<size_t> Find(const ObjectId& oid) const {
     const auto at = std::lower_bound(ids.begin(), ids.end(), oid);
@@ -121,11 +129,12 @@ absl::StatusOr<OwnObjects> CollectOwn(const std::vector<OldPack>& packs) {
   own.times.assign(own.ids.size(), 0);
   own.is_met.assign(own.ids.size(), false);
   own.is_in_kept_pack.assign(own.ids.size(), false);
-  own.is_newest.assign(own.ids.size(), false);
+  own.is_searched.assign(own.ids.size(), false);
   for (const OldPack& pack : packs) {
     REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
-      uint32_t& time = own.times[*own.Find(oid)];
-      time = std::max(time, pack.TimeOf(row));
+      const size_t at = *own.Find(oid);
+      own.times[at] = std::max(own.times[at], pack.TimeOf(row));
+      if (pack.is_searched) own.is_searched[at] = true;
       return absl::OkStatus();
     }));
   }
@@ -146,6 +155,7 @@ class Repacking {
     REPOTXN_ASSIGN_OR_RETURN(snapshot_, fs_.AbsolutePath(request_.snapshot));
     for (const std::string& name : request_.packs) {
       REPOTXN_ASSIGN_OR_RETURN(OldPack pack, OpenOldPack(fs_, request_.objects / "pack", name, options_.format, request_.now));
+      pack.is_searched = !std::ranges::binary_search(request_.unsearched, name);
       packs_.push_back(std::move(pack));
     }
     REPOTXN_ASSIGN_OR_RETURN(own_, CollectOwn(packs_));
@@ -299,7 +309,6 @@ class Repacking {
     if (own_.fates[at] != Fate::kUnreachable) return;
     own_.fates[at] = Fate::kReachable;
     reachable_.push_back(at);
-    own_.is_newest[at] = met_paths_.insert(storage::Xxh3Seeded(path, 0)).second;
     path = path.substr(0, path.find('\n'));
     absl::StrAppend(&paths_, path.substr(path.size() - std::min(path.size(), kPathSuffixBytes)), "\n");
   }
@@ -335,7 +344,7 @@ class Repacking {
   absl::Status KeepIfWorthIt(const std::vector<OldPack*>& packs) {
     int64_t bytes = 0, garbage = 0;
     for (const OldPack* pack : packs) bytes += pack->bytes;
-    if (bytes < kKeptPackBytesMin) return absl::OkStatus();
+    if (bytes < kKeptPackBytesMin || !std::ranges::all_of(packs, &OldPack::is_searched)) return absl::OkStatus();
     for (const OldPack* pack : packs) {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> more, GarbageIn(*pack));
       if (!more) return absl::OkStatus();
@@ -451,23 +460,6 @@ class Repacking {
     return nullptr;
   }
 
-  // The largest pack is left out, so that the work follows what was pushed since it was written.
-  absl::StatusOr<absl::flat_hash_set<ObjectId>> FindPushedDeltas() const {
-    const auto largest = std::max_element(packs_.begin(), packs_.end(), [](const OldPack& a, const OldPack& b) {
-      return (a.times ? 0 : a.bytes) < (b.times ? 0 : b.bytes);
-    });
-    std::vector<std::string> recent = sources_;
-    std::erase(recent, largest->name);
-    const auto is_newest = [this](const ObjectId& oid) {
-      const auto at = own_.Find(oid);
-      return at && own_.is_newest[*at] && !own_.is_in_kept_pack[*at];
-    };
-    auto found = FindBackwardDeltas(fs_, request_.objects / "pack", recent, is_newest, options_);
-    // Git gives the verdict on a damaged pack, whose objects may have other copies.
-    if (absl::IsDataLoss(found.status())) return absl::flat_hash_set<ObjectId>();
-    return found;
-  }
-
   // The reachable objects that are in no kept pack, in the order of the walk.
   std::vector<ObjectAtPath> ReachableToPack() const {
     std::vector<ObjectAtPath> objects;
@@ -475,51 +467,52 @@ class Repacking {
     for (const size_t at : reachable_) {
       const absl::string_view path = paths.substr(0, paths.find('\n'));
       paths.remove_prefix(path.size() + 1);
-      if (!own_.is_in_kept_pack[at]) objects.push_back({&own_.ids[at], path});
+      if (!own_.is_in_kept_pack[at]) objects.push_back({at, path});
     }
     return objects;
   }
 
-  absl::StatusOr<PackedObjects> RewriteReachable(const ObjectPackingOptions& options) {
-    absl::flat_hash_set<ObjectId> pushed;
-    if (options.reuses_entries) {
-      REPOTXN_ASSIGN_OR_RETURN(pushed, FindPushedDeltas());
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
+  // Packs `objects`, and searches those that no searched pack has.
+  absl::StatusOr<PackedObjects> Write(Fate fate, std::vector<ObjectAtPath> objects) {
+    const auto unsearched_end =
+        std::stable_partition(objects.begin(), objects.end(), [this](const ObjectAtPath& each) { return !own_.is_searched[each.at]; });
+    ObjectPackingOptions options = options_;
+    // If all are to be searched, one pass does it.
+    if (unsearched_end == objects.end()) options.reuses_entries = false;
+    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "packed-objects"));
     REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
-    for (const bool is_pushed : {true, false}) {
-      for (const auto& [oid, path] : ReachableToPack()) {
-        if (pushed.contains(*oid) != is_pushed) continue;
-        REPOTXN_RETURN_IF_ERROR(list->Append(*oid, path));
-        if (is_pushed) REPOTXN_RETURN_IF_ERROR(fresh->Append(*oid, path));
-      }
+    for (auto each = objects.begin(); each != objects.end(); ++each) {
+      REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[each->at], each->path));
+      if (options.reuses_entries && each < unsearched_end) REPOTXN_RETURN_IF_ERROR(fresh->Append(own_.ids[each->at], each->path));
     }
     REPOTXN_RETURN_IF_ERROR(fresh->Finish());
     REPOTXN_RETURN_IF_ERROR(list->Finish());
-    const auto rewrite = [&] {
-      return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options);
-    };
-    return WithFreshDeltas(fs_, request_.snapshot, *fresh, options, rewrite);
+    return WithFreshDeltas(fs_, request_.snapshot, *fresh, options, [&] {
+      if (fate == Fate::kReachable) return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options);
+      // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
+      options.checks_links = false;
+      return PackIdFile(fs_, request_.snapshot, *list, options);
+    });
   }
 
-  // Returns the name of the pack that `write` has made of `objects`, which are of `fate`; empty if an old pack serves.
-  absl::StatusOr<std::string> PackOrKeep(Fate fate, std::vector<ObjectAtPath> objects, RepackedObjects* result,
-                                         absl::FunctionRef<absl::StatusOr<PackedObjects>(const ObjectPackingOptions&)> write) {
+  // Returns the name of a new pack of `objects`, which are of `fate`; empty if an old pack serves.
+  absl::StatusOr<std::string> PackOrKeep(Fate fate, std::vector<ObjectAtPath> objects, RepackedObjects* result) {
     if (objects.empty()) return "";
     REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(fate, std::ssize(objects)));
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects first, same != nullptr ? PackedObjects{same->name} : write(options_));
-    const StorePath directory = same != nullptr ? request_.objects / "pack" : request_.snapshot / "objects/pack";
-    REPOTXN_ASSIGN_OR_RETURN(std::string name,
-                             ShrinkPack(fs_, request_.snapshot, directory, first.pack_name, std::move(objects), options_, write));
-    if (same == nullptr || name != same->name) return name;
-    result->kept_packs.push_back(std::move(name));
+    if (same == nullptr || (!same->is_searched && same->bytes > 2 * kSearchGainBytesMin)) {
+      REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, Write(fate, std::move(objects)));
+      if (same == nullptr) return packed.pack_name;
+      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo written, fs_.Stat(request_.snapshot / PackFilePath(packed.pack_name, PathKind::kPack)));
+      if (same->bytes - written.size >= kSearchGainBytesMin) return packed.pack_name;
+      result->searched_packs.push_back(same->name);
+    }
+    result->kept_packs.push_back(same->name);
     return "";
   }
 
   absl::Status PackReachable(RepackedObjects* result) {
     result->reachable = std::ssize(reachable_);
-    const auto write = [this](const ObjectPackingOptions& options) { return RewriteReachable(options); };
-    REPOTXN_ASSIGN_OR_RETURN(result->reachable_pack, PackOrKeep(Fate::kReachable, ReachableToPack(), result, write));
+    REPOTXN_ASSIGN_OR_RETURN(result->reachable_pack, PackOrKeep(Fate::kReachable, ReachableToPack(), result));
     return absl::OkStatus();
   }
 
@@ -529,13 +522,8 @@ class Repacking {
     std::erase_if(ids, [this](const ObjectId& oid) -> bool { return own_.is_in_kept_pack[*own_.Find(oid)]; });
     std::vector<ObjectAtPath> objects;
     objects.reserve(ids.size());
-    for (const ObjectId& oid : ids) objects.push_back({&oid});
-    const auto write = [&](ObjectPackingOptions unparsed) {
-      // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
-      unparsed.checks_links = false;
-      return PackObjects(fs_, request_.snapshot, ids, unparsed);
-    };
-    REPOTXN_ASSIGN_OR_RETURN(const std::string name, PackOrKeep(Fate::kUnreachable, std::move(objects), result, write));
+    for (const ObjectId& oid : ids) objects.push_back({*own_.Find(oid)});
+    REPOTXN_ASSIGN_OR_RETURN(const std::string name, PackOrKeep(Fate::kUnreachable, std::move(objects), result));
     if (name.empty()) return absl::OkStatus();
     const StorePath packs = request_.snapshot / "objects/pack";
     REPOTXN_ASSIGN_OR_RETURN(
@@ -600,7 +588,6 @@ class Repacking {
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them
-  absl::flat_hash_set<uint64_t> met_paths_;  // hashed
   std::vector<std::string> sources_;     // packs that an incremental repack does not keep
 };
 

@@ -71,6 +71,9 @@ struct RepackRequest {
   // Does no work that grows with the alternates: walks end where their history begins, and only those of their objects are
   // checked that are given up. An own copy of an object that is reached only through them then counts as unreachable.
   bool stays_out_of_alternates = false;
+  // Those of `packs` whose objects are to be searched for deltas and compressed anew, unless another pack has them too.
+  // The stored deltas of all others are reused. Sorted.
+  std::vector<std::string> unsearched = {};
 };
 
 struct RepackedObjects {
@@ -81,6 +84,8 @@ struct RepackedObjects {
   int64_t reachable = 0, cruft = 0;
   std::vector<ObjectId> borrowed;  // sorted
   std::vector<ObjectId> expired;   // sorted
+  // Those of `kept_packs` that were searched, and stay because that made them no smaller.
+  std::vector<std::string> searched_packs = {};
 };
 
 // Errors

@@ -12,8 +12,6 @@ constexpr size_t kMemoizedParentsMax = 16;
 constexpr size_t kMemoEntryGenerationBytes = 32 << 20;
 // Approximates the bookkeeping of a remembered object.
 constexpr size_t kMemoEntryOverheadBytes = 288;
-constexpr int64_t kBitmapMemoBytesMax = 192 << 20;
-constexpr size_t kBitmapMemoSlotsMax = 512;
 
 }  // namespace
 
@@ -63,52 +61,6 @@ void EntryMemo::Clear() {
   recent_.clear();
   older_.clear();
   recent_bytes_ = 0;
-}
-
-BitmapMemo::Slot& BitmapMemo::Use(const storage::StorePath& bitmap) {
-  Slot& slot = slots_[bitmap.Parent()];
-  if (slot.name != bitmap.Name()) slot = {std::string(bitmap.Name())};
-  slot.last_use = ++uses_;
-  return slot;
-}
-
-void BitmapMemo::Shrink() {
-  while (true) {
-    int64_t bytes = 0;
-    auto oldest = slots_.begin();
-    for (auto it = slots_.begin(); it != slots_.end(); ++it) {
-      if (it->second.packs != nullptr) bytes += it->second.packs->memory_bytes();
-      if (it->second.last_use < oldest->second.last_use) oldest = it;
-    }
-    if (bytes <= kBitmapMemoBytesMax && slots_.size() <= kBitmapMemoSlotsMax) return;
-    slots_.erase(oldest);
-  }
-}
-
-std::shared_ptr<const objects::BitmappedPacks> BitmapMemo::Get(const objects::ObjectLookup& lookup,
-                                                               Demand demand) {
-  const auto bitmap = objects::BitmappedPacks::Find(lookup).value_or(std::nullopt);
-  if (!bitmap) return nullptr;
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (slots_.size() > kBitmapMemoSlotsMax) Shrink();
-    Slot& slot = Use(*bitmap);
-    if (slot.packs != nullptr || slot.is_unusable || is_loading_) return slot.packs;
-    slot.demand += static_cast<int>(demand);
-    if (slot.demand < static_cast<int>(Demand::kClone)) return nullptr;
-    slot.demand = 0;
-    is_loading_ = true;
-  }
-  const auto loaded = objects::BitmappedPacks::Load(*lookup.file_system(), *bitmap, lookup.format(),
-                                                    kBitmapMemoBytesMax);
-  const storage::MutexLock lock(&mutex_);
-  is_loading_ = false;
-  Slot& slot = Use(*bitmap);
-  // Damage and I/O errors may pass, so they are not remembered.
-  slot.is_unusable = absl::IsOutOfRange(loaded.status()) || absl::IsUnimplemented(loaded.status());
-  slot.packs = loaded.value_or(nullptr);
-  Shrink();
-  return loaded.value_or(nullptr);
 }
 
 }  // namespace repotxn::protocol

@@ -68,35 +68,6 @@ class EntryMemo {
   size_t recent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-// The loaded bitmaps of the repositories that were fetched last.
-class BitmapMemo {
- public:
-  // Loading costs about as much as a clone from Git, or as several fetches.
-  enum class Demand : uint8_t { kFetch = 1, kClone = 8 };
-
-  // Null if the repository has no usable bitmap, or if it is not loaded and not worth loading yet.
-  std::shared_ptr<const objects::BitmappedPacks> Get(const objects::ObjectLookup& lookup,
-                                                     Demand demand) ABSL_LOCKS_EXCLUDED(mutex_);
-
- private:
-  struct Slot {
-    std::string name;  // Of the bitmap. It contains the checksum of the index.
-    std::shared_ptr<const objects::BitmappedPacks> packs = nullptr;
-    int demand = 0;
-    bool is_unusable = false;
-    uint64_t last_use = 0;
-  };
-
-  Slot& Use(const storage::StorePath& bitmap) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Shrink() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-
-  storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  absl::flat_hash_map<storage::StorePath, Slot> slots_ ABSL_GUARDED_BY(mutex_);  // By directory.
-  uint64_t uses_ ABSL_GUARDED_BY(mutex_) = 0;
-  // One is loaded at a time, which bounds the memory. Other requests go to Git meanwhile.
-  bool is_loading_ ABSL_GUARDED_BY(mutex_) = false;
-};
-
 }  // namespace repotxn::protocol
 
 #endif  // REPOTXN_PROTOCOL_FETCH_FETCH_MEMOS_H_

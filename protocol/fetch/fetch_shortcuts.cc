@@ -9,8 +9,10 @@
 #include "absl/strings/str_join.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/fetch/fetch_request.h"
+#include "protocol/fetch/git_search.h"
 #include "protocol/wire/ref_completer.h"
 #include "storage/base/checksum.h"
+#include "storage/clock.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
@@ -62,13 +64,13 @@ class OwnOrGitOutput final : public FetchOutput {
 
   // Does that work now, and returns whether Git is not needed.
   bool Prepare() {
-    if (const auto fetch = std::exchange(fetch_, nullptr))
-      own_ = fetches_->Stream(*fetch).value_or(nullptr);
+    if (!std::exchange(is_prepared_, true)) own_ = fetches_->Stream(*fetch_).value_or(nullptr);
+    if (own_ != nullptr) fetch_ = nullptr;
     return own_ != nullptr;
   }
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override {
-    if (!Prepare()) return git_->Read(buffer, deadline);
+    if (!Prepare()) return ReadFromGit(buffer, deadline);
     absl::StatusOr<size_t> size = own_->Read(buffer, deadline);
     if (size.ok() && !std::exchange(has_answered_, true)) ++*answered_;
     if (has_answered_ || absl::IsDeadlineExceeded(size.status())) return size;
@@ -77,13 +79,25 @@ class OwnOrGitOutput final : public FetchOutput {
   }
 
  private:
+  // Only the waits for Git count as its cost, not those for the client.
+  absl::StatusOr<size_t> ReadFromGit(absl::Span<char> buffer, absl::Time deadline) {
+    const absl::Duration begun = storage::MonotonicNow();
+    absl::StatusOr<size_t> size = git_->Read(buffer, deadline);
+    git_time_ += storage::MonotonicNow() - begun;
+    if (size.ok() && *size == 0 && fetch_ != nullptr)
+      fetches_->Charge(*std::exchange(fetch_, nullptr), git_time_);
+    return size;
+  }
+
   OwnFetches* const fetches_;
   std::shared_ptr<const ResolvedFetch> fetch_;
   // It holds a snapshot, which keeps the packs of `own_` too.
   const std::unique_ptr<FetchOutput> git_;
   std::unique_ptr<FetchOutput> own_;
   std::atomic<int64_t>* const answered_;
+  bool is_prepared_ = false;
   bool has_answered_ = false;
+  absl::Duration git_time_;
 };
 
 }  // namespace
@@ -119,10 +133,15 @@ std::string FetchShortcuts::CurrentVersion(const Request& request) {
 }
 
 absl::StatusOr<bool> FetchShortcuts::NeedsDeltaSearch(const txn::RepositoryPath& path,
-                                                      bool is_incremental) {
+                                                      Version version, absl::string_view input) {
   REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto packs, txn::ListPackDeltas(*view.transaction, view.id));
+  if (!HasJoinedPacks(packs)) return false;
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());
-  return own_.missed_deltas().AreManyIn(*lookup, is_incremental);
+  const FetchRequest request =
+      ParseFetchRequest(input, version, view.objects->format(), /*accepts_session_id=*/true)
+          .value_or(FetchRequest());
+  return IsMostlyUnsearched(packs) || AsksOnlyForUnsearched(request, packs, *lookup);
 }
 
 std::string FetchShortcuts::DamageVersion() {
@@ -159,11 +178,13 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
                              AreVisibleTips(*view.transaction, view.id, policy, fetch->wants));
   }
   if (auto resolved = ResolvedFetch::Of(*view.transaction, view.id, *fetch); resolved.ok()) {
+    resolved->files = shortcut->files;
     if (auto response = own_.Answer(*resolved); response.ok()) {
       shortcut->response = *std::move(response);
       ++answered_;
       return absl::OkStatus();
     }
+    REPOTXN_ASSIGN_OR_RETURN(resolved->packs, txn::ListPackDeltas(*view.transaction, view.id));
     shortcut->resolved = std::make_shared<ResolvedFetch>(*std::move(resolved));
   }
   if (!has_cache_ || (shortcut->resolved == nullptr && view.version.empty()))

@@ -74,8 +74,10 @@ class FetchShortcuts {
   }
   void Close() { cache_.Close(); }
   FetchMetrics Metrics() const;
-  // Whether Git would send much too much if it relied on the stored deltas.
-  absl::StatusOr<bool> NeedsDeltaSearch(const txn::RepositoryPath& path, bool is_incremental);
+  // Whether Git should disregard the stored deltas (protocol/fetch/git_search.h). `input` is the
+  // request, or empty if that is not known yet.
+  absl::StatusOr<bool> NeedsDeltaSearch(const txn::RepositoryPath& path, Version version,
+                                        absl::string_view input);
 
  private:
   struct View;

@@ -49,8 +49,8 @@ struct PackPlan {
   objects::ObjectBits stored_known_to_client{0};
   // Those of `stored` whose earlier versions have been found.
   std::vector<Object> stored_versions;
-  // Whether the whole objects of the table's first pack need no search for deltas.
-  bool trusts_first_pack = false;
+  // For each pack of the table, whether its entries are sent without a search for better ones.
+  std::vector<bool> trusts_pack;
 };
 
 class FetchWalk {

@@ -6,11 +6,13 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/read/object_set.h"
 #include "protocol/fetch/negotiation.h"
 #include "protocol/fetch/pack_writer.h"
 #include "storage/base/checksum.h"
+#include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "txn/stored_objects.h"
 
@@ -24,15 +26,36 @@ constexpr int kTagsPeeledAtOnceMax = 4096;
 // For more commits than this, subtracting bitmaps is faster than comparing trees.
 constexpr size_t kComparedCommitsMax = 48;
 // Whole files may only have been moved, copied or restored. So many bytes of them are worth a look
-// at all that the client has, and so many are worth loading a bitmap for that.
+// at all that the client has, and so many are worth starting Git if only it has a bitmap for that.
 constexpr size_t kUncheckedWholeBytes = 4 << 10;
 constexpr size_t kWholeBytesWorthBitmap = 16 << 10;
 
+// A deeper history would use up the budget of a fetch without a table, and go to Git after all.
+constexpr int kDepthWithoutTableMax = 256;
 // Beyond these, Git's delta search is worth the cost of starting it.
 constexpr FetchBudget kSmallFetchBudget = {.read_bytes = 16 << 20, .pack_bytes = 4 << 20};
 constexpr FetchBudget kStreamedFetchBudget = {.read_bytes = 128 << 20, .pack_bytes = 48 << 20};
 
 absl::Status FetchNeedsGit() { return absl::UnimplementedError("the fetch needs Git"); }
+
+BitmapMemo::Demand DemandOf(const ResolvedFetch& fetch) {
+  const FetchRequest& request = fetch.request;
+  auto kind = static_cast<TableLedger::Kind>(request.depth);
+  // A partial clone asks for its blobs later, without haves.
+  const bool wants_blobs =
+      fetch.lookup->Type(request.wants[0]).value_or(objects::ObjectType::kCommit) ==
+      objects::ObjectType::kBlob;
+  for (const bool trait :
+       {wants_blobs, request.omits_blobs, request.haves.empty(), request.shallows.empty()})
+    kind = 2 * kind + (trait ? 1 : 0);
+  return {fetch.files.lock(), fetch.lookup, kind};
+}
+
+// As in `clone --depth 1 --reference`. The walk ends before it meets the client's versions of
+// files.
+bool NeedsBasesBeyondItsDepth(const FetchRequest& request) {
+  return request.depth > 0 && request.shallows.empty() && !request.haves.empty();
+}
 
 // These files alter the history, or forbid deltas for some paths.
 absl::Status CheckNoFileNeedsGit(txn::Transaction& transaction, const RepositoryId& id) {
@@ -199,10 +222,11 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   if (is_streamed) return FetchIsLarge();
 
   REPOTXN_ASSIGN_OR_RETURN(const size_t commits, walk.FindNewCommits());
-  if (commits > kComparedCommitsMax &&
-      bitmaps_.Get(*fetch.lookup, BitmapMemo::Demand::kFetch) != nullptr) {
-    return FetchIsLarge();
-  }
+  const bool is_long = commits > kComparedCommitsMax;
+  if (is_long && bitmaps_.Get(DemandOf(fetch)).packs != nullptr) return FetchIsLarge();
+  const absl::Cleanup charge = [&, begun = storage::MonotonicNow()] {
+    if (is_long) Charge(fetch, storage::MonotonicNow() - begun);
+  };
   REPOTXN_ASSIGN_OR_RETURN(PackPlan plan, walk.Plan());
   const auto is_sent = [&plan](const ObjectId& oid) { return plan.planned.contains(oid); };
   REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &plan));
@@ -217,16 +241,16 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
     DropJustPushed(*fetch.lookup, walk, plan, &files).IgnoreError();
   const size_t whole = BytesOfFiles(files);
   if (whole <= unchecked) return quick;
-  const auto demand =
-      whole > kWholeBytesWorthBitmap ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch;
-  REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, demand, agreed.head));
+  const BitmapMemo::Found table = bitmaps_.Get(DemandOf(fetch));
+  if (table.has_bitmap && table.packs == nullptr && whole > kWholeBytesWorthBitmap)
+    return FetchNeedsGit();
+  REPOTXN_ASSIGN_OR_RETURN(std::string exact, AnswerExactly(fetch, walk, table.packs, agreed.head));
   return std::move(exact.size() < quick.size() ? exact : quick);
 }
 
-absl::StatusOr<std::string> OwnFetches::AnswerExactly(const ResolvedFetch& fetch,
-                                                      const FetchWalk& walk,
-                                                      BitmapMemo::Demand demand, std::string head) {
-  const auto packs = bitmaps_.Get(*fetch.lookup, demand);
+absl::StatusOr<std::string> OwnFetches::AnswerExactly(
+    const ResolvedFetch& fetch, const FetchWalk& walk,
+    const std::shared_ptr<const objects::BitmappedPacks>& packs, std::string head) {
   FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_, kSmallFetchBudget);
   FetchRequest request = fetch.request;
   if (packs != nullptr) {
@@ -253,21 +277,27 @@ absl::StatusOr<PackPlan> OwnFetches::Select(const ResolvedFetch& fetch, const Fe
   REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &tags));
   for (const PackPlan::Object& tag : tags.objects) selection.Add(tag.oid);
   PackPlan plan = selection.TakePlan();
-  // Even in a searched pack, the newest versions are whole although the client has earlier ones.
-  plan.trusts_first_pack =
-      !finds_versions && packs != nullptr && !missed_deltas_.AreManyIn(*packs, *fetch.lookup);
+  if (packs == nullptr) return plan;
+  for (const std::string& name : packs->names()) {
+    const auto pack = std::ranges::find(fetch.packs, name, &txn::PackDeltas::name);
+    const bool is_searched = pack == fetch.packs.end() || !pack->awaits_search();
+    // Even in a searched pack, the newest versions are whole although the client has earlier ones.
+    plan.trusts_pack.push_back(is_searched && !finds_versions);
+  }
   return plan;
+}
+
+void OwnFetches::Charge(const ResolvedFetch& fetch, absl::Duration cost) {
+  if (!NeedsBasesBeyondItsDepth(fetch.request)) bitmaps_.Charge(DemandOf(fetch), cost);
 }
 
 absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFetch& fetch) {
   const FetchRequest& request = fetch.request;
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, fetch.lookup->Type(request.wants[0]));
-  // A partial clone asks for its blobs later, without haves.
-  const bool is_clone = request.haves.empty() && type != objects::ObjectType::kBlob;
-  const auto packs = bitmaps_.Get(
-      *fetch.lookup, is_clone ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch);
+  if (NeedsBasesBeyondItsDepth(request)) return FetchNeedsGit();
+  const auto packs = bitmaps_.Get(DemandOf(fetch)).packs;
   // Only the history of a shallow client is short enough to be walked whole.
-  if (packs == nullptr && (request.haves.empty() || request.shallows.empty()))
+  if (packs == nullptr &&
+      (request.haves.empty() || request.shallows.empty() || request.depth > kDepthWithoutTableMax))
     return FetchNeedsGit();
   FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_,
                            packs == nullptr ? kSmallFetchBudget : kStreamedFetchBudget);
@@ -277,6 +307,9 @@ absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFe
                            NegotiateFetch(request, fetch.offered, reader, walk));
   if (!agreed.has_pack) return FetchNeedsGit();
 
+  const absl::Cleanup charge = [&, begun = storage::MonotonicNow()] {
+    if (packs == nullptr) Charge(fetch, storage::MonotonicNow() - begun);
+  };
   const bool has_bases = !request.haves.empty();
   REPOTXN_ASSIGN_OR_RETURN(PackPlan plan,
                            Select(fetch, request, reader, packs.get(), agreed.shallows,

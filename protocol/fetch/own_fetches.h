@@ -14,14 +14,15 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "protocol/fetch/bitmap_memo.h"
 #include "protocol/fetch/fetch_memos.h"
 #include "protocol/fetch/fetch_output.h"
 #include "protocol/fetch/fetch_request.h"
 #include "protocol/fetch/fetch_walk.h"
-#include "protocol/fetch/missed_deltas.h"
 #include "protocol/fetch/object_selection.h"
 #include "storage/base/sync.h"
 #include "storage/object_id.h"
+#include "txn/pack_deltas.h"
 #include "txn/transaction.h"
 
 namespace repotxn::protocol {
@@ -43,6 +44,11 @@ struct ResolvedFetch {
   // The values of refs/tags/, if the request includes tags.
   std::vector<ObjectId> tags;
   std::shared_ptr<objects::ObjectLookup> lookup;
+  // What the user keeps the files with. A table is loaded in the background only with a share of
+  // it.
+  std::weak_ptr<const void> files = {};
+  // Needed only by OwnFetches::Stream().
+  std::vector<txn::PackDeltas> packs = {};
 };
 
 class OwnFetches {
@@ -51,9 +57,10 @@ class OwnFetches {
   absl::StatusOr<std::string> Answer(const ResolvedFetch& fetch);
   // For the others. The output holds its packs open, and depends on nothing else.
   absl::StatusOr<std::unique_ptr<FetchOutput>> Stream(const ResolvedFetch& fetch);
+  // Git has taken so long for a fetch that Stream() had declined.
+  void Charge(const ResolvedFetch& fetch, absl::Duration cost);
   // Forgets the content of all objects.
   void Clear() { entries_.Clear(); }
-  MissedDeltas& missed_deltas() { return missed_deltas_; }
 
  private:
   // Plans `request` with an ObjectSelection.
@@ -62,8 +69,9 @@ class OwnFetches {
                                   const ShallowUpdate& shallows, bool finds_versions);
   // Answers a small fetch without the objects that the client has at other paths or, given a
   // bitmap, in older commits.
-  absl::StatusOr<std::string> AnswerExactly(const ResolvedFetch& fetch, const FetchWalk& walk,
-                                            BitmapMemo::Demand demand, std::string head);
+  absl::StatusOr<std::string> AnswerExactly(
+      const ResolvedFetch& fetch, const FetchWalk& walk,
+      const std::shared_ptr<const objects::BitmappedPacks>& packs, std::string head);
   // Adds the annotated tags that point to objects that are sent.
   absl::Status IncludeTags(const ResolvedFetch& fetch, FetchObjectReader& reader,
                            absl::FunctionRef<bool(const ObjectId&)> is_sent, PackPlan* plan)
@@ -72,7 +80,6 @@ class OwnFetches {
   CommitMemo commits_;
   EntryMemo entries_;
   BitmapMemo bitmaps_;
-  MissedDeltas missed_deltas_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // What the values of tag refs peel to. That depends only on their ids, so it is never stale.
   absl::flat_hash_map<ObjectId, ObjectId> peeled_ ABSL_GUARDED_BY(mutex_);

@@ -34,9 +34,8 @@ bool MayShrink(std::optional<objects::ObjectType> type, int64_t size) {
   return size > (is_commit ? kUnsearchedCommitBytes : kUnsearchedObjectBytes);
 }
 
-bool IsUnsearched(const PackPlan& plan, const objects::PackTable::Entry& entry) {
-  return (entry.pack != 0 || !plan.trusts_first_pack) && !entry.is_delta &&
-         MayShrink(entry.type, entry.size);
+bool IsWholeAndMayShrink(const objects::PackTable::Entry& entry) {
+  return !entry.is_delta && MayShrink(entry.type, entry.size);
 }
 
 // Finds the most similar of the objects that were added before.
@@ -184,8 +183,9 @@ class EntryChooser {
       if (entry.is_delta && !FindStoredBase(base)) {
         Reserve(slot);
         targets_.push_back({slot});
-      } else if (IsUnsearched(plan_, entry) || (entry.is_delta && !plan_.trusts_first_pack &&
-                                                MayHaveBetterBase(slot, IdOf(base), bytes))) {
+      } else if (!plan_.trusts_pack[entry.pack] &&
+                 (entry.is_delta ? MayHaveBetterBase(slot, IdOf(base), bytes)
+                                 : IsWholeAndMayShrink(entry))) {
         targets_.push_back({slot, bytes, -entry.size});
       } else {
         settled_bytes_ += bytes;
@@ -346,10 +346,13 @@ bool HasMuchToSearch(const PackPlan& plan) {
   int64_t unsearched_bytes = 0, other_bytes = others * kTypicalEntryBytes;
   for (const uint32_t object : plan.stored.List()) {
     const objects::PackTable::Entry& entry = plan.table->EntryOf(object);
-    (IsUnsearched(plan, entry) ? unsearched_bytes : other_bytes) += entry.end - entry.offset;
+    // Even a searched pack has not been compared with the older versions in the first one.
+    const bool is_compared = entry.pack == 0 && plan.trusts_pack[0];
+    (!is_compared && IsWholeAndMayShrink(entry) ? unsearched_bytes : other_bytes) +=
+        entry.end - entry.offset;
     if (entry.type != objects::ObjectType::kCommit) ++(entry.is_delta ? others : whole);
   }
-  // The counts reveal an unsearched part of a pack that is trusted as a whole.
+  // In a searched pack the newest versions are whole, and a short fetch has little else.
   return unsearched_bytes > other_bytes / kUnsearchedShareDivisor || whole > 2 * others;
 }
 

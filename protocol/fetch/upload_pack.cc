@@ -220,11 +220,11 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
                                                      const std::string* command) {
   const FetchStep mode = command == nullptr ? FetchStep::kAdvertise : FetchStep::kOneRequest;
   const bool has_wants = command != nullptr && absl::StrContains(*command, "want");
-  const bool has_haves = has_wants && absl::StrContains(*command, "have ");
   // By value: through the cache, the child can outlive this request.
   return std::make_unique<ChildFetchOutput>(
-      [this, place = std::move(snapshot), policy, mode, has_wants, has_haves, path = request.path, version = request.version] {
-        const bool searches_deltas = has_wants && shortcuts_.NeedsDeltaSearch(path, has_haves).value_or(false);
+      [this, place = std::move(snapshot), policy, mode, wants = has_wants ? *command : std::string(), path = request.path,
+       version = request.version] {
+        const bool searches_deltas = !wants.empty() && shortcuts_.NeedsDeltaSearch(path, version, wants).value_or(false);
         return StartChild(*place, policy, mode, version, searches_deltas, store_->lock_descriptor());
       },
       command == nullptr ? "" : *command);
@@ -307,7 +307,7 @@ absl::Status UploadPack::Negotiate(const Request& request, const Source& source,
   const auto packs = AwaitPacks(*store_, request, nullptr, /*is_quiet=*/true);
   const auto snapshot = packs.ok() ? WithPacks(source) : packs.status();
   if (!snapshot.ok()) return SendError(snapshot.status(), stream);
-  const bool searches_deltas = shortcuts_.NeedsDeltaSearch(request.path, /*is_incremental=*/false).value_or(false);
+  const bool searches_deltas = shortcuts_.NeedsDeltaSearch(request.path, request.version, "").value_or(false);
   const auto child = StartChild(**snapshot, source.policy, FetchStep::kSession,
                                 request.version, searches_deltas, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);

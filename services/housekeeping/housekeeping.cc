@@ -489,6 +489,7 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
     return absl::InvalidArgumentError("invalid grace period: expected zero or more");
   }
   if (run.all) return RunAll(id, run);
+  if (run.aggressive) return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");
   std::vector<TaskResult> results;
   const std::vector<HousekeepingTask> named = NamedTasks(run);
   for (const HousekeepingTask task : named) results.push_back(RunTask(id, task, run));
@@ -596,6 +597,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
   repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
   repack.expire_now = run.expire_now;
+  repack.aggressive = run.aggressive;
   RunOptions options;
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();

@@ -95,6 +95,8 @@ class Surveyor {
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(WalkObjects());
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(RenamePacks());
     FindPacksWithoutRev();
+    survey_.packs.assign(packs_.begin(), packs_.end());
+    for (const auto& [name, old_name] : survey_.renamed_packs) survey_.packs.push_back(name);
     auto& set_aside = survey_.report.set_aside;
     std::sort(set_aside.begin(), set_aside.end(), [](const auto& a, const auto& b) { return a.path < b.path; });
     return std::move(survey_);

@@ -30,6 +30,8 @@ struct Survey {
   // Packs not named pack-<hash>, as new stem -> old stem. They are linked under the new stem, and the old names set aside.
   std::map<std::string, std::string> renamed_packs;
   RefFormat ref_format = RefFormat::kFiles;
+  // The packs that the repository keeps as they are, by the stems that they will have.
+  std::vector<std::string> packs = {};
 };
 
 // What stands in the way of the adoption is in report.refusals; the dear steps (content, closure) are left out once

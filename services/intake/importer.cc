@@ -25,6 +25,7 @@
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/file_hold.h"
@@ -184,6 +185,7 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
     REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(
         adoptee->id, {.name = name, .expected = {}, .value = refs::RefValue::Symbolic(target), .no_deref = true}));
   }
+  for (const std::string& name : survey.packs) staged.operations.push_back(OriginRecord(staged, name, PackOrigin::kSearched));
   for (const wal::AddPack& pack : adoptee->packs) {
     staged.packs.push_back(pack);
     staged.packs.back().id = adoptee->id;

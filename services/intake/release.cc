@@ -8,9 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
+#include "txn/staging/delta_records.h"
 
 namespace repotxn::txn {
 namespace {
@@ -84,6 +86,7 @@ absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const
     for (const auto& row : rows) REPOTXN_RETURN_IF_ERROR(transaction.DeleteKey(space, row.first));
     first = rows.back().first;
   }
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   REPOTXN_RETURN_IF_ERROR(transaction.DeleteRepository(id));
 
   // The purge names the time of the deletion, which is the time of this entry.
@@ -95,7 +98,7 @@ absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const
   purge.released_to = target.text();
   purge.facts.removed_at_ns = absl::ToUnixNanos(*changes->created_at);
   operations.push_back(std::move(purge));
-  return absl::OkStatus();
+  return StageRemovalOfOrigins(*parts.state, changes->snapshot_lsn, &changes->repositories.at(id));
 }
 
 }  // namespace repotxn::txn

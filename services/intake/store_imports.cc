@@ -26,6 +26,7 @@
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
@@ -406,6 +407,12 @@ class StoreImports::Job {
   absl::Status AddPacks(StagedRepository* repository) const {
     for (const std::shared_ptr<StagedObjects>& pack : packs_) {
       REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, repository));
+      // The packs of a backup may be merged ones. Without a record, the next full repack searches
+      // them.
+      if (options_.is_restore || IsSmallPack(repository->packs.back(), repository->format()))
+        continue;
+      repository->operations.emplace_back(
+          OriginRecord(*repository, pack->pack_name(), PackOrigin::kSearched));
     }
     return absl::OkStatus();
   }

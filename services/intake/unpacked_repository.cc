@@ -402,9 +402,9 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
 // gitformat-pack(5).
 absl::StatusOr<UnpackedRepository::Pack> UnpackedRepository::AddReverseIndex(
     const std::string& stem) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto index,
-      objects::PackIndex::Open(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), format()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           objects::PackIndex::OpenWhole(
+                               *fs_, FileOfStem(stem, objects::PathKind::kPackIndex), format()));
   std::vector<std::pair<int64_t, uint32_t>> rows;
   rows.reserve(static_cast<size_t>(index->count()));
   for (int64_t row = 0; row < index->count(); ++row) {

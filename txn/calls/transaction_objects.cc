@@ -28,6 +28,7 @@
 #include "txn/calls/call_runner.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/linked_objects.h"
@@ -54,6 +55,8 @@ constexpr int64_t kTieredPackBytesMin = 4 << 20;
 constexpr int64_t kPacksInTier = 16;
 // A routine merge of more objects is streamed, and leaves the search for deltas to a repack.
 constexpr int64_t kSearchedObjectsMax = 250'000;
+// A routine merge would undo the record of a searched pack, so it leaves up to this many of them to the next repack.
+constexpr size_t kSearchedPacksLeftMax = 8;
 
 struct ChosenPacks {
   std::vector<std::string> names;
@@ -106,6 +109,13 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     }
     if (may_be_long || pack->size() < kTieredPackBytesMin) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
     objects_and_bytes[name] = {pack->count(), pack->size()};
+  }
+  if (is_incremental && !all) {
+    std::ranges::stable_sort(sizes, std::greater(), [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
+    size_t left = 0;
+    std::erase_if(sizes, [&](const objects::PackSize& pack) {
+      return RecordedOrigin(committed, live, pack.name) == PackOrigin::kSearched && ++left <= kSearchedPacksLeftMax;
+    });
   }
   ChosenPacks chosen{std::move(names)};
   if (!all) {
@@ -250,7 +260,12 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
       validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
-  for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
+  for (const std::string& name : removed) {
+    repository->operations.push_back(wal::RemovePack{id, name});
+    if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
+  }
+  // Even if Git has merged them, it knew no paths, and has not compared the objects of one source.
+  if (!packed.pack_name.empty()) repository->operations.push_back(OriginRecord(*repository, packed.pack_name, PackOrigin::kJoined));
   // A job beside this one may have changed the multi-pack-index, which is read only now.
   if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removed));

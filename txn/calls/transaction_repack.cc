@@ -24,6 +24,7 @@
 #include "txn/format/lost_race.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/link_graph.h"
@@ -116,147 +117,229 @@ absl::StatusOr<absl::Duration> GraceOfUsers(CommittedState& committed, StagedCha
   return longest;
 }
 
-absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-                                   EntryApplier& applier, StagedChanges* changes, StagedRepository* repository,
-                                   const RepackOptions& options) {
-  const RepositoryId& id = repository->id;
-  const std::shared_ptr<RepositoryState> live = repository->live;
-  storage::FileSystem& fs = *committed.file_system();
-  const storage::StorePath objects = live->directory() / "objects";
-  objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
-  packing.uses_one_core = changes->is_in_flood;
-  REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
-  if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
+// One call of RepackObjects(): plans the repack at the snapshot, runs it, and stages its result.
+class RepackStaging {
+ public:
+  RepackStaging(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager, EntryApplier& applier,
+                StagedChanges* changes, StagedRepository* repository, const RepackOptions& options)
+      : committed_(committed),
+        validator_(validator),
+        stager_(stager),
+        applier_(applier),
+        changes_(changes),
+        repository_(repository),
+        options_(options) {}
 
-  objects::RepackRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));  // [hard case A7]
-  if (changes->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes->job->Reserve(request.packs, /*is_long=*/true));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, request.packs));
-  auto removal = std::make_unique<ObjectRemoval>();
-  removal->id = id;
-  removal->format = live->format();
-  WatchedUser& own = removal->watched[id];
-  own.live = live;
-  own.packs.insert(request.packs.begin(), request.packs.end());
-  own.refs_seen = changes->snapshot_lsn;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, committed.BorrowersOf(id, changes->snapshot_lsn));
-  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, borrowers,
-                                                  live->format(), {objects}, &removal->watched, &request.tips));
-  // The chain must not change: what it has is given up here.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(committed, changes).Chain(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(committed, *changes, id));
-  request.objects = objects;
-  request.is_incremental = changes->is_incremental;
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, committed.AlternatesOf(id, changes->snapshot_lsn));
-  if (changes->is_incremental && pools.size() == 1) {
-    REPOTXN_ASSIGN_OR_RETURN(request.stays_out_of_alternates, IsPoolOfNetwork(committed, *changes, pools.front()));
-  }
-  request.collects_all_garbage = changes->collects_all_garbage;
-  // No guard covers the packs of the pools, so even a job has to keep those.
-  REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, committed.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles}));
-  const StagingOptions staging{.keeps_replaced_packs = changes->job == nullptr};
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsToWalk(changes->id, live, changes->snapshot_lsn, staging));
-  request.snapshot = staged->directory();
-  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(committed, changes, id));
-  if (request.is_chain_shallow) {
-    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(committed, changes, *repository));
-  }
-  // The walk cannot see the history that a staged change to the file exposes.
-  if (!request.is_chain_shallow || !repository->files.contains("shallow")) {
-    request.expire_before = options.expire_before;
-    request.expiring = options.expire_now;
-    std::sort(request.expiring.begin(), request.expiring.end());
-  }
-  request.now = committed.root().clock()->Now();
-  // What a borrower's refs leave behind may be stored here.
-  std::set<RepositoryId> users = borrowers;
-  users.insert(id);
-  removal->history_roots = [table = applier.history(), since = options.history_since, expiring = request.expiring](
-                               const std::set<RepositoryId>& ids, wal::Lsn after) {
-    auto roots = HistoryRoots(*table, ids, since, after);
-    if (roots.ok()) std::erase_if(*roots, [&](const ObjectId& oid) { return std::ranges::binary_search(expiring, oid); });
-    return roots;
-  };
-  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, removal->history_roots(users, wal::Lsn::Zero()));
-  if (request.is_chain_shallow) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(committed, changes, *repository, borrowers));
-    request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());
-    std::sort(request.unexpiring.begin(), request.unexpiring.end());
-  }
-  if (options.honors_prune_expire) {
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed, changes, users, removal.get()));
-    if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
+  absl::StatusOr<Repack> Run() {
+    REPOTXN_RETURN_IF_ERROR(ChoosePacks());
+    REPOTXN_RETURN_IF_ERROR(CollectTips());
+    REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, AddPools());
+    REPOTXN_ASSIGN_OR_RETURN(staged_, stager_.StageObjectsToWalk(changes_->id, live_, changes_->snapshot_lsn, staging_));
+    request_.snapshot = staged_->directory();
+    REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
+    REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
+    REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
+    REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
+    StageOrigins(packed);
+    REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
+    return result;
   }
 
-  auto repacked = validator.RunLongStep(changes, [&] { return objects::RepackObjects(fs, request, packing); });
-  if (absl::IsDataLoss(repacked.status())) {
-    // Nothing is missing when what it was looked for in has been packed anew meanwhile.
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed, id));
-    if (now != request.packs) {
-      return LostToPackChange("packs of the repository changed concurrently", id);
+ private:
+  absl::Status ChoosePacks() {
+    request_.objects = live_->directory() / "objects";
+    request_.is_incremental = changes_->is_incremental;
+    request_.collects_all_garbage = changes_->collects_all_garbage;
+    REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
+    if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
+    REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
+    if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
+    REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, changes_, id_, request_.packs));
+    for (const std::string& name : request_.packs) {
+      const PackDeltas pack = DeltasOf(committed_, *live_, name);
+      const bool is_unknown = pack.origin == PackOrigin::kUnknown;
+      if (options_.aggressive || pack.awaits_search() || (is_unknown && !request_.is_incremental)) {
+        request_.unsearched.push_back(name);
+      } else if (is_unknown) {
+        trusted_unknown_.insert(name);
+      }
     }
+    std::ranges::sort(request_.unsearched);
+    return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, repacked.status()));
-  objects::RepackedObjects& packed = *repacked;
-  if (!packed.expired.empty()) {
-    for (const auto& [user, watched] : removal->watched) {
-      REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs, applier, watched.live.get(), changes->snapshot_lsn));
+
+  // What the refs of the repository and its borrowers need.
+  absl::Status CollectTips() {
+    removal_->id = id_;
+    removal_->format = live_->format();
+    WatchedUser& own = removal_->watched[id_];
+    own.live = live_;
+    own.packs.insert(request_.packs.begin(), request_.packs.end());
+    own.refs_seen = changes_->snapshot_lsn;
+    REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_,
+                                                    live_->format(), {request_.objects}, &removal_->watched, &request_.tips));
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<FileHold> AddPools() {
+    // The chain must not change: what it has is given up here.
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(committed_, changes_).Chain(id_).status());
+    REPOTXN_ASSIGN_OR_RETURN(request_.alternates, CommittedPoolDirectories(committed_, *changes_, id_));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, committed_.AlternatesOf(id_, changes_->snapshot_lsn));
+    request_.stays_out_of_alternates = request_.is_incremental && !pools.empty();
+    // No guard covers the packs of the pools, so even a job has to keep those.
+    return committed_.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles});
+  }
+
+  absl::Status DecideWhatExpires() {
+    REPOTXN_ASSIGN_OR_RETURN(request_.is_chain_shallow, IsChainShallow(committed_, changes_, id_));
+    if (request_.is_chain_shallow) {
+      REPOTXN_ASSIGN_OR_RETURN(request_.never_borrowed, ParentsOfShallowCommits(committed_, changes_, *repository_));
     }
-  }
-  Repack result;
-  result.packs_before = static_cast<int64_t>(request.packs.size());
-  result.packs_after =
-      std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
-  result.reachable = packed.reachable;
-  result.cruft = packed.cruft;
-  result.borrowers = std::ssize(borrowers);
-  for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
-    if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
-  }
-  result.borrowed = static_cast<int64_t>(packed.borrowed.size());
-  result.removed = static_cast<int64_t>(packed.expired.size());
-  std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
-  stays.insert(packed.reachable_pack);
-  stays.insert(packed.cruft_pack);
-  if (!packed.cruft_pack.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager.StageObjectsOf(changes->id, live, live->format(), staging));
-    for (const objects::PathKind kind : objects::kCruftPackFiles) {
-      const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
-      REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
+    // The walk cannot see the history that a staged change to the file exposes.
+    if (!request_.is_chain_shallow || !repository_->files.contains("shallow")) {
+      request_.expire_before = options_.expire_before;
+      request_.expiring = options_.expire_now;
+      std::sort(request_.expiring.begin(), request_.expiring.end());
     }
-    REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
-      return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
+    request_.now = committed_.root().clock()->Now();
+    // What a borrower's refs leave behind may be stored here.
+    std::set<RepositoryId> users = borrowers_;
+    users.insert(id_);
+    removal_->history_roots = [table = applier_.history(), since = options_.history_since, expiring = request_.expiring](
+                                 const std::set<RepositoryId>& ids, wal::Lsn after) {
+      auto roots = HistoryRoots(*table, ids, since, after);
+      if (roots.ok()) std::erase_if(*roots, [&](const ObjectId& oid) { return std::ranges::binary_search(expiring, oid); });
+      return roots;
+    };
+    REPOTXN_ASSIGN_OR_RETURN(request_.unexpiring, removal_->history_roots(users, wal::Lsn::Zero()));
+    if (request_.is_chain_shallow) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(committed_, changes_, *repository_, borrowers_));
+      request_.unexpiring.insert(request_.unexpiring.end(), parents.begin(), parents.end());
+      std::sort(request_.unexpiring.begin(), request_.unexpiring.end());
+    }
+    if (options_.honors_prune_expire) {
+      REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed_, changes_, users, removal_.get()));
+      if (grace > absl::ZeroDuration()) request_.expire_before = std::min(request_.expire_before, *request_.now - grace);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<objects::RepackedObjects> Rewrite() {
+    objects::ObjectPackingOptions packing = PackingOptions(committed_, live_->format(), changes_->limit);
+    packing.uses_one_core = changes_->is_in_flood;
+    auto repacked = validator_.RunLongStep(changes_, [&] { return objects::RepackObjects(fs_, request_, packing); });
+    if (absl::IsDataLoss(repacked.status())) {
+      // Nothing is missing when what it was looked for in has been packed anew meanwhile.
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed_, id_));
+      if (now != request_.packs) {
+        return LostToPackChange("packs of the repository changed concurrently", id_);
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, id_, repacked.status()));
+    if (!repacked->expired.empty()) {
+      for (const auto& [user, watched] : removal_->watched) {
+        REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs_, applier_, watched.live.get(), changes_->snapshot_lsn));
+      }
+    }
+    return repacked;
+  }
+
+  absl::StatusOr<Repack> Summarize(const objects::RepackedObjects& packed) const {
+    Repack result;
+    result.packs_before = static_cast<int64_t>(request_.packs.size());
+    result.packs_after =
+        std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
+    result.reachable = packed.reachable;
+    result.cruft = packed.cruft;
+    result.borrowers = std::ssize(borrowers_);
+    for (const RepositoryId& borrower : borrowers_) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(borrower, changes_->snapshot_lsn));
+      if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
+    }
+    result.borrowed = static_cast<int64_t>(packed.borrowed.size());
+    result.removed = static_cast<int64_t>(packed.expired.size());
+    return result;
+  }
+
+  absl::Status StageNewPacks(const objects::RepackedObjects& packed) {
+    if (!packed.cruft_pack.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_.StageObjectsOf(changes_->id, live_, live_->format(), staging_));
+      for (const objects::PathKind kind : objects::kCruftPackFiles) {
+        const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
+        REPOTXN_RETURN_IF_ERROR(fs_.Rename(staged_->directory() / name, cruft->directory() / name));
+      }
+      REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
+        return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository_, /*is_cruft=*/true);
+      }));
+    }
+    REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
+      return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged_), repository_);
     }));
+    return absl::OkStatus();
   }
-  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
-    return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
-  }));
-  for (const std::string& name : request.packs) {
-    if (stays.contains(name)) continue;
-    repository->operations.push_back(wal::RemovePack{id, name});
-    removal->removed_packs.insert(name);
-  }
-  // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.
-  if (!removal->removed_packs.empty()) {
-    for (const std::string& name : packed.kept_packs) {
-      changes->reads.files.push_back({id, objects::PackFilePath(name, objects::PathKind::kPack)});
+
+  void StageOrigins(const objects::RepackedObjects& packed) {
+    std::vector<std::string> searched = packed.searched_packs;
+    // A new pack that has taken in one of unknown origin is of unknown origin itself.
+    for (const std::string& name : packed.kept_packs) trusted_unknown_.erase(name);
+    if (trusted_unknown_.empty()) searched.insert(searched.end(), {packed.reachable_pack, packed.cruft_pack});
+    for (const std::string& name : searched) {
+      if (!name.empty()) repository_->operations.push_back(OriginRecord(*repository_, name, PackOrigin::kSearched));
     }
   }
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removal->removed_packs));
-  // Git believes it about commits that are gone; those that are given up may go elsewhere later.
-  if (!packed.expired.empty() || !packed.borrowed.empty())
-    REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(committed, changes, repository));
-  repository->given_up_objects = std::move(packed.borrowed);
-  if (!packed.expired.empty()) {
-    removal->objects.insert(packed.expired.begin(), packed.expired.end());
-    repository->removed_objects = std::move(packed.expired);
-    changes->removal = std::move(removal);
+
+  absl::Status StageRemovals(objects::RepackedObjects packed) {
+    std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
+    stays.insert(packed.reachable_pack);
+    stays.insert(packed.cruft_pack);
+    for (const std::string& name : request_.packs) {
+      if (stays.contains(name)) continue;
+      repository_->operations.push_back(wal::RemovePack{id_, name});
+      if (RecordedOrigin(committed_, *live_, name)) repository_->operations.push_back(OriginRemoval(*repository_, name));
+      removal_->removed_packs.insert(name);
+    }
+    // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.
+    // Nor should a pack get its record after it has gone.
+    if (!removal_->removed_packs.empty() || !packed.searched_packs.empty()) {
+      for (const std::string& name : packed.kept_packs) {
+        changes_->reads.files.push_back({id_, objects::PackFilePath(name, objects::PathKind::kPack)});
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed_, changes_, repository_, removal_->removed_packs));
+    // Git believes it about commits that are gone; those that are given up may go elsewhere later.
+    if (!packed.expired.empty() || !packed.borrowed.empty())
+      REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(committed_, changes_, repository_));
+    repository_->given_up_objects = std::move(packed.borrowed);
+    if (!packed.expired.empty()) {
+      removal_->objects.insert(packed.expired.begin(), packed.expired.end());
+      repository_->removed_objects = std::move(packed.expired);
+      changes_->removal = std::move(removal_);
+    }
+    return absl::OkStatus();
   }
-  return result;
-}
+
+  CommittedState& committed_;
+  TransactionValidator& validator_;
+  ObjectStager& stager_;
+  EntryApplier& applier_;
+  StagedChanges* const changes_;
+  StagedRepository* const repository_;
+  const RepackOptions& options_;
+  const RepositoryId id_ = repository_->id;
+  const std::shared_ptr<RepositoryState> live_ = repository_->live;
+  storage::FileSystem& fs_ = *committed_.file_system();
+  const StagingOptions staging_{.keeps_replaced_packs = changes_->job == nullptr};
+
+  objects::RepackRequest request_;
+  std::set<std::string> trusted_unknown_;  // Packs without a record whose deltas are reused.
+  std::set<RepositoryId> borrowers_;
+  std::unique_ptr<ObjectRemoval> removal_ = std::make_unique<ObjectRemoval>();
+  std::shared_ptr<StagedObjects> staged_;
+};
 
 }  // namespace
 
@@ -274,7 +357,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }
-    auto repack = StageRepack(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options);
+    auto repack = RepackStaging(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options).Run();
     // A purge on demand does not wait, and may have taken the directory away during the call.
     if (!repack.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
     return repack;

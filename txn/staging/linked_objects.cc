@@ -15,6 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/visible_objects.h"
 
@@ -52,6 +53,7 @@ class ObjectLinker {
     if (!chosen_.empty()) {
       REPOTXN_RETURN_IF_ERROR(ReplaceDirectory());
       REPOTXN_RETURN_IF_ERROR(Step([this] { return LinkPacks(); }));
+      REPOTXN_RETURN_IF_ERROR(CopyOrigins());
     }
     for (const auto& [id, objects] : loose) REPOTXN_RETURN_IF_ERROR(PackLoose(id, objects));
     return absl::OkStatus();
@@ -141,6 +143,20 @@ class ObjectLinker {
         REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
                                  changes_->payload->AddLinked(packs / file));
         REPOTXN_RETURN_IF_ERROR(fs_.Link(packs / file, target / file));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status CopyOrigins() {
+    for (const RepositoryId& id : request_.from) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+      if (!row) continue;
+      const auto source = committed_.OpenState(id, *row);
+      for (const auto& [name, packs] : chosen_) {
+        if (!packs.IsWithin(source->directory())) continue;
+        if (const auto origin = RecordedOrigin(committed_, *source, name))
+          to_->operations.emplace_back(OriginRecord(*to_, name, *origin));
       }
     }
     return absl::OkStatus();

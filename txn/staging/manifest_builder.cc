@@ -7,6 +7,7 @@
 
 #include "refs/ref_operations.h"
 #include "storage/status_macros.h"
+#include "txn/staging/delta_records.h"
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {
@@ -99,6 +100,9 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
     REPOTXN_RETURN_IF_ERROR(AppendFileOperations(repository, payload, &manifest.operations));
     if (repository.objects != nullptr && repository.objects->has_pack()) {
       manifest.operations.push_back(repository.objects->AddPackTo(id));
+      if (!IsSmallPack(std::get<wal::AddPack>(manifest.operations.back()), repository.format())) {
+        manifest.operations.push_back(OriginRecord(repository, repository.objects->pack_name(), PackOrigin::kSearched));
+      }
     }
     manifest.operations.insert(manifest.operations.end(), repository.packs.begin(), repository.packs.end());
     if (!repository.removed_objects.empty()) {

@@ -13,6 +13,7 @@
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
 #include "txn/read_only.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -307,8 +308,11 @@ absl::StatusOr<std::vector<std::string>> NetworkStaging::MovablePacks(
 absl::Status NetworkStaging::RemovePacks(const std::vector<std::string>& packs,
                                          StagedRepository* member) {
   if (packs.empty()) return absl::OkStatus();
-  for (const std::string& name : packs)
+  for (const std::string& name : packs) {
     member->operations.emplace_back(wal::RemovePack{member->id, name});
+    if (RecordedOrigin(committed_, *member->live, name))
+      member->operations.emplace_back(OriginRemoval(*member, name));
+  }
   REPOTXN_RETURN_IF_ERROR(
       StageDropOfPackIndexes(committed_, changes_, member, {packs.begin(), packs.end()}));
   // The pool may prune commits that the member's graph would go on naming.

@@ -51,6 +51,8 @@ bool IsRepackAlone(const StagedChanges& changes) {
                             repository.has_new_objects() || !repository.files.empty() || repository.refs.has_changes();
     if (is_changed) return false;
     for (const wal::Operation& operation : repository.operations) {
+      // These two record how packs were made.
+      if (std::holds_alternative<wal::PutKey>(operation) || std::holds_alternative<wal::DeleteKey>(operation)) continue;
       if (!std::holds_alternative<wal::RemovePack>(operation) && !std::holds_alternative<wal::ReplaceDerived>(operation)) {
         return false;
       }

@@ -13,6 +13,7 @@
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
@@ -34,6 +35,8 @@ absl::Status SealWrittenPack(StagedObjects& pack, StagedRepository* repository) 
   });
   REPOTXN_RETURN_IF_ERROR(pack.Seal());
   repository->packs.push_back(pack.AddPackTo(repository->id));
+  if (!IsSmallPack(repository->packs.back(), repository->format()))
+    repository->operations.emplace_back(OriginRecord(*repository, name, PackOrigin::kJoined));
   return absl::OkStatus();
 }
 

@@ -1,5 +1,4 @@
-// Small merges go on in the middle of a long job, which then commits and loses no object. A repack
-// finds the deltas that merges have left out.
+// Small merges go on in the middle of a long job, which then commits and loses no object.
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -83,30 +82,6 @@ class ConcurrentJobsTest : public ::testing::Test {
     EXPECT_EQ(Do(task).outcome(), TaskOutcome::kDone);
     EXPECT_EQ(attempts_, 1);
   }
-  // Adopts one pack with similar versions of a file, all whole, beside `others` small files.
-  void ExpectRepackShrinksOnce(int others) {
-    std::string text;
-    for (int n = 0; n < 4000; ++n) absl::StrAppend(&text, n * n, "\n");
-    std::string history;
-    for (int n = 0; n < 40; ++n) {
-      absl::StrAppend(&history,
-                      "commit refs/heads/wide\ncommitter a <a@example.org> 1 +0000\ndata 0\n",
-                      "M 644 inline lock\ndata <<.\n", text, n, "\n.\n");
-    }
-    for (int n = 0; n < others; ++n)
-      absl::StrAppend(&history, "M 644 inline ", n / 99, "/", n, "\ndata <<.\n", n, "\n.\n");
-    Import(history);
-    world_.git().Run("git -C source repack -qadf --window=0 && mv source store/incoming.git");
-    const RepositoryPath path = GitStore::Path("adopted");
-    ASSERT_THAT(world_.store().Adopt("incoming.git", path, {}), IsOk());
-    const int64_t before = world_.store().PlanHousekeeping(path)->sizes.pack_bytes;
-    for (const TaskOutcome expected : {TaskOutcome::kDone, TaskOutcome::kNothingToDo}) {
-      const auto results =
-          world_.store().RunHousekeeping(path, {.tasks = {HousekeepingTask::kRepack}});
-      EXPECT_EQ(results->at(0).outcome(), expected);
-    }
-    EXPECT_LT(world_.store().PlanHousekeeping(path)->sizes.pack_bytes, before - 450'000);
-  }
 
   GitStore world_;
   RepositoryId id_;
@@ -117,7 +92,7 @@ class ConcurrentJobsTest : public ::testing::Test {
 };
 
 TEST_F(ConcurrentJobsTest, AMergeFreesItsPacksDuringARepack) {
-  ExpectMergeBeside(HousekeepingTask::kRepack, "reachable-objects");
+  ExpectMergeBeside(HousekeepingTask::kRepack, "packed-objects");
 }
 
 TEST_F(ConcurrentJobsTest, AMergeFreesItsPacksDuringAnIndexWrite) {
@@ -132,7 +107,7 @@ TEST_F(ConcurrentJobsTest, APruneKeepsWhatAPackNeedsThatWasMergedAway) {
                                .value = refs::RefValue::Absent()});
   }),
               IsOk());
-  During("reachable-objects", [&] {
+  During("packed-objects", [&] {
     Push(33);
     EXPECT_EQ(Do(HousekeepingTask::kMergePacks).merge.packs_merged, 33);
     for (int round = 0; round < 2; ++round) EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
@@ -145,7 +120,7 @@ TEST_F(ConcurrentJobsTest, APruneKeepsWhatAPackNeedsThatWasMergedAway) {
 
 TEST_F(ConcurrentJobsTest, TheConflictCheckDecidesAgainstAMergeThatReservesNothing) {
   Push(33);
-  During("reachable-objects", [this] {
+  During("packed-objects", [this] {
     EXPECT_THAT(
         world_.Do([this](Transaction& txn) { return txn.MergePacks(id_, {.all = true}).status(); }),
         IsOk());
@@ -171,10 +146,6 @@ TEST_F(ConcurrentJobsTest, PacksAreMergedWhileTheOnlyWorkerIsBusy) {
   while (world_.store().Metrics().pack_merges == before) std::this_thread::yield();
   EXPECT_EQ(attempts_++, 1);
 }
-
-TEST_F(ConcurrentJobsTest, ARepackShrinksASmallPackOfWholeVersions) { ExpectRepackShrinksOnce(0); }
-
-TEST_F(ConcurrentJobsTest, ASampleFindsWholeVersionsInALargePack) { ExpectRepackShrinksOnce(8200); }
 
 TEST(PackJobTest, AJobThatWaitsForAllPacksLetsOnlyShortMergesPass) {
   storage::CancellationSource source;

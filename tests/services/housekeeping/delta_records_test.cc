@@ -1,0 +1,133 @@
+// What is searched for deltas, and when. The packs here have no deltas, so a search shows in their
+// size.
+#include "txn/staging/delta_records.h"
+
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "tests/txn/git_store.h"
+#include "txn/calls/transaction_parts.h"
+
+namespace repotxn::txn {
+namespace {
+
+class DeltaRecordsTest : public ::testing::Test {
+ protected:
+  DeltaRecordsTest() : id_(world_.Create("r")) {
+    world_.git().Run(R"sh(git init -q -b main work && cd work && git config pack.window 0
+        for n in $(seq 44); do
+          printf 'commit refs/heads/main\ncommitter A <a@example.org> %d +0000\ndata 0\n' $n
+          printf 'M 644 inline file\ndata <<END\n'; seq $n 3000; echo END
+        done | git -c fastimport.unpackLimit=1000 fast-import --quiet)sh");
+  }
+
+  // Pushes the commits after main~`from` up to main~`to`; all of them if `from` is zero.
+  void Push(int from, int to) {
+    ASSERT_OK(world_.Push("work", absl::StrCat("main~", to), "r", "refs/heads/main",
+                          from == 0 ? "" : absl::StrCat("^main~", from)));
+  }
+  // Returns whether the task has committed anything.
+  bool Run(HousekeepingTask task, HousekeepingRun run = {}) {
+    if (!run.all) run.tasks = {task};
+    const auto results =
+        world_.store().RunHousekeeping(repotxn::testing::GitStore::Path("r"), run).value();
+    const TaskResult& result = results.at(run.all ? static_cast<size_t>(task) : 0);
+    EXPECT_OK(result.status);
+    return result.did_work;
+  }
+  std::vector<PackDeltas> Packs(const RepositoryId& id) {
+    return ListPackDeltas(*world_.store().Begin({}).value(), id).value();
+  }
+  PackDeltas OnlyPack() {
+    const std::vector<PackDeltas> packs = Packs(id_);
+    EXPECT_EQ(packs.size(), 1U);
+    return packs.at(0);
+  }
+  // Returns how many records there were.
+  size_t LoseRecords() {
+    const auto transaction = world_.store().Begin({}).value();
+    const TransactionParts parts = TransactionParts::Of(*transaction, id_).value();
+    StagedRepository& repository = parts.changes->repositories.at(id_);
+    EXPECT_OK(StageRemovalOfOrigins(*parts.state, transaction->snapshot_lsn(), &repository));
+    EXPECT_OK(transaction->Commit().status);
+    return repository.operations.size();
+  }
+
+  static constexpr HousekeepingTask kRepack = HousekeepingTask::kRepack;
+  static constexpr HousekeepingTask kMerge = HousekeepingTask::kMergePacks;
+  repotxn::testing::GitStore world_;
+  const RepositoryId id_;
+};
+
+TEST_F(DeltaRecordsTest, ALargePushIsTrustedUntilAnOperatorOrdersASearch) {
+  Push(0, 0);
+  const PackDeltas pushed = OnlyPack();
+  EXPECT_EQ(pushed.origin, PackOrigin::kSearched);
+  EXPECT_EQ(pushed.objects, 132);
+  EXPECT_FALSE(Run(kRepack, {.all = true}));
+  EXPECT_TRUE(Run(kRepack, {.all = true, .aggressive = true}));
+  EXPECT_LT(OnlyPack().bytes, pushed.bytes / 5);
+}
+
+TEST_F(DeltaRecordsTest, AMergedPackIsSearchedOnceByARoutineRepack) {
+  Push(0, 22);
+  EXPECT_EQ(OnlyPack().origin, PackOrigin::kSmall);
+  Push(22, 0);
+  EXPECT_TRUE(Run(kMerge));
+  const PackDeltas merged = OnlyPack();
+  EXPECT_EQ(merged.origin, PackOrigin::kJoined);
+  EXPECT_TRUE(Run(kRepack));
+  EXPECT_LT(OnlyPack().bytes, merged.bytes / 5);
+  world_.Close();
+  world_.Open();
+  EXPECT_EQ(OnlyPack().origin, PackOrigin::kSearched);
+  EXPECT_FALSE(Run(kRepack, {.all = true}));
+  EXPECT_EQ(LoseRecords(), 1U);
+}
+
+TEST_F(DeltaRecordsTest, APackWithoutARecordIsSearchedByTheNextFullRepackOnly) {
+  Push(0, 1);
+  LoseRecords();
+  const int64_t bytes = OnlyPack().bytes;
+  Push(1, 0);
+  EXPECT_TRUE(Run(kRepack));
+  EXPECT_EQ(OnlyPack().origin, PackOrigin::kUnknown);
+  EXPECT_GT(OnlyPack().bytes, bytes / 2);
+  EXPECT_TRUE(Run(kRepack, {.all = true}));
+  EXPECT_LT(OnlyPack().bytes, bytes / 5);
+
+  // A search that gains nothing keeps the pack, and is not repeated either.
+  const std::string name = OnlyPack().name;
+  LoseRecords();
+  EXPECT_TRUE(Run(kRepack, {.all = true}));
+  EXPECT_EQ(OnlyPack().name, name);
+  EXPECT_FALSE(Run(kRepack, {.all = true}));
+}
+
+TEST_F(DeltaRecordsTest, ARecordFollowsItsPackIntoThePoolOfANetwork) {
+  Push(0, 0);
+  RepositoryId pool;
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(pool, txn.JoinNetwork(id_));
+    return absl::OkStatus();
+  }));
+  EXPECT_EQ(Packs(pool).at(0).origin, PackOrigin::kSearched);
+  EXPECT_EQ(LoseRecords(), 0U);
+}
+
+TEST_F(DeltaRecordsTest, AHostNeitherSeesRecordsNorConflictsWithThem) {
+  const KeySpace keys = KeySpace::OfRepository(id_);
+  const auto scan = world_.store().Begin({}).value();
+  EXPECT_EQ(scan->ScanKeys(keys, "", "", 9)->size(), 0U);
+  ASSERT_OK(scan->PutKey(keys, "\xff\xff\xff", "last"));
+  Push(0, 0);
+  EXPECT_OK(scan->Commit().status);
+  EXPECT_THAT(world_.store().Begin({}).value()->ScanKeys(keys, "", "", 1).value(),
+              ::testing::ElementsAre(::testing::Pair("\xff\xff\xff", "last")));
+}
+
+}  // namespace
+}  // namespace repotxn::txn

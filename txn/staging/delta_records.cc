@@ -1,0 +1,93 @@
+#include "txn/staging/delta_records.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
+#include "wal/format/delta_key.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Git's default for receive.unpackLimit. It keeps a pushed pack of this many objects as it is.
+constexpr int64_t kWholePackObjectsMin = 100;
+constexpr int kOriginRowsAtOnce = 1000;
+constexpr absl::string_view kSearchedRecord = "searched";
+constexpr absl::string_view kJoinedRecord = "joined";
+
+std::string OriginKey(const RepositoryId& id, const std::string& pack) {
+  return absl::StrCat(KeyPrefixOfRepository(id), wal::kDeltaKeyPrefix, pack);
+}
+
+wal::PartitionId OriginPartition(const StagedRepository& repository) {
+  REPOTXN_DCHECK(repository.live != nullptr || repository.created.has_value());
+  return repository.created ? repository.created->partition : repository.live->partition();
+}
+
+// See the layout in objects/format/pack_index.h. The large offsets of a pack above 2 GiB make the
+// result a little too high.
+int64_t ObjectsInIndexOf(int64_t index_bytes, ObjectFormat format) {
+  const auto id_bytes = static_cast<int64_t>(ObjectIdBytes(format));
+  return std::max<int64_t>(index_bytes - 1032 - 2 * id_bytes, 0) / (id_bytes + 8);
+}
+
+}  // namespace
+
+std::optional<PackOrigin> RecordedOrigin(CommittedState& committed, const RepositoryState& live,
+                                         const std::string& pack) {
+  const std::string key = KeyOfKeySpace(live.partition(), OriginKey(live.id(), pack));
+  const std::optional<Row> row = committed.rows()->Get(key, wal::Lsn::Max()).value_or(std::nullopt);
+  if (row && row->value == kSearchedRecord) return PackOrigin::kSearched;
+  if (row && row->value == kJoinedRecord) return PackOrigin::kJoined;
+  return std::nullopt;
+}
+
+PackDeltas DeltasOf(CommittedState& committed, const RepositoryState& live,
+                    const std::string& pack) {
+  const auto size_of = [&](objects::PathKind kind) {
+    const auto info = committed.file_system()->Stat(layout::PackFile(live.id(), pack, kind));
+    return info.ok() ? info->size : 0;
+  };
+  const int64_t count = ObjectsInIndexOf(size_of(objects::PathKind::kPackIndex), live.format());
+  const PackOrigin unrecorded =
+      count < kWholePackObjectsMin ? PackOrigin::kSmall : PackOrigin::kUnknown;
+  return {pack, RecordedOrigin(committed, live, pack).value_or(unrecorded), count,
+          size_of(objects::PathKind::kPack)};
+}
+
+bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format) {
+  return ObjectsInIndexOf(pack.index.size, format) < kWholePackObjectsMin;
+}
+
+wal::PutKey OriginRecord(const StagedRepository& repository, const std::string& pack,
+                         PackOrigin origin) {
+  REPOTXN_DCHECK(origin == PackOrigin::kSearched || origin == PackOrigin::kJoined);
+  return {OriginPartition(repository), OriginKey(repository.id, pack),
+          std::string(origin == PackOrigin::kSearched ? kSearchedRecord : kJoinedRecord)};
+}
+
+wal::DeleteKey OriginRemoval(const StagedRepository& repository, const std::string& pack) {
+  return {OriginPartition(repository), OriginKey(repository.id, pack)};
+}
+
+absl::Status StageRemovalOfOrigins(CommittedState& committed, wal::Lsn snapshot,
+                                   StagedRepository* repository) {
+  const std::string prefix =
+      KeyOfKeySpace(OriginPartition(*repository), OriginKey(repository->id, ""));
+  for (std::string after;;) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
+                             committed.rows()->Scan(prefix, after, snapshot, kOriginRowsAtOnce));
+    for (const Row& row : rows) {
+      const std::string pack = row.key.substr(prefix.size());
+      repository->operations.emplace_back(OriginRemoval(*repository, pack));
+    }
+    if (std::ssize(rows) < kOriginRowsAtOnce) return absl::OkStatus();
+    after = rows.back().key;
+  }
+}
+
+}  // namespace repotxn::txn
