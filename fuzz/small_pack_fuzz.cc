@@ -32,7 +32,7 @@ void Try(absl::string_view entries, uint8_t count, ObjectFormat format) {
   const auto checked = IndexSmallPack(pack, format, nullptr, limits);
   REPOTXN_DCHECK(!checked || (indexed && checked->index == indexed->index));
   if (!indexed) return;
-  REPOTXN_DCHECK(indexed->objects == count && indexed->pack == pack);
+  REPOTXN_DCHECK(indexed->objects == count && (indexed->pack == pack || indexed->pack.size() < pack.size()));
   const auto whole = repotxn::testing::OpenIndexedPack(*indexed, format);
   for (int64_t row = 0; row < whole->index().count(); ++row) {
     const auto oid = whole->index().IdAt(row);

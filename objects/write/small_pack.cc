@@ -14,6 +14,7 @@
 #include "objects/format/pack_file.h"
 #include "objects/format/whole_zlib.h"
 #include "objects/format/zlib_stream.h"
+#include "objects/write/entry_compression.h"
 #include "objects/write/pack_connectivity.h"
 
 namespace repotxn::objects {
@@ -92,6 +93,7 @@ class SmallPack {
   PackConnectivity connectivity_;
   std::deque<Entry> entries_;  // in the order of offsets; `sent_` of them, then bases
   size_t sent_ = 0;
+  bool has_uncompressed_ = false;
   bool was_cached_ = false;  // the entry that was identified last
   absl::flat_hash_map<ObjectId, size_t> by_id_;
   absl::flat_hash_map<ObjectId, std::vector<size_t>> waiting_for_id_;
@@ -127,8 +129,10 @@ bool SmallPack::ReadEntries() {
     if (!stream.Feed(rest.substr(header_bytes), size + kInflateSlackBytes, &content, &used).ok()) return false;
     if (!stream.is_finished() || content.size() != size) return false;
     entry.content = ShareBytes(std::move(content));
+    const bool is_uncompressed = IsUncompressed(rest.substr(header_bytes, used), size);
+    has_uncompressed_ |= is_uncompressed;
     // A padded stream must not be copied into later packs.
-    if (!entry.header.IsDelta() && used <= size + kStreamOverheadBytes) entry.stream = rest.substr(header_bytes, used);
+    if (!entry.header.IsDelta() && !is_uncompressed && used <= size + kStreamOverheadBytes) entry.stream = rest.substr(header_bytes, used);
     entry.crc = PackedCrc(rest.substr(0, header_bytes + used));
     at += header_bytes + used;
     entries_.push_back(std::move(entry));
@@ -288,6 +292,7 @@ std::optional<IndexedPack> SmallPack::Build() {
   std::vector<PackedEntry> packed;
   packed.reserve(entries_.size());
   for (const Entry& entry : entries_) packed.push_back({entry.oid, entry.offset, entry.crc});
+  if (has_uncompressed_) CompressEntries(format_, &pack, &packed);
   return IndexPackedEntries(std::move(pack), packed, format_);
 }
 

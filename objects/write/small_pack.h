@@ -14,7 +14,8 @@
 // pack for a shallow repository is for the child. Content is checked (fsck) only on request.
 //
 // The result (objects/format/indexed_pack.h) has the indexes that Git writes for that pack. A base that is stored whole is appended
-// as it is. The others are compressed at the fastest level, because merging packs drops most of them.
+// as it is. The others are compressed at the fastest level, because merging packs drops most of them. Entries that were sent
+// uncompressed are compressed (objects/write/entry_compression.h).
 //
 // Cost: every object is inflated and hashed once. The result of a delta is freed after the last delta that builds on it.
 // Objects and bases stay in the cache of `known` for the next pack (objects/read/object_cache.h).

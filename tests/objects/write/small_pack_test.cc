@@ -144,6 +144,19 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
   std::shared_ptr<ObjectLookup> live_;
   int snapshots_ = 0;
 };
+TEST_P(SmallPackTest, CompressesWhatWasSentUncompressed) {
+  for (const std::string options : {"--no-reuse-object --delta-base-offset", "--no-reuse-object --thin"}) {
+    const std::string revisions = options.ends_with("thin") ? "main\n^main~20" : "main";
+    const std::string sent = Packed(options + " --compression=0", revisions);
+    const auto indexed = Index(sent), usual = Index(Packed(options, revisions));
+    ASSERT_TRUE(indexed && usual);
+    EXPECT_NE(indexed->pack.substr(12, sent.size() / 2), sent.substr(12, sent.size() / 2));
+    EXPECT_LT(indexed->pack.size(), usual->pack.size() * 11 / 10);
+    EXPECT_EQ(indexed->objects, usual->objects);
+    ExpectFilesOfGit(*indexed);
+  }
+}
+
 INSTANTIATE_TEST_SUITE_P(BothFormats, SmallPackTest, ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
                          [](const auto& parameter) { return parameter.param == ObjectFormat::kSha1 ? "Sha1" : "Sha256"; });
 
