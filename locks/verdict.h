@@ -14,8 +14,8 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "locks/footprint.h"
-#include "storage/base/printed.h"
 #include "storage/id128.h"
+#include "storage/printed.h"
 #include "wal/lsn.h"
 
 namespace repotxn::locks {

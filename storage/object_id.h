@@ -15,7 +15,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/printed.h"
+#include "storage/printed.h"
 
 namespace repotxn {
 

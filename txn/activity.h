@@ -59,7 +59,7 @@ struct Conflict {
   // Empty if it had none, or if more than 4,096 commits lay between it and the conflict.
   std::string winner_actor;
   wal::Lsn winner_lsn;
-  std::string message = {};  // All of this in one line, worded as in the error of the loser.
+  std::string message = {};  // The text of the rule, then what the error of the loser adds to it.
 };
 
 struct ContendedKey {

@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-#include "storage/base/printed.h"
+#include "storage/printed.h"
 
 namespace repotxn::wal {
 

@@ -7,9 +7,9 @@
 #include "absl/algorithm/container.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/calls/read_only_check.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/fork_network.h"
-#include "txn/staging/read_only_check.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::txn {

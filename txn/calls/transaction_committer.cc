@@ -11,11 +11,11 @@
 #include "storage/base/check.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/calls/read_only_check.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/read_only_check.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/usability.h"
 

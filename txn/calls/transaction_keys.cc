@@ -11,7 +11,7 @@
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
-#include "txn/staging/empty_key_ranges.h"
+#include "txn/calls/empty_key_ranges.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/state/committed_state.h"

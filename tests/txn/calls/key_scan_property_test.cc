@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "tests/txn/world.h"
-#include "txn/staging/empty_key_ranges.h"
+#include "txn/calls/empty_key_ranges.h"
 
 namespace repotxn::testing {
 namespace {

@@ -2,8 +2,8 @@
 //
 // Reaching such an operator takes a conversion. Any operator<< that a program has written for the
 // same type is therefore the better match, and neither clashes with ours nor is displaced by it.
-#ifndef REPOTXN_STORAGE_BASE_PRINTED_H_
-#define REPOTXN_STORAGE_BASE_PRINTED_H_
+#ifndef REPOTXN_STORAGE_PRINTED_H_
+#define REPOTXN_STORAGE_PRINTED_H_
 
 #include <ostream>
 
@@ -18,4 +18,4 @@ struct Printed {
 
 }  // namespace repotxn::internal
 
-#endif  // REPOTXN_STORAGE_BASE_PRINTED_H_
+#endif  // REPOTXN_STORAGE_PRINTED_H_

@@ -3,8 +3,8 @@
 // A loop that scans from the start and deletes what it finds would otherwise pass over all its
 // earlier deletions in each round. Each range is among the transaction's reads, so it stays empty
 // when the snapshot moves. Thread-compatible.
-#ifndef REPOTXN_TXN_STAGING_EMPTY_KEY_RANGES_H_
-#define REPOTXN_TXN_STAGING_EMPTY_KEY_RANGES_H_
+#ifndef REPOTXN_TXN_CALLS_EMPTY_KEY_RANGES_H_
+#define REPOTXN_TXN_CALLS_EMPTY_KEY_RANGES_H_
 
 #include <algorithm>
 #include <map>
@@ -53,4 +53,4 @@ class EmptyKeyRanges {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_EMPTY_KEY_RANGES_H_
+#endif  // REPOTXN_TXN_CALLS_EMPTY_KEY_RANGES_H_

@@ -1,6 +1,6 @@
 // Enforces the switch of txn/read_only.h at commit. Thread-compatible.
-#ifndef REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
-#define REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
+#ifndef REPOTXN_TXN_CALLS_READ_ONLY_CHECK_H_
+#define REPOTXN_TXN_CALLS_READ_ONLY_CHECK_H_
 
 #include "absl/status/status.h"
 #include "txn/staging/staged_changes.h"
@@ -14,4 +14,4 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
+#endif  // REPOTXN_TXN_CALLS_READ_ONLY_CHECK_H_
