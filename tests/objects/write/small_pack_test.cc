@@ -145,7 +145,8 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
   int snapshots_ = 0;
 };
 TEST_P(SmallPackTest, CompressesWhatWasSentUncompressed) {
-  for (const std::string options : {"--no-reuse-object --delta-base-offset", "--no-reuse-object --thin"}) {
+  for (const char* deltas : {"--delta-base-offset", "--thin"}) {
+    const std::string options = absl::StrCat("--no-reuse-object --no-use-bitmap-index ", deltas);
     const std::string revisions = options.ends_with("thin") ? "main\n^main~20" : "main";
     const std::string sent = Packed(options + " --compression=0", revisions);
     const auto indexed = Index(sent), usual = Index(Packed(options, revisions));
