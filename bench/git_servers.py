@@ -193,11 +193,11 @@ class Repotxnd(Server):
             raise BenchmarkError(f"repotxnd answered {response.status}: {answer[:500]!r}")
         return answer
 
-    def housekeeping(self) -> None:
+    def housekeeping(self, option: str = "--all") -> None:
         # A task that the background is running is refused. The wait counts as part of the time.
         for _ in range(600):
             try:
-                return self._admin("housekeeping", "run", self.repository, "--all")
+                return self._admin("housekeeping", "run", self.repository, option)
             except BenchmarkError as error:
                 if "already" not in str(error):
                     raise

@@ -106,16 +106,17 @@ class Round:
         self._many_refs(refs)
 
     def _first_housekeeping(self) -> None:
-        """repotxn searches for new deltas if a sample shrinks. Git does only on request, so it runs both ways."""
-        row = "first full housekeeping, against gc"
-        self._compare(row, [None], lambda server, _: server.housekeeping())
+        """Both sides reuse the deltas of a large push, and then search for new ones on request."""
+        self._compare("first full housekeeping, against gc", [None], lambda server, _: server.housekeeping())
         self._compare_sizes("size of the packs, against gc")
-        times: dict[Server, float] = {self._ours: self.rows[row][0]}
+        start = time.perf_counter()
+        self._ours.housekeeping("--aggressive")
+        times: dict[Server, float] = {self._ours: 1000 * (time.perf_counter() - start)}
         for peer, repository in self._peers.items():
             start = time.perf_counter()
             git(repository, *SEARCHING_GC)
             times[peer] = 1000 * (time.perf_counter() - start)
-        self._record("first full housekeeping, against new deltas", times, "ms")
+        self._record("aggressive housekeeping, against new deltas", times, "ms")
         self._compare_sizes("size of the packs, against new deltas")
 
     def _compare_sizes(self, row: str) -> None:
