@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 	"regexp"
-	"strings"
 	"strconv"
+	"strings"
 )
 
 // A Code is the kind of an Error, for errors.Is. The numbers are those of gRPC. A callback chooses
