@@ -450,10 +450,11 @@ std::string ModelTransaction::Push(const Context& c) {
   const std::string& parent = FindSample(c[1])->parent;
   const bool is_thin = c[2] == "thin" && !parent.empty();
   // A pack is indexed outside the transaction, against the committed repository at that path.
-  // Git also finds pruned objects there until their packs are unlinked. The commit checks again.
+  // Git also finds what a prune or an unlink has dropped, until the packs are deleted. The commit
+  // checks again.
   bool is_foreign = c.call.verb == Verb::kAddPack || writes_ > 0;
   for (const std::string& each : UseObjects(c[0]))
-    is_foreign |= !view_.Peek(each + ":pruned").empty();
+    is_foreign |= !view_.Peek(each + ":pruned").empty() || !view_.Peek(each + ":rewritten").empty();
   if (is_thin && !Sees(c[0], parent, c.call.result != "missing-object",
                        is_foreign ? ObjectCheck::kAny : c.check))
     return "missing-object";

@@ -179,24 +179,32 @@ bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
   const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
   // What cannot be read is looked at again at the commit.
   if (!failure.ok()) return true;
-  return std::any_of(chain.begin(), chain.end(), [&](const RepositoryId& each) {
-    const auto state = repositories_->Find(each);
-    return state != nullptr && condemned_.HasRemovedUpTo(each, state->objects_removed());
-  });
+  // A repository may have removed a pack because a pool had its objects, and lost them only later.
+  wal::Lsn last_loss;
+  for (const RepositoryId& each : chain) {
+    std::shared_ptr<RepositoryState> state = repositories_->Find(each);
+    if (state == nullptr) {
+      const auto row = RowOf(each, wal::Lsn::Max());
+      if (!row.ok() || !*row) return true;
+      state = OpenState(each, **row);
+    }
+    last_loss = std::max(last_loss, state->objects_removed());
+  }
+  return std::ranges::any_of(
+      chain, [&](const RepositoryId& each) { return condemned_.HasRemovedUpTo(each, last_loss); });
 }
 
 absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since) {
   absl::Status failure;
   const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
   REPOTXN_RETURN_IF_ERROR(failure);
-  for (const RepositoryId& each : chain) {
+  const auto has_lost = [&](const RepositoryId& each) {
     const auto state = repositories_->Find(each);
-    if (state == nullptr) continue;
-    if (state->objects_removed() > since ||
-        condemned_.HasRemovedUpTo(each, state->objects_removed())) {
-      return absl::FailedPreconditionError(
-          "objects were removed concurrently from one of the repository's alternates; try again");
-    }
+    return state != nullptr && state->objects_removed() > since;
+  };
+  if (std::ranges::any_of(chain, has_lost) || HasRemovedObjectsOnDisk(id)) {
+    return absl::FailedPreconditionError(
+        "objects were removed concurrently from one of the repository's alternates; try again");
   }
   return absl::OkStatus();
 }
@@ -316,6 +324,13 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   for (const wal::RemovePack& pack : effects.removed_packs) {
     condemned_.Condemn({pack.id, pack.name, lsn});
     if (const auto state = repositories_->Find(pack.id)) state->NotePacksChanged(lsn);
+  }
+  // An unlink copies only the objects that are needed. Git still finds the others in a removed pack
+  // that awaits deletion, and would accept a push that builds on them, as it would after a prune.
+  if (effects.has_unlink && condemned_.size() > 0) {
+    for (const ChangedAlternates& member : effects.alternates) {
+      if (const auto state = repositories_->Find(member.id)) state->NoteObjectsRemoved(lsn);
+    }
   }
   for (const RepositoryId& id : effects.purged) {
     repositories_->Remove(id);
