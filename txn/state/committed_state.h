@@ -80,7 +80,7 @@ class CommittedState {
   absl::StatusOr<std::vector<LinkRow>> LinksTo(const RepositoryId& pool, wal::Lsn at);
   // Direct and indirect borrowers, deleted ones included.
   absl::StatusOr<std::set<RepositoryId>> BorrowersOf(const RepositoryId& id, wal::Lsn at);
-  // Whether Git could still find a pruned object in a pack of the chain that awaits deletion.
+  // Whether Git could still find a lost object in a pack of the chain that awaits deletion.
   bool HasRemovedObjectsOnDisk(const RepositoryId& id);
   // kFailedPrecondition if so, or if the chain lost objects after `since`.
   absl::Status CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since);
