@@ -139,6 +139,56 @@ TEST_F(LogCrashTest, RecoveryThatDiesAnywhereDecidesTheSameAgain) {
   EXPECT_GT(crashes, 100);
 }
 
+TEST_F(LogCrashTest, ALongTailIsRecoveredInTheRoomThatItHas) {
+  const auto log = OpenLog(&fs_);
+  ASSERT_OK_AND_ASSIGN(const LogTail tail, log->Acquire());
+  const auto bytes_of = [](MemoryFileSystem& fs) {
+    int64_t bytes = 0;
+    const auto files = fs.List(StorePath::Literal("log")).value();
+    for (const auto& file : files) bytes += fs.Stat(StorePath::Literal("log") / file.name)->size;
+    return bytes;
+  };
+  // Appends one more entry, and returns how many there were.
+  const auto recover_and_append = [](MemoryFileSystem* fs) {
+    const auto reopened = OpenLog(fs);
+    const LogTail end = reopened->Acquire().value();
+    EXPECT_EQ(NumbersOf(ReadAll(reopened.get(), Lsn(1)).value(), Lsn(1)), Range(1, end.last.value()));
+    EXPECT_OK(reopened->PrepareSpace());
+    EXPECT_EQ(AppendGroup(reopened.get(), SealRun({end.last, end.chain}, 1, end.epoch)), AppendOutcome::kCommitted);
+    return end.last.value();
+  };
+  std::vector<std::unique_ptr<MemoryFileSystem>> starts;
+  for (int group = 0; group < 5; ++group) {
+    ASSERT_OK(log->PrepareSpace());
+    // The last group crosses into the third segment.
+    fs_.SetMutationHook([&](int64_t, absl::string_view operation, const StorePath&) {
+      if (group < 4 || operation != "sync") return;
+      for (const CrashOptions& options : CrashVariants()) starts.push_back(fs_.CrashClone(options));
+    });
+    Append(log.get(), tail, 3, 8'200);
+    fs_.SetMutationHook(nullptr);
+  }
+  ASSERT_OK(log->PrepareSpace());
+  starts.push_back(fs_.CrashClone({CrashSurvival::kNothing}));
+  ASSERT_EQ(starts.size(), 2 * CrashVariants().size() + 1);
+
+  for (const auto& start : starts) {
+    std::vector<std::unique_ptr<MemoryFileSystem>> clones;
+    start->SetMutationHook([&](int64_t index, absl::string_view, const StorePath&) {
+      EXPECT_LE(bytes_of(*start), bytes_of(fs_));
+      clones.push_back(start->CrashClone({CrashSurvival::kRandom, static_cast<uint64_t>(index)}));
+    });
+    const uint64_t expected = OpenLog(start.get())->Acquire().value().last.value();
+    start->SetMutationHook(nullptr);
+    EXPECT_GE(expected, 12u);
+    clones.push_back(start->CrashClone({CrashSurvival::kNothing}));
+    for (const auto& clone : clones) {
+      EXPECT_EQ(recover_and_append(clone.get()), expected);
+      EXPECT_EQ(recover_and_append(clone->CrashClone({CrashSurvival::kNothing}).get()), expected + 1);
+    }
+  }
+}
+
 // Field case C019, hard case A15: the process dies, not the machine; what recovery then tells must
 // outlive a power cut.
 TEST_F(LogCrashTest, WhatRecoveryToldSurvivesThePowerCutAfterIt) {

@@ -63,6 +63,7 @@
 // Ordinals. Groups count from 1. Recovery gives all groups that it copies the ordinal 1, and writes
 // the header after them; so in both kinds of segment a group with ordinal 2 or more is written only
 // after the header was synced. That tells a header that never was from one that has been damaged.
+// A copy that replaces only the last segment is an ordinary segment (wal/log/recovery.h).
 //
 // Limits: a segment has 64 KiB to 1 GiB (one made by recovery may be larger), a record at most a
 // quarter of it.

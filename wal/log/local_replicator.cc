@@ -176,6 +176,7 @@ absl::StatusOr<LogTail> LocalReplicator::Acquire() {
   options.random_salt = options_.random_salt;
   options.durable = options_.durable;
   options.checks = options_.checks;
+  options.keeps_full_segments = true;
   REPOTXN_ASSIGN_OR_RETURN(RecoveredLog recovered, RecoverLog(file_system_, base_, options));
   REPOTXN_ASSIGN_OR_RETURN(Spare current, OpenSpare(recovered.header.number));
   std::deque<Spare> spares;
@@ -203,6 +204,14 @@ LogTail LocalReplicator::Adopt(RecoveredLog recovered, std::unique_ptr<storage::
     segment.ids.push_back(entry.transaction_id);
   }
   MutexLock lock(&mutex_);
+  for (const ScannedFile& kept : recovered.kept) {
+    Segment& full = segments_.emplace_back();
+    full.header = *kept.header;
+    full.file_bytes = kept.size;
+    full.used_bytes = kept.scan.end_offset;
+    full.last_lsn = kept.scan.next_lsn.Previous();
+    for (const ScannedEntry& entry : kept.scan.entries) full.ids.push_back(entry.transaction_id);
+  }
   segments_.push_back(std::move(segment));
   spares_ = std::move(spares);
   number_max_ = recovered.number_max;

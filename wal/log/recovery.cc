@@ -52,7 +52,31 @@ absl::StatusOr<ScannedFile> ScanFile(FileSystem* file_system, const StorePath& d
   return scanned;
 }
 
-// Steps 2 to 5 of one run.
+bool IsCopiedGroupFull(size_t entries, int64_t bytes, int64_t next_bytes) {
+  return bytes + next_bytes > kCopyBytes || entries >= kCopyEntries;
+}
+
+// The size of a segment that holds copies of these entries.
+int64_t BytesOfCopy(absl::Span<const RecoveryPlan::Source> tail) {
+  int64_t bytes = kSegmentHeaderBytes, group_bytes = 0;
+  size_t group_entries = 0;
+  for (const RecoveryPlan::Source& source : tail) {
+    for (const ScannedEntry& entry : source.entries) {
+      const int64_t record_bytes = EntryRecordBytes(entry.entry_bytes - kEntryHeaderBytes, 0);
+      if (group_entries == 0 || IsCopiedGroupFull(group_entries, group_bytes, record_bytes)) {
+        bytes += kGroupRecordBytes;
+        group_bytes = 0;
+        group_entries = 0;
+      }
+      bytes += record_bytes;
+      group_bytes += record_bytes;
+      ++group_entries;
+    }
+  }
+  return (bytes + 4095) / 4096 * 4096;
+}
+
+// Steps 2 to 6 of one run.
 class Rewriter {
  public:
   Rewriter(FileSystem* file_system, const LogPosition& base, const RecoveryOptions& options,
@@ -80,14 +104,18 @@ class Rewriter {
     REPOTXN_RETURN_IF_ERROR(file_->Sync());
     REPOTXN_RETURN_IF_ERROR(file_->Close());
     REPOTXN_RETURN_IF_ERROR(RetireOlderFiles());
+    if (!log_.kept.empty()) {
+      REPOTXN_RETURN_IF_ERROR(file_system_->Rename(FreshPath(), FileOf(options_.directory, log_.header.number)));
+      REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory));
+    }
     return std::move(log_);
   }
 
  private:
-  StorePath FreshPath() const { return FileOf(options_.directory, log_.header.number); }
+  StorePath FreshPath() const { return FileOf(options_.directory, fresh_number_); }
 
   void DescribeLog() {
-    log_.number_max = files_.empty() ? 1 : files_.back().number + 1;
+    fresh_number_ = log_.number_max = files_.empty() ? 1 : files_.back().number + 1;
     log_.end = plan_.end;
     log_.torn_bytes = plan_.torn_bytes;
     log_.groups = 1;  // what is copied has the ordinal 1, what follows more
@@ -100,22 +128,31 @@ class Rewriter {
     header.supersedes_from = header.first_lsn;
     header.durable_lsn = plan_.end.lsn;
     header.previous_chain = base_.chain;
-    int64_t bytes = kSegmentHeaderBytes;
-    for (const RecoveryPlan::Source& source : plan_.tail) {
-      for (const ScannedEntry& entry : source.entries) {
-        // As if each had a group record: an upper bound.
-        bytes += kGroupRecordBytes + EntryRecordBytes(entry.entry_bytes - kEntryHeaderBytes, 0);
-      }
+    if (options_.keeps_full_segments && plan_.tail.size() > 1 && BytesOfCopy(plan_.tail) > options_.segment_bytes) {
+      KeepFullSegments();
     }
-    const int64_t whole_blocks = (bytes + 4095) / 4096 * 4096;
-    log_.file_bytes = std::max(options_.segment_bytes, whole_blocks);
+    log_.file_bytes = std::max(options_.segment_bytes, BytesOfCopy(plan_.tail));
   }
+
+  // Leaves only the last segment to be copied.
+  void KeepFullSegments() {
+    for (size_t i = 0; i + 1 < plan_.tail.size(); ++i) log_.kept.push_back(FileNumbered(plan_.tail[i].number));
+    plan_.tail.erase(plan_.tail.begin(), plan_.tail.end() - 1);
+    SegmentHeader header = *FileNumbered(plan_.tail.back().number).header;
+    REPOTXN_DCHECK(!header.is_recovered() && header.first_lsn > base_.lsn);
+    header.salt = log_.header.salt;
+    header.epoch = log_.header.epoch;
+    header.durable_lsn = log_.header.durable_lsn;
+    log_.header = header;
+    log_.groups = 0;
+  }
+
+  bool Counts(const ScannedFile& file) const { return file.header.has_value() && file.number >= plan_.first_needed; }
 
   // A file that does not hold entries that count, and has the wanted size; 0 when there is none.
   uint64_t FileToReuse(int64_t bytes) {
     for (ScannedFile& file : files_) {
-      const bool counts = file.header.has_value() && file.number >= plan_.first_needed;
-      if (counts || file.size != bytes || file.number == 0) continue;
+      if (Counts(file) || file.size != bytes || file.number == 0) continue;
       return std::exchange(file.number, 0);
     }
     return 0;
@@ -178,10 +215,7 @@ class Rewriter {
     if (header.chain != entry.chain) return absl::DataLossError("log entry is damaged");
     const int64_t record_bytes =
         EntryRecordBytes(static_cast<int64_t>(bytes.size()) - kEntryHeaderBytes, 0);
-    if (static_cast<int64_t>(copies_.size()) + record_bytes > kCopyBytes ||
-        copied_.size() >= kCopyEntries) {
-      REPOTXN_RETURN_IF_ERROR(WriteCopies());
-    }
+    if (IsCopiedGroupFull(copied_.size(), std::ssize(copies_), record_bytes)) REPOTXN_RETURN_IF_ERROR(WriteCopies());
     ScannedEntry copy = entry;
     copy.offset = log_.end_offset + kGroupRecordBytes + static_cast<int64_t>(copies_.size());
     AppendEntryRecord(log_.header.salt, absl::string_view(bytes.data(), bytes.size()), &copies_);
@@ -198,6 +232,7 @@ class Rewriter {
     group.entries = static_cast<uint32_t>(copied_.size());
     group.durable_before = base_.lsn;
     group.known_committed = base_.lsn;
+    if (!log_.header.is_recovered()) group.ordinal = ++log_.groups;
     std::string bytes;
     AppendGroupRecord(log_.header.salt, group, &bytes);
     bytes.append(copies_);
@@ -220,7 +255,7 @@ class Rewriter {
   absl::Status RetireOlderFiles() {
     bool changed = false;
     for (const ScannedFile& file : files_) {
-      if (file.number == 0) continue;
+      if (file.number == 0 || (!log_.kept.empty() && Counts(file))) continue;
       const StorePath path = FileOf(options_.directory, file.number);
       const bool keep = file.size == options_.segment_bytes &&
                         log_.spares.size() < static_cast<size_t>(options_.spare_segments);
@@ -240,7 +275,8 @@ class Rewriter {
   const LogPosition base_;
   const RecoveryOptions& options_;
   std::vector<ScannedFile> files_;  // number 0: taken as the fresh file
-  const RecoveryPlan plan_;
+  RecoveryPlan plan_;
+  uint64_t fresh_number_ = 0;
   RecoveredLog log_;
   std::unique_ptr<WritableFile> file_;
   std::string copies_;                // records of the group being collected

@@ -36,6 +36,13 @@
 // So each LSN has exactly one record that counts at every moment, running it again changes no
 // entry, and a cut tail is never appended to. A failure in 2 to 4 leaves the old segments as they
 // were; the caller gives up (after a failed sync there is never a second one).
+//
+// A copy of a tail that is longer than a segment would need more room than the log had. Every
+// segment but the last was synced whole (R2), so with `keeps_full_segments` only the last is copied.
+// The copy gets its number and its place in the chain of segments, and so does not count under the
+// fresh name. Step 5 spares the tail, and a sixth step follows:
+//   6. Rename the copy over the last segment; sync the directory.
+//        Die here: either file is the last segment. Both hold the same entries.
 #ifndef REPOTXN_WAL_RECOVERY_H_
 #define REPOTXN_WAL_RECOVERY_H_
 
@@ -101,6 +108,7 @@ struct RecoveryOptions {
   std::function<uint64_t()> random_salt;
   LogPosition durable;  // see PlanRecovery; base when it is below base
   RecoveryChecks checks = {};
+  bool keeps_full_segments = false;
 };
 
 // The log as recovery leaves it: one segment, open for appending, and spares.
@@ -114,6 +122,7 @@ struct RecoveredLog {
   std::vector<uint64_t> spares;  // files of segment_bytes without a valid header, ascending
   uint64_t number_max = 0;       // newest number in use, spares included
   int64_t torn_bytes = 0;        // reported, not an error
+  std::vector<ScannedFile> kept = {};  // the full segments before it, whose entries are not in `entries`
 };
 
 // Makes the directory when it is absent. Errors: kDataLoss, kUnimplemented, those of the file
