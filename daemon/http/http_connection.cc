@@ -124,7 +124,8 @@ bool HttpConnection::ReadHead() {
     return true;
   }
   const bool had_bytes = parser_->buffered_bytes() > 0;
-  const Input input = Receive(entered_at_ + options_.idle_timeout);
+  const absl::Duration pause = had_bytes ? absl::ZeroDuration() : granted_pause_;
+  const Input input = Receive(entered_at_ + std::max(options_.idle_timeout, pause));
   if (input == Input::kEnded) {
     Close();
     return false;
@@ -356,6 +357,7 @@ bool HttpConnection::WriteResponse() {
 
 void HttpConnection::CompleteResponse() {
   request_->exchange->record().is_complete = true;
+  granted_pause_ = request_->admission.next_pause_max;
   const bool is_last = request_->is_last;
   const std::string rest = parser_->TakeRest();
   const bool may_have_input = !request_->is_fully_read || !rest.empty();

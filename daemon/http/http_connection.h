@@ -95,6 +95,7 @@ class HttpConnection final : public ConnectionTable::Entry,
   State state_ = State::kReadHead;
   absl::Duration entered_at_;
   absl::Duration last_progress_;
+  absl::Duration granted_pause_;  // The last request's Admission::next_pause_max.
   std::optional<http::MessageParser> parser_;
   std::optional<Request> request_;
   std::string input_body_;  // Parsed, but not yet in the pipe.

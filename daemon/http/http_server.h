@@ -46,6 +46,8 @@ struct Admission {
   std::shared_ptr<const Route> route = {};
   // The client may pause for so long in its body, even beyond HttpServerOptions::idle_timeout.
   absl::Duration body_pause_max = absl::ZeroDuration();
+  // The same for the pause before its next request on this connection.
+  absl::Duration next_pause_max = absl::ZeroDuration();
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

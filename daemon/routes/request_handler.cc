@@ -117,6 +117,8 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
     admission = {kFetchLane, static_cast<int64_t>(protocol::UploadPackOptions().request_bytes_max)};
   } else if (route.is_git()) {
     admission = {kPushLane, body_bytes_max_};
+    // libgit2 builds its pack between the listing and the push, and does not connect again.
+    if (request.method == "GET") admission.next_pause_max = packing_timeout_;
     if (absl::StrContains(absl::AsciiStrToLower(request.Header("user-agent")), "git/")) {
       // Git does not show the body of an HTTP error, so the push's report has to name the limit.
       admission.limits_own_body = true;

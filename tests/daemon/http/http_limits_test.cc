@@ -256,6 +256,21 @@ TEST_F(HttpLimitsTest, AnIncompleteHeadTimesOut) {
   EXPECT_EQ(Connect("GET / HT").Read(), "");
 }
 
+TEST_F(HttpLimitsTest, ARequestCanGrantALongerPauseBeforeTheNext) {
+  options_.idle_timeout = absl::Seconds(1);
+  options_.admit = [](const HttpRequest& request) {
+    return Admission{.next_pause_max =
+                         request.path == "/list" ? absl::Hours(1) : absl::ZeroDuration()};
+  };
+  Serve();
+  RawConnection packing(port());
+  packing.Send("GET /list HTTP/1.1\r\n\r\n");
+  // This returns when the server closes a connection that became idle later.
+  EXPECT_EQ(StatusOfAnswer(Connect("GET / HTTP/1.1\r\n\r\n").Read()), 200);
+  packing.Send(GetAndClose("/"));
+  EXPECT_THAT(packing.Read(), HasSubstr("Connection: close"));
+}
+
 TEST_F(HttpLimitsTest, AnswersPipelinedRequestsInOrderAndHeadWithoutABody) {
   Serve();
   const std::string answer =
