@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "objects/format/git_path.h"
 #include "objects/format/index_search.h"
 #include "objects/format/pack_index.h"
@@ -25,6 +27,9 @@ namespace repotxn::txn::expunge {
 namespace {
 
 constexpr size_t kSearchedPieceBytes = 256 << 10;
+// A pack lacks its index for a moment while a commit puts it in place, or a merge deletes it.
+constexpr int kPackListingsMax = 20;
+constexpr absl::Duration kPackListingPause = absl::Milliseconds(5);
 
 // A large pack is a file of its own, and reading it would find no index.
 bool BeginsPack(absl::string_view bytes) { return absl::StartsWith(bytes, "PACK"); }
@@ -126,8 +131,6 @@ absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InTree(
 absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
   REPOTXN_RETURN_IF_ERROR(pace_());
   const auto index = objects::PackIndex::Open(*fs_, path, objects_.front().format());
-  // An index is deleted before its pack, which may still be there.
-  if (absl::IsNotFound(index.status())) return true;
   // The owner searches the bucket once for all nodes.
   if (IsEvicted(index.status())) return false;
   REPOTXN_RETURN_IF_ERROR(index.status());
@@ -138,22 +141,41 @@ absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
   return false;
 }
 
+absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InPacks(
+    const storage::StorePath& packs) {
+  using objects::PathKind;
+  std::vector<storage::StorePath> found;
+  std::set<std::string> searched;
+  for (int listing = 1;; ++listing) {
+    std::set<storage::StorePath> without_index;
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, packs));
+    for (const storage::DirectoryEntry& entry : entries) {
+      const objects::GitPath name = objects::ClassifyInPacks(entry.name);
+      if (name.kind != PathKind::kPack && name.kind != PathKind::kPackIndex) continue;
+      if (searched.contains(std::string(name.pack))) continue;
+      const storage::StorePath index =
+          packs / objects::PackFileName(name.pack, PathKind::kPackIndex);
+      const absl::StatusOr<bool> lists = IndexLists(index);
+      if (absl::IsNotFound(lists.status())) {
+        without_index.insert(packs / objects::PackFileName(name.pack, PathKind::kPack));
+        continue;
+      }
+      REPOTXN_RETURN_IF_ERROR(lists.status());
+      searched.emplace(name.pack);
+      if (*lists) found.push_back(index);
+    }
+    if (without_index.empty() || listing == kPackListingsMax) {
+      found.insert(found.end(), without_index.begin(), without_index.end());
+      return found;
+    }
+    // The next listing also has the pack that has replaced a deleted one.
+    absl::SleepFor(kPackListingPause);
+  }
+}
+
 absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InObjects(
     const storage::StorePath& directory) {
-  std::vector<storage::StorePath> found;
-  const storage::StorePath packs = directory / "pack";
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, packs));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const objects::GitPath name = objects::ClassifyInPacks(entry.name);
-    if (name.kind == objects::PathKind::kPack) {
-      const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
-      REPOTXN_ASSIGN_OR_RETURN(const bool has_index, storage::Exists(*fs_, packs / index));
-      if (!has_index) found.push_back(packs / entry.name);
-    }
-    if (name.kind != objects::PathKind::kPackIndex) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool lists, IndexLists(packs / entry.name));
-    if (lists) found.push_back(packs / entry.name);
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<storage::StorePath> found, InPacks(directory / "pack"));
   REPOTXN_RETURN_IF_ERROR(objects::VisitLooseObjects(
       *fs_, directory, objects_.front().format(), [&](const ObjectId& oid) {
         if (std::ranges::binary_search(objects_, oid))

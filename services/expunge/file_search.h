@@ -29,12 +29,13 @@ class FileSearch {
   absl::StatusOr<std::vector<storage::StorePath>> InTree(const storage::StorePath& directory,
                                                          bool with_unnamed);
   // The same for the object directory of a repository that has the format of the objects. For a
-  // pack it gives the index, of which it reads only a little. It also gives each pack that has no
-  // index.
+  // pack it gives the index, of which it reads only a little. It also gives each pack that stays
+  // without an index.
   absl::StatusOr<std::vector<storage::StorePath>> InObjects(const storage::StorePath& directory);
 
  private:
   absl::StatusOr<bool> HasUnnamedObjects(const storage::StorePath& path);
+  absl::StatusOr<std::vector<storage::StorePath>> InPacks(const storage::StorePath& packs);
   absl::StatusOr<bool> IndexLists(const storage::StorePath& path);
 
   storage::FileSystem* const fs_;
