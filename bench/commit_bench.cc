@@ -1,8 +1,7 @@
 // How many durable single-ref commits a second, by 1 to 256 committers, in one partition and in 64?
 //
-// Beside them, in the same rounds on the same file system, the least that a log can cost, Git, and
-// a general store of keys (committers.h, rocks_peer.h). Short measurements of many shapes; how it
-// goes on is asked by the steady_ programs.
+// Each shape is measured in pairs (pairs.h) with RocksDB's transactions, and RocksDB with itself to
+// show the noise. The JSON also has a raw log, Git and RocksDB's plain writes as peers.
 #include <memory>
 #include <string>
 #include <utility>
@@ -10,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "bench/support/committers.h"
+#include "bench/support/pairs.h"
 #include "bench/support/program.h"
 #include "bench/support/rocks_peer.h"
 #include "storage/status_macros.h"
@@ -18,32 +18,72 @@ namespace repotxn::bench {
 namespace {
 
 constexpr int kPartitions = 64;
+// Fewer pairs have no confidence interval, and more narrow it to a few percent.
+constexpr int kFewPairs = 6;
+constexpr int kManyPairs = 30;
 
-class RocksCommitters {
+class StoreContender final : public Contender {
+ public:
+  StoreContender(const History* history, const std::string& directory, const StoreCommitters::Shape& shape)
+      : committers_(history, directory, shape) {}
+
+  LoadResult Run(absl::Duration duration) override {
+    if (elapsed_ == absl::ZeroDuration()) {
+      if (absl::Status opened = committers_.Open(); !opened.ok()) return {.status = opened};
+    }
+    LoadResult result = committers_.Run(duration);
+    // The time includes writing the repositories, and any new segment or checkpoint that is due.
+    AddTo(&result, [this] { return committers_.store().RunBackgroundWork(); });
+    AddTo(&result, [this] { return committers_.store().Materialize(); });
+    elapsed_ += result.elapsed;
+    return result;
+  }
+
+  absl::Status Finish(benchmark::State& state) override {
+    const txn::StoreMetrics metrics = committers_.store().Metrics();
+    const auto syncs = static_cast<double>(metrics.log_syncs), commits = static_cast<double>(metrics.commits);
+    state.counters["commits_a_sync"] = commits / syncs;
+    state.counters["sync_us"] = absl::ToDoubleMicroseconds(metrics.group_appended.total) / syncs;
+    state.counters["log_busy"] = absl::FDivDuration(metrics.group_appended.total, elapsed_);
+    state.counters["section_ns"] = absl::ToDoubleNanoseconds(metrics.critical_section.total) / commits;
+    return committers_.Close(metrics.commits);
+  }
+
+ private:
+  StoreCommitters committers_;
+  absl::Duration elapsed_;
+};
+
+class RocksContender final : public Contender {
  public:
   using Write = absl::Status (RocksPeer::*)(const std::string&, const ObjectId&);
-  RocksCommitters(const History* history, std::string directory, int committers, Write write)
-      : history_(history),
-        directory_(std::move(directory)),
-        committers_(committers),
-        write_(write) {}
+  RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int committers, Write write)
+      : history_(history), peer_(std::move(peer)), committers_(committers), write_(write) {}
 
-  LoadResult Measure(absl::Duration duration) {
-    auto peer = RocksPeer::Open(directory_);
-    if (!peer.ok()) return {.status = peer.status()};
-    const auto write = [&](int thread, int64_t number) {
+  LoadResult Run(absl::Duration duration) override {
+    return RunLoad(committers_, duration, [this](int thread, int64_t number) {
       const size_t commit = static_cast<size_t>(number) % history_->commits.size();
-      return ((**peer).*write_)(absl::StrCat("refs/heads/c", thread), history_->commits[commit]);
-    };
-    if (absl::Status warm = WarmUp(committers_, write); !warm.ok()) return {.status = warm};
-    return RunLoad(committers_, duration, write);
+      return ((*peer_).*write_)(absl::StrCat("refs/heads/c", thread), history_->commits[commit]);
+    });
   }
 
  private:
   const History* const history_;
-  const std::string directory_;
+  const std::unique_ptr<RocksPeer> peer_;
   const int committers_;
   const Write write_;
+};
+
+template <typename Committers>
+class PlainContender final : public Contender {
+ public:
+  template <typename... Arguments>
+  explicit PlainContender(Arguments... arguments) : committers_(arguments...) {}
+
+  LoadResult Run(absl::Duration duration) override { return committers_.Measure(duration); }
+
+ private:
+  Committers committers_;
 };
 
 class CommitBench final : public Program {
@@ -52,71 +92,54 @@ class CommitBench final : public Program {
 
   absl::StatusOr<std::vector<Question>> Prepare() override {
     REPOTXN_ASSIGN_OR_RETURN(history_, MakeHistory(Directory("history.git"), 256));
-    const std::vector<int> all = {1, 4, 16, 64, 256};
-    const std::vector<int> few = {1, 64};
-    for (const int committers : options().quick ? few : all) {
-      const std::string n = absl::StrCat("/committers:", committers);
-      const std::string who =
-          absl::StrCat(committers, committers == 1 ? " committer" : " committers");
-      AddOurs(committers, n, who);
-      AddPeers(committers, n, "durable single-ref commits, " + who);
+    const std::vector<int> counts = options().quick ? std::vector{1, 64} : std::vector{1, 4, 16, 64, 256};
+    for (const int n : counts) Add("DurableSingleRefCommit", n, "blocking", Ours({.committers = n}), "RocksDB", Rocks(n));
+    for (const int n : counts) {
+      if (n < 64) continue;
+      Add("AsyncSingleRefCommit", n, "asynchronous", Ours({.committers = n, .is_async = true}), "RocksDB", Rocks(n));
+    }
+    Add("RocksTransaction", 64, "of RocksDB, as a control", Rocks(64), "RocksDB", Rocks(64));
+    if (!options().quick) {
+      for (const int n : counts) AddDetails(n);
     }
     return std::move(questions_);
   }
 
  private:
-  void AddOurs(int committers, const std::string& n, const std::string& who) {
-    const std::string one = "DurableSingleRefCommit" + n;
-    const std::string many = absl::StrCat(one, "/partitions:", kPartitions);
-    AddStore(one, {.committers = committers});
-    AddStore(many, {.committers = committers, .partitions = kPartitions});
-    const std::string async = "AsyncSingleRefCommit" + n;
-    AddStore(async, {.committers = committers, .is_async = true});
-    const std::string text = absl::StrCat("asynchronous commits, ", committers, " in flight");
-    questions_.push_back({text, "/s", async,
-                          "RocksDB, OptimisticTransactionDB, synced, a thread for each",
-                          "RocksTransaction" + n});
-    questions_.push_back(
-        {absl::StrCat("durable single-ref commits, ", who, ", ", kPartitions, " partitions"), "/s",
-         many, "the same in one partition", one});
-    questions_.push_back(
-        {"time that a commit holds its partition, " + who, "ns", one, "", "", "section_ns"});
+  MakeContender Ours(const StoreCommitters::Shape& shape) const {
+    return [=, this](const std::string& directory) { return std::make_unique<StoreContender>(&history_, directory, shape); };
   }
-  void AddStore(const std::string& name, const StoreCommitters::Shape& shape) {
-    auto store = std::make_shared<StoreCommitters>(
-        &history_,
-        Directory(absl::StrCat(shape.is_async ? "async-" : "store-", shape.committers, "-",
-                               shape.partitions)),
-        shape);
-    Register(name, [=, this](auto& state) { return store->Measure(Length(2, 0.35), state); });
-  }
-  void AddPeers(int committers, const std::string& n, const std::string& text) {
-    const std::string ours = "DurableSingleRefCommit" + n;
-    const auto ask = [&](const std::string& peer, const std::string& benchmark) {
-      questions_.push_back({text, "/s", ours, peer, benchmark});
+  MakeContender Rocks(int committers, RocksContender::Write write = &RocksPeer::Transact) const {
+    return [=, this](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
+      REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(directory));
+      return std::make_unique<RocksContender>(&history_, std::move(peer), committers, write);
     };
-    const std::string raw_name = (committers == 1 ? "RawAppend" : "RawGroupCommit") + n;
-    auto raw =
-        std::make_shared<RawCommitters>(Directory(absl::StrCat("raw-", committers)), committers);
-    Register(raw_name, [=, this](auto& state) { return raw->Measure(Length(1.5, 0.35), state); });
-    ask(committers == 1 ? "raw 4 KiB append + fdatasync" : "raw group commit", raw_name);
-
-    auto git = std::make_shared<GitCommitters>(
-        &history_, Directory(absl::StrCat("git-", committers, ".git")), committers);
-    Register("GitUpdateRef" + n, [=, this](auto&) { return git->Measure(Length(1.5, 0.35)); });
-    ask("git update-ref --stdin, refs synced", "GitUpdateRef" + n);
-
-    AddRocks("RocksPut" + n, absl::StrCat("put-", committers), committers, &RocksPeer::Put);
-    ask("RocksDB, synced put", "RocksPut" + n);
-    AddRocks("RocksTransaction" + n, absl::StrCat("transaction-", committers), committers,
-             &RocksPeer::Transact);
-    ask("RocksDB, OptimisticTransactionDB, synced", "RocksTransaction" + n);
   }
-  void AddRocks(const std::string& name, const std::string& directory, int committers,
-                RocksCommitters::Write write) {
-    auto rocks =
-        std::make_shared<RocksCommitters>(&history_, Directory(directory), committers, write);
-    Register(name, [=, this](auto&) { return rocks->Measure(Length(1.5, 0.35)); });
+
+  void AddDetails(int n) {
+    const auto add = [&](const std::string& name, const std::string& peer, MakeContender make) {
+      Add(name, n, "blocking", Ours({.committers = n}), peer, std::move(make), /*is_detail=*/true);
+    };
+    add("BesideRawLog", "raw log", [n](const std::string& path) { return std::make_unique<PlainContender<RawCommitters>>(path, n); });
+    if (n != 1 && n != 64) return;
+    add("BesideGit", "git update-ref --stdin", [n, this](const std::string& directory) {
+      return std::make_unique<PlainContender<GitCommitters>>(&history_, directory, n);
+    });
+    add("BesideRocksPut", "RocksDB, synced put", Rocks(n, &RocksPeer::Put));
+    add("BesidePartitions", "the same in 64 partitions", Ours({.committers = n, .partitions = kPartitions}));
+  }
+
+  void Add(const std::string& name, int committers, const std::string& kind, MakeContender ours, const std::string& peer,
+           MakeContender theirs, bool is_detail = false) {
+    const std::string benchmark = absl::StrCat(name, "/committers:", committers);
+    const int pairs = options().has_rounds ? options().rounds : options().quick || is_detail ? kFewPairs : kManyPairs;
+    RegisterPairs(benchmark, {std::move(ours), std::move(theirs), Directory("pairs"), pairs, Length(0.4, 0.25)});
+    questions_.push_back({.text = absl::StrCat(committers, " ", kind),
+                          .unit = "/s",
+                          .benchmark = benchmark,
+                          .peer = peer,
+                          .measure = kPairs,
+                          .is_detail = is_detail});
   }
 
   History history_;

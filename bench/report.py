@@ -14,7 +14,15 @@ TIME_UNITS = ("ns", "us", "ms")
 Series = dict[str, list[tuple[int, float]]]
 
 
-class Row(TypedDict):
+class PairFields(TypedDict, total=False):
+    detail: bool
+    ratio_low: float
+    ratio_high: float
+    cpu_us: float
+    peer_cpu_us: float
+
+
+class Row(PairFields):
     question: str
     benchmark: str
     value: float
@@ -42,16 +50,31 @@ def speed_up(row: Row) -> float | None:
     return 1 / row["ratio"] if row["unit"] in TIME_UNITS else row["ratio"] if row["unit"].endswith("/s") else None
 
 
-def print_table(rows: list[Row]) -> None:
-    table = [("question", "repotxn", "peer", "peer value", "ratio", "speed-up", "runs")]
-    table += [(row["question"], amount(row["value"], row["unit"]), row["peer"] or "-",
-               amount(row["peer_value"], row["unit"]), factor(row["ratio"]), factor(speed_up(row)), str(row["runs"]))
-              for row in rows]
+def print_columns(table: list[tuple[str, ...]]) -> None:
+    if len(table) == 1:
+        return
     widths = [max(map(len, column)) for column in zip(*table)]
-    table.insert(1, tuple("-" * width for width in widths))  # type: ignore[arg-type]
+    table.insert(1, tuple("-" * width for width in widths))
     for line in table:
         print(" | ".join(cell.ljust(width) if at in (0, 2) else cell.rjust(width)
                          for at, (cell, width) in enumerate(zip(line, widths))))
+
+
+def print_table(rows: list[Row]) -> None:
+    both = ("repotxn", "peer", "peer value", "ratio")
+    pairs: list[tuple[str, ...]] = [("commits in flight", *both, "95% interval", "CPU", "peer CPU", "pairs")]
+    rounds: list[tuple[str, ...]] = [("question", *both, "speed-up", "runs")]
+    for row in rows:
+        cells = (row["question"], amount(row["value"], row["unit"]), row["peer"] or "-",
+                 amount(row["peer_value"], row["unit"]), factor(row["ratio"]))
+        if "cpu_us" not in row:
+            rounds.append((*cells, factor(speed_up(row)), str(row["runs"])))
+        elif not row["detail"]:
+            interval = f"{factor(row['ratio_low'])} to {factor(row['ratio_high'])}" if "ratio_low" in row else "-"
+            times = amount(row["cpu_us"], "us"), amount(row["peer_cpu_us"], "us")
+            pairs.append((*cells, interval, *times, str(row["runs"])))
+    print_columns(pairs)
+    print_columns(rounds)
 
 
 def quoted(text: str) -> str:
@@ -98,13 +121,11 @@ def draw_history(rows: list[Row], directory: Path) -> None:
 def draw_commits(rows: list[Row], directory: Path) -> None:
     series: Series = defaultdict(list)
     for row in rows:
-        found = re.fullmatch(r"(\w*)SingleRefCommit/\w+:(\d+)", row["benchmark"])
-        if found and row["unit"] == "/s":
-            is_blocking = found[1] == "Durable"
-            series[f"repotxn, {'blocking' if is_blocking else 'asynchronous'}"].append((int(found[2]), row["value"]))
-            if is_blocking and row["peer"] and row["peer_value"] and "put" not in row["peer"]:
-                name = "raw log" if row["peer"].startswith("raw") else row["peer"].removesuffix(" synced").rstrip(",")
-                series[name].append((int(found[2]), row["peer_value"]))
+        name, _, count = row["benchmark"].partition("/committers:")
+        if name in ("DurableSingleRefCommit", "AsyncSingleRefCommit"):
+            series["repotxn, " + row["question"].split()[-1]].append((int(count), row["value"]))
+        if name in ("DurableSingleRefCommit", "BesideRawLog") and row["peer"] and row["peer_value"]:
+            series[row["peer"]].append((int(count), row["peer_value"]))
     if series:
         draw(directory / "commits.svg", 860, 420, lines(series, "Commits in flight", "Durable commits per second"))
 

@@ -55,16 +55,15 @@ LoadResult StoreCommitters::Measure(absl::Duration duration, benchmark::State& s
 }
 
 LoadResult StoreCommitters::Run(absl::Duration duration) {
-  txn::Store& store = store_->store();
   if (shape_.is_async) {
     return RunAsyncLoad(shape_.committers, duration, [&](int lane, int64_t number, Done done) {
       const auto [id, update] = NextUpdate(lane, number);
-      UpdateRefAsync(store, id, update, std::move(done));
+      UpdateRefAsync(store(), id, update, std::move(done));
     });
   }
   return RunLoad(shape_.committers, duration, [&](int thread, int64_t number) {
     const auto next = NextUpdate(thread, number);
-    return store
+    return store()
         .Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(next.first, next.second); })
         .status;
   });
@@ -111,13 +110,18 @@ absl::Status StoreCommitters::CheckRefs(int64_t done) const {
   return absl::OkStatus();
 }
 
-LoadResult RawCommitters::Measure(absl::Duration duration, benchmark::State& state) {
+LoadResult RawCommitters::Measure(absl::Duration duration) {
   if (log_ == nullptr) log_ = RawLog::Create(path_);
   if (log_ == nullptr) return {.status = absl::UnknownError("cannot make the raw log's file")};
-  const uint64_t syncs = log_->syncs();
-  const LoadResult result = RunLoad(committers_, duration, [&](int, int64_t) {
+  return RunLoad(committers_, duration, [&](int, int64_t) {
     return log_->Append(record_) ? absl::OkStatus() : absl::UnavailableError("raw append failed");
   });
+}
+
+LoadResult RawCommitters::Measure(absl::Duration duration, benchmark::State& state) {
+  const uint64_t syncs = log_ == nullptr ? 0 : log_->syncs();
+  const LoadResult result = Measure(duration);
+  if (!result.status.ok()) return result;
   state.counters["commits_a_sync"] =
       static_cast<double>(result.done) / static_cast<double>(log_->syncs() - syncs);
   return result;

@@ -47,12 +47,15 @@ class StoreCommitters {
 
   LoadResult Measure(absl::Duration duration, benchmark::State& state);
 
- private:
+  // The steps of Measure(), for a store that stays open through many runs.
   absl::Status Open();
   LoadResult Run(absl::Duration duration);
+  absl::Status Close(int64_t done);
+  txn::Store& store() { return store_->store(); }
+
+ private:
   // The repository of a committer's next update, and that update. Remembered as its last.
   std::pair<RepositoryId, refs::RefUpdate> NextUpdate(int committer, int64_t number);
-  absl::Status Close(int64_t done);
   // The last value of each committer is there, or all the new refs are.
   absl::Status CheckRefs(int64_t done) const;
 
@@ -76,6 +79,8 @@ class RawCommitters {
         committers_(committers),
         record_(committers == 1 ? RawLog::kBlock : kRecordBytes, 'x') {}
 
+  LoadResult Measure(absl::Duration duration);
+  // The same with the counter commits_a_sync.
   LoadResult Measure(absl::Duration duration, benchmark::State& state);
 
  private:

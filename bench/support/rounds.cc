@@ -54,14 +54,18 @@ using Samples = std::map<std::string, std::map<std::string, std::vector<double>>
 // Prints as Google Benchmark does, and keeps the values.
 class Collector final : public benchmark::ConsoleReporter {
  public:
-  Collector() : ConsoleReporter(OO_None) {}
+  explicit Collector(bool is_quiet) : ConsoleReporter(OO_None), is_quiet_(is_quiet) {}
 
   bool ReportContext(const Context& context) override {
     const bool is_first = std::exchange(is_first_, false);
-    return !is_first || ConsoleReporter::ReportContext(context);
+    return !is_first || is_quiet_ || ConsoleReporter::ReportContext(context);
   }
   void ReportRuns(const std::vector<Run>& runs) override {
-    ConsoleReporter::ReportRuns(runs);
+    if (is_quiet_ && !HasFailed(runs.front())) {
+      GetOutputStream() << '.' << std::flush;
+    } else {
+      ConsoleReporter::ReportRuns(runs);
+    }
     for (const Run& run : runs) {
       if (HasFailed(run)) failed_ = true;
       if (HasFailed(run) || run.run_type != Run::RT_Iteration) continue;
@@ -79,18 +83,11 @@ class Collector final : public benchmark::ConsoleReporter {
   const Samples& samples() const { return samples_; }
 
  private:
+  const bool is_quiet_;
   Samples samples_;
   bool is_first_ = true;
   bool failed_ = false;
 };
-
-// NaN when there is nothing.
-double Median(std::vector<double> values) {
-  if (values.empty()) return std::nan("");
-  std::sort(values.begin(), values.end());
-  const size_t middle = values.size() / 2;
-  return values.size() % 2 == 1 ? values[middle] : (values[middle - 1] + values[middle]) / 2;
-}
 
 std::vector<double> Find(const Samples& samples, const std::string& benchmark,
                          const std::string& measure) {
@@ -100,7 +97,19 @@ std::vector<double> Find(const Samples& samples, const std::string& benchmark,
   return values == found->second.end() ? std::vector<double>() : values->second;
 }
 
+nlohmann::json AnswerOfPairs(const Samples& samples, const Question& question) {
+  const auto found = samples.find(question.benchmark);
+  if (found == samples.end()) return nullptr;
+  nlohmann::json answer = {{"question", question.text},       {"unit", question.unit},       {"peer", question.peer},
+                           {"benchmark", question.benchmark}, {"detail", question.is_detail}};
+  for (const auto& [counter, values] : found->second) answer[counter] = values.front();
+  for (const char* of_all_pairs : {kItemsPerSecond, kNanoseconds, kMicroseconds, kMilliseconds}) answer.erase(of_all_pairs);
+  answer["runs"] = answer["runs"].get<int>();
+  return answer;
+}
+
 nlohmann::json Answer(const Samples& samples, const Question& question) {
+  if (question.measure == kPairs) return AnswerOfPairs(samples, question);
   const std::vector<double> own = Find(samples, question.benchmark, question.measure);
   const std::vector<double> peer =
       Find(samples, question.peer_benchmark,
@@ -147,6 +156,13 @@ void PrintAnswers(const nlohmann::json& answers) {
 
 }  // namespace
 
+double Median(std::vector<double> values) {
+  if (values.empty()) return std::nan("");
+  std::sort(values.begin(), values.end());
+  const size_t middle = values.size() / 2;
+  return values.size() % 2 == 1 ? values[middle] : (values[middle - 1] + values[middle]) / 2;
+}
+
 Options ParseOptions(int* argc, char** argv) {
   Options options;
   options.quick = std::any_of(argv, argv + *argc,
@@ -169,6 +185,7 @@ Options ParseOptions(int* argc, char** argv) {
       options.directory = value;
     } else if (word == "--rounds") {
       options.rounds = static_cast<int>(std::min(1000.0, std::max(1.0, Positive(word, value))));
+      options.has_rounds = true;
     } else if (word == "--seconds") {
       options.seconds = Positive(word, value);
     } else if (word == "--table") {
@@ -185,11 +202,12 @@ Options ParseOptions(int* argc, char** argv) {
 }
 
 int RunRounds(const Options& options, const std::vector<Question>& questions) {
-  Collector collector;
+  const bool has_pairs = !questions.empty() && questions.front().measure == kPairs;
+  Collector collector(/*is_quiet=*/has_pairs);
   // None: what the program needs is not on this machine.
-  const int rounds = questions.empty() ? 0 : options.rounds;
+  const int rounds = questions.empty() ? 0 : has_pairs ? 1 : options.rounds;
   for (int round = 1; round <= rounds && !collector.failed(); ++round) {
-    std::printf("round %d of %d\n", round, rounds);
+    if (!has_pairs) std::printf("round %d of %d\n", round, rounds);
     std::fflush(stdout);
     if (benchmark::RunSpecifiedBenchmarks(&collector) == 0) return 1;
   }
@@ -200,8 +218,8 @@ int RunRounds(const Options& options, const std::vector<Question>& questions) {
     nlohmann::json answer = Answer(collector.samples(), question);
     if (!answer.is_null()) answers.push_back(std::move(answer));
   }
-  if (!collector.samples().empty()) PrintSpread(collector.samples());
-  PrintAnswers(answers);
+  if (!has_pairs && !collector.samples().empty()) PrintSpread(collector.samples());
+  if (!has_pairs || options.table.empty()) PrintAnswers(answers);
   if (!options.table.empty()) {
     std::ofstream out(options.table);
     out << answers.dump(1) << "\n";

@@ -28,6 +28,7 @@ struct Options {
   // Length of one measurement of the kind that runs for a time; 0: as each program thinks best.
   double seconds = 0;
   std::string table;  // file for the answers as JSON; empty: none
+  bool has_rounds = false;  // --rounds was given
 };
 
 // What is measured of a benchmark.
@@ -36,6 +37,8 @@ inline constexpr char kItemsPerSecond[] = "items_per_second";
 inline constexpr char kNanoseconds[] = "nanoseconds";
 inline constexpr char kMicroseconds[] = "microseconds";
 inline constexpr char kMilliseconds[] = "milliseconds";
+// The benchmark measures its peer itself (pairs.h). A program of these runs only one round.
+inline constexpr char kPairs[] = "pairs";
 
 // One line of the table.
 struct Question {
@@ -46,7 +49,11 @@ struct Question {
   std::string peer_benchmark = {};
   std::string measure = kItemsPerSecond;  // or one of the times, or the name of a counter
   std::string peer_measure = {};          // empty: the same
+  bool is_detail = false;                 // It is in the JSON, but is not printed.
 };
+
+// NaN when there is nothing.
+double Median(std::vector<double> values);
 
 // Takes what it knows out of the arguments, those of Google Benchmark included. Ends the program,
 // with 2, when one is wrong.
