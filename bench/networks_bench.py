@@ -63,15 +63,7 @@ class Network:
         return json.loads(text)
 
     def housekeeping(self, repository: str, tasks: object) -> Any:
-        # A task that the background is running is refused.
-        for _ in range(120):
-            try:
-                return self.call("POST", f"repositories/{repository}/-/housekeeping", tasks)
-            except BenchmarkError as error:
-                if "already running" not in str(error):
-                    raise
-            time.sleep(0.5)
-        raise BenchmarkError("background housekeeping did not end within a minute")
+        return self.call("POST", f"repositories/{repository}/-/housekeeping", tasks)
 
     def fork(self) -> str:
         self._forks += 1

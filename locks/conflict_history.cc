@@ -156,9 +156,10 @@ void ConflictHistory::ForEachRefWrittenSince(
 }
 
 TransactionId ConflictHistory::ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const {
+  int left = 1000;
   records_.ForEachAfter(lsn.Previous(), [&](wal::Lsn written, const WrittenKey& key) {
     if (written == lsn) visit(key);
-    return written == lsn;
+    return written == lsn && --left > 0;
   });
   return records_.TransactionAt(lsn);
 }

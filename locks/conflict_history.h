@@ -75,8 +75,8 @@ class ConflictHistory {
   void ForEachRefWrittenSince(const RepositoryId& id, wal::Lsn snapshot_lsn,
                               absl::FunctionRef<void(const WrittenRef&)> visit) const;
 
-  // Shows `visit` the keys that the entry `lsn` wrote, and returns its transaction. That is zero if the entry is not in the
-  // history. The cost does not grow with the history.
+  // Shows `visit` the first thousand keys that the entry `lsn` wrote, and returns its transaction. That is zero if the entry is
+  // not in the history. The cost grows neither with the history nor with the entry.
   TransactionId ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const;
 
   // Newest write of exactly this key that is still in the history (kEntry, kRef, kObjects, kKey, kPathEntry, kLink,

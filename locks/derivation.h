@@ -84,7 +84,7 @@ std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const Reposito
                                           int depth_max = kAlternatesDepthMax);
 
 // A name that the creation of repository `id` writes. An id that is not found has no partition, so
-// its absence is declared as a read of this name. No repository path starts with '@'.
+// its absence is declared as a read of this name. No repository path starts with "@id/".
 std::string PathOfId(const RepositoryId& id);
 
 // Declared as a file of a pool, it reads LockKey::BorrowedObjects().

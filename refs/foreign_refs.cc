@@ -31,18 +31,23 @@ absl::StatusOr<int64_t> SizeOfForeignFile(storage::FileSystem& fs, const storage
 RefFinding DescribeForeignDamage(std::string name, const absl::Status& status, RefFormat format) {
   const std::optional<RefFileDamage> damage = RefFileDamageDetail(status);
   if (damage && damage->line > 0 && name == kPackedRefsPath) {
-    return {std::move(name), absl::StrCat("line ", damage->line, ": ", damage->rule,
-                                          "; correct that line, and keep the others")};
+    return {std::move(name),
+            absl::StrCat("line ", damage->line, ": ", damage->rule,
+                         "; correct that line, and keep the others"),
+            /*has_remedy=*/true};
   }
   if (format == RefFormat::kFiles || !damage) {
     return {std::move(name), std::string(status.message())};
   }
   if (RefBackend::OwnerOf(name) != nullptr) {
     return {std::move(name),
-            absl::StrCat("damaged: ", damage->rule, "; restore the repository from a backup")};
+            absl::StrCat("damaged: ", damage->rule, "; restore the repository from a backup"),
+            /*has_remedy=*/true};
   }
-  return {std::move(name), absl::StrCat("a store cannot hold this ref: ", damage->rule,
-                                        "; change or delete it with `git update-ref`")};
+  return {std::move(name),
+          absl::StrCat("a store cannot hold this ref: ", damage->rule,
+                       "; change or delete it with `git update-ref`"),
+          /*has_remedy=*/true};
 }
 
 void SortForeignFaults(const RefImage& image, ForeignRefs* refs) {
@@ -169,7 +174,7 @@ absl::StatusOr<ForeignRefs> ReadForeignRefs(storage::FileSystem& fs,
   // The stub in refs/heads alone is no proof: it may be the file of a ref with that name.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_head_stub, reftable::HasHeadStub(fs, repository));
   if (backend->format() != declared || has_head_stub != has_tables) {
-    refs.faults.push_back({"config", DescribeFormatMismatch(declared)});
+    refs.faults.push_back({"config", DescribeFormatMismatch(declared), /*has_remedy=*/true});
     return refs;
   }
   auto image = backend->Load(fs, repository, format);

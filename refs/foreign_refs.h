@@ -19,6 +19,7 @@ namespace repotxn::refs {
 struct RefFinding {
   std::string name;  // of a file or a ref
   std::string reason;
+  bool has_remedy = false;  // The reason ends with what to do.
 };
 
 struct ForeignRefs {

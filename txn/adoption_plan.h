@@ -62,6 +62,7 @@ enum class RefusalKind : uint8_t {
   kSharesWithRefused,
   kPathTaken,
   kBadAlternates,
+  kExplained,  // The reason ends with the remedy.
 };
 
 // A path in the repository ("" is the whole) and what is to be said about it.

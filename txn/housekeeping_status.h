@@ -22,7 +22,8 @@
 namespace repotxn::txn {
 
 // How a task ended. One that something kept from its work (a `.keep`, loose objects, another transaction each time, the same
-// task under way, a version that cannot do it) is no success, whatever it did: it stays needed, with its age.
+// task under way for another caller, too little disk space, a version that cannot do it) is no success, whatever it did: it
+// stays needed, with its age.
 enum class TaskOutcome : uint8_t { kDone, kNothingToDo, kStoodInTheWay, kFailed };
 inline constexpr size_t kTaskOutcomes = 4;
 // "done", "nothing to do", "stood in the way", "failed".

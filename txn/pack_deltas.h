@@ -13,6 +13,9 @@ namespace repotxn::txn {
 
 class Transaction;
 
+// A clone may search so many objects again for each that is unsearched.
+inline constexpr int64_t kSearchedPerUnsearchedMax = 4;
+
 enum class PackOrigin : uint8_t {
   // A repack has searched it, or it has arrived whole in a large push or an import.
   kSearched,

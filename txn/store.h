@@ -318,7 +318,7 @@ class Store {
   // held and the store is open.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
   // The same for one repository and its pools. kNotFound when absent. Unlike KeepFiles() and the pins below, this call and
-  // ReadSnapshot() download evicted packs and keep them from eviction (txn/bucket_cache.h).
+  // ReadSnapshot() download evicted packs and keep them from eviction (services/bucket_cache.h).
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
   // The same by id, also for a repository that is deleted. For one that does not exist it keeps nothing.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesById(const RepositoryId& id);
@@ -419,7 +419,7 @@ class Store {
   // Parts of the store with headers of their own. Never null; they live as long as the store.
   Activity* activity();       // txn/activity.h
   Backups* backups();         // txn/backup.h
-  BucketCache* cache();       // txn/bucket_cache.h
+  BucketCache* cache();       // services/bucket_cache.h
   Expunger* expunger();       // services/expunge.h
   Imports* imports();         // txn/import.h
   RefHistory* ref_history();  // txn/ref_history.h

@@ -6,10 +6,8 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
-#include "absl/types/span.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "services/replica.h"
 #include "storage/base/errno_status.h"
@@ -21,8 +19,6 @@
 namespace repotxn::cluster {
 namespace {
 
-constexpr int kLocalErrors[] = {ENOSPC, EDQUOT, EIO,    EROFS, EMFILE,
-                                ENFILE, EFBIG,  EACCES, EPERM, EUCLEAN};
 // With less, ordinary pushes begin to fail.
 constexpr int64_t kLowSpaceBytes = 32 << 20;
 constexpr int64_t kReopenBytesMin = 8 << 20;
@@ -41,52 +37,16 @@ bool IsOverload(const absl::Status& refusal) {
   return error == EMFILE || error == ENFILE || (error == 0 && absl::IsResourceExhausted(refusal));
 }
 
-// Git's messages for failed I/O. They quote paths at most.
-constexpr absl::string_view kGitIoErrors[] = {
-    "fatal: write error: ",           "fatal: sha1 file '",
-    "fatal: fsync error on '",        "fatal: Unable to create temporary file '",
-    "fatal: unable to create '",      "fatal: error while closing pack file: ",
-    "fatal: cannot pread pack file: "};
-// Git's messages for a pack that it has read from a repository. They quote its path.
-constexpr absl::string_view kGitDamageErrors[] = {
-    "fatal: packed object ",       "error: packfile ",
-    "error: unknown object type ", "error: failed to read delta base object ",
-    "error: failed to unpack ",    "error: failed to validate delta base reference "};
-// These precede the others, and quote nothing.
-constexpr absl::string_view kGitDecodingErrors[] = {
-    "error: inflate: ", "error: bad object header", "error: delta replay has gone wild",
-    "error: unexpected delta opcode ", "error: failed to apply delta"};
-
-bool StartsWithAny(absl::string_view line, absl::Span<const absl::string_view> prefixes) {
-  return absl::c_any_of(
-      prefixes, [line](absl::string_view prefix) { return absl::StartsWith(line, prefix); });
-}
-
-// The first informative line of Git's stderr. Git quotes pushed content, including newlines, so the
-// start of this line is the last text that is certain to be Git's own.
-std::string FirstGitError(const absl::Status& failure) {
+objects::GitErrorCause CauseInGit(const absl::Status& failure) {
   std::string errors;
-  if (!absl::CUnescape(objects::ErrorDetail(failure, "stderr"), &errors)) return "";
-  for (const absl::string_view line : absl::StrSplit(errors, '\n')) {
-    if (!StartsWithAny(line, kGitDecodingErrors)) return std::string(line);
-  }
-  return "";
+  if (!absl::CUnescape(objects::ErrorDetail(failure, "stderr"), &errors)) return {};
+  return objects::CauseOfGitErrors(errors);
 }
 
 // Malformed pushed objects can cause kDataLoss too, but not one that names a stored file.
 bool ShowsDamage(const absl::Status& failure) {
   if (absl::IsDataLoss(failure) && !objects::ErrorDetail(failure, "file").empty()) return true;
-  const std::string line = FirstGitError(failure);
-  return StartsWithAny(line, kGitDamageErrors) &&
-         absl::StrContains(line, ".git/objects/pack/pack-");
-}
-
-// Only a reason to check the disk, since the text may be pushed content.
-bool MentionsLocalError(const absl::Status& failure) {
-  const std::string errors = objects::ErrorDetail(failure, "stderr");
-  return absl::c_any_of(kLocalErrors, [&errors](int error) {
-    return absl::StrContains(errors, std::generic_category().message(error));
-  });
+  return CauseInGit(failure).shows_damage;
 }
 
 // An estimate, since files come and go meanwhile.
@@ -106,15 +66,8 @@ int64_t BytesBelow(storage::FileSystem* file_system, const storage::StorePath& d
 
 int LocalErrnoOf(const absl::Status& failure) {
   if (failure.ok()) return 0;
-  const std::string line = FirstGitError(failure);
-  const bool is_io_error = StartsWithAny(line, kGitIoErrors);
-  for (const int error : kLocalErrors) {
-    if (storage::ErrnoOf(failure) == error ||
-        (is_io_error && absl::EndsWith(line, ": " + std::generic_category().message(error)))) {
-      return error;
-    }
-  }
-  return 0;
+  const int error = storage::ErrnoOf(failure);
+  return absl::c_linear_search(objects::kLocalErrors, error) ? error : CauseInGit(failure).io_error;
 }
 
 LocalCondition::LocalCondition(txn::Store* store, storage::FileSystem* file_system,
@@ -221,7 +174,9 @@ absl::Status LocalCondition::ProbeLikeAPush() {
 
 void LocalCondition::NoteWriteFailure(const absl::Status& failure, int64_t bytes) {
   int error = LocalErrnoOf(failure);
-  if (error == 0 && MentionsLocalError(failure)) error = LocalErrnoOf(ProbeLikeAPush());
+  // A mention is only a reason to check the disk, since the text may be pushed content.
+  if (error == 0 && CauseInGit(failure).mentions_local_error)
+    error = LocalErrnoOf(ProbeLikeAPush());
   if (error == 0 && !ShowsDamage(failure)) return;
   const int64_t free_bytes = file_system_->FreeBytes().value_or(0);
   const absl::Duration now = clock_->Monotonic();

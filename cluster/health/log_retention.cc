@@ -29,9 +29,11 @@ int64_t PayloadLimit(int64_t free_bytes, bool is_member_absent) {
 absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
                                            const storage::CancellationToken& stop) {
   txn::Replica* const replica = store_->replica();
-  const txn::PayloadUsage payload = replica->kept_payload()->MeasureAbove(replica->trimmed_lsn());
+  txn::PayloadUsage payload = replica->kept_payload()->MeasureAbove(replica->trimmed_lsn());
   payload_limit_ = PayloadLimit(payload.free_bytes, /*is_member_absent=*/true);
-  if (payload.BytesAbove(wal::Lsn::Zero()) > payload_limit_) settled_at_.reset();
+  const auto is_too_much = [&] { return payload.BytesAbove(wal::Lsn::Zero()) > payload_limit_; };
+  if (is_too_much()) replica->kept_payload()->DiscountLinks(replica->trimmed_lsn(), &payload);
+  if (is_too_much()) settled_at_.reset();
   // An idle store needs no requests.
   const int64_t appended = log_->sizes().bytes_appended();
   if (settled_at_ == appended && !is_full && log_->sizes().bytes() <= limit / 2) return true;
@@ -47,13 +49,14 @@ absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
   if (absl::IsCancelled(measured.status())) return measured.status();
 
   const auto record = log_->record();
+  // The disk of a reader or a joining node must not force a member to copy the store.
+  const bool is_member = record && record->HasReplica(log_->self());
   // A follower stands in for an owner that is absent, or of a release without a limit in bytes.
   const int64_t threshold = log_->is_owner() || is_full ? limit / 2 : limit + limit / 2;
   // Rows that could not be measured may be of any size.
-  const bool are_rows_due = record && record->HasReplica(log_->self()) &&
-                            (!measured.ok() || log_->sizes().bytes() > threshold);
+  const bool are_rows_due = is_member && (!measured.ok() || log_->sizes().bytes() > threshold);
   // Only this node knows its disk, so it does not leave that to the owner.
-  const bool is_payload_due = payload.BytesAbove(trim->lsn) > payload_limit_;
+  const bool is_payload_due = is_member && payload.BytesAbove(trim->lsn) > payload_limit_;
   if (!record || (!are_rows_due && !is_payload_due)) {
     REPOTXN_RETURN_IF_ERROR(measured.status());
     if (*measured && !is_full) settled_at_ = appended;

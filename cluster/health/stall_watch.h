@@ -4,6 +4,8 @@
 // gone, damaged, or only on a node that is down. A copy needs a member that has applied the entry,
 // and discards nothing, because the sequencer's log must contain those of both nodes.
 //
+// A lack of space counts only if later entries remove so much that a copy would fit.
+//
 // Thread-compatible. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_CLUSTER_HEALTH_STALL_WATCH_H_
 #define REPOTXN_CLUSTER_HEALTH_STALL_WATCH_H_
@@ -12,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "cluster/health/packs_ahead.h"
 #include "txn/store.h"
 #include "wal/peer_link.h"
 
@@ -28,6 +31,7 @@ class StallWatch {
 
  private:
   absl::StatusOr<bool> HasSource();
+  absl::StatusOr<bool> WouldOnlyACopyFit();
 
   txn::Store* const store_;
   wal::PeerLink* const link_;
@@ -35,6 +39,8 @@ class StallWatch {
   wal::Lsn stalled_at_ = wal::Lsn::Max();  // The maximum while the node follows.
   absl::Duration look_at_;
   bool had_source_ = false;  // At the last look during this stall.
+  PacksAhead ahead_;         // Of the entries after `stalled_at_`, up to `read_ahead_to_`.
+  wal::Lsn read_ahead_to_;
 };
 
 }  // namespace repotxn::cluster

@@ -17,8 +17,8 @@
 // Valid when: (1) magic and version are right; (2) the fanout never falls; (3) the size equals the
 // sum above for some m in [0, max(0, n - 1)]; (4) each row read lies inside its table and the id
 // found is in the fanout bucket of its first byte. (1) to (3) are checked by Open, (4) by each
-// look-up. Neither checksum is recomputed here: indexes are made by us or by index-pack, and
-// recovery makes anew what a crash may have torn; `verify` reads them whole. Version 1 (no magic) and versions above 2:
+// look-up. A look-up recomputes no checksum; VerifyChecksum() checks that of the index.
+// Version 1 (no magic) and versions above 2:
 // kUnimplemented, never a guess.
 //
 // Crash argument: a pack's .idx gets its name after its .pack and .rev, whole; a reader sees all of

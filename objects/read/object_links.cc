@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/raw_tree_entry.h"
@@ -42,10 +43,7 @@ absl::StatusOr<std::vector<ObjectLink>> TreeLinks(absl::string_view content, Obj
 }
 
 absl::Status Unreadable(const GitResult& result, absl::string_view oid) {
-  absl::Status status = absl::DataLossError("an object cannot be read");
-  if (result.was_killed()) {
-    status = absl::UnavailableError("Git process was killed by a signal");
-  }
+  absl::Status status = LocalGitFailureOr(result, "read objects", absl::DataLossError("an object cannot be read"));
   if (!oid.empty()) status = WithDetail(status, "oid", oid);
   return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, ""));
 }

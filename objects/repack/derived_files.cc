@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
@@ -125,14 +126,7 @@ class Writer {
   }
 
   absl::Status Failed(const GitResult& result, absl::string_view what) {
-    absl::Status status = absl::DataLossError(what);
-    if (result.was_killed()) {
-      status = absl::UnavailableError("Git process was killed by a signal");
-    } else if (absl::StrContains(result.errors, "No space left on device") ||
-               absl::StrContains(result.errors, "Out of memory")) {
-      status =
-          absl::ResourceExhaustedError("not enough disk space or memory to write derived files");
-    }
+    const absl::Status status = LocalGitFailureOr(result, "write derived files", absl::DataLossError(what));
     return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, absolute_));
   }
 

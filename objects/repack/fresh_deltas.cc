@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
 
@@ -22,8 +23,11 @@ absl::Status WriteScratchPack(storage::FileSystem& fs, const storage::StorePath&
       PackCommand(directory, absl::StrCat(directory, "/objects/pack/", kScratchPackPrefix),
                   ids.count(), search);
   REPOTXN_ASSIGN_OR_RETURN(InputSource lines, ids.Lines());
-  // If Git fails, the repack meets the same damage and reports it.
-  return RunGit(command, std::move(lines), {.timeout = options.timeout}).status();
+  REPOTXN_ASSIGN_OR_RETURN(const GitResult result,
+                           RunGit(command, std::move(lines), {.timeout = options.timeout}));
+  if (result.exit_code == 0) return absl::OkStatus();
+  // The repack meets the same damage and reports it.
+  return LocalGitFailureOr(result, "pack objects", absl::OkStatus());
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
@@ -35,13 +36,7 @@ GitCommand Command(const std::string& snapshot, std::vector<std::string> argumen
 
 // What a child that walks or packs says when it fails: its business is only to read.
 absl::Status Failed(const GitResult& result, absl::string_view what, absl::string_view snapshot) {
-  absl::Status status = absl::DataLossError(what);
-  if (result.was_killed()) {
-    status = absl::UnavailableError("Git process was killed by a signal");
-  } else if (result.errors.find("No space left on device") != std::string::npos ||
-             result.errors.find("Out of memory") != std::string::npos) {
-    status = absl::ResourceExhaustedError("not enough disk space or memory to pack objects");
-  }
+  const absl::Status status = LocalGitFailureOr(result, "pack objects", absl::DataLossError(what));
   return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, snapshot));
 }
 

@@ -92,6 +92,23 @@ absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& pa
   return pack;
 }
 
+// The bytes of the entries of `pack` whose objects are chosen. `is_chosen` is called once for each.
+absl::StatusOr<int64_t> StoredBytesOf(const OldPack& pack, absl::FunctionRef<bool(const ObjectId&, int64_t row)> is_chosen) {
+  std::vector<std::pair<int64_t, bool>> entries;
+  REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, pack.index->OffsetAt(row));
+    entries.emplace_back(offset, is_chosen(oid, row));
+    return absl::OkStatus();
+  }));
+  std::sort(entries.rbegin(), entries.rend());
+  int64_t bytes = 0, end = pack.bytes;
+  for (const auto& [offset, counts] : entries) {
+    if (counts) bytes += end - offset;
+    end = offset;
+  }
+  return bytes;
+}
+
 // The repository's own objects, each once.
 struct OwnObjects {
   std::vector<ObjectId> ids;  // sorted
@@ -317,27 +334,18 @@ class Repacking {
   // that must go, or it is a cruft pack whose objects or times have changed.
   absl::StatusOr<std::optional<int64_t>> GarbageIn(const OldPack& pack) const {
     bool can_stay = true;
-    std::vector<std::pair<int64_t, bool>> entries;  // The offset, and whether it is garbage.
-    REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) -> absl::Status {
+    const auto is_garbage = [&](const ObjectId& oid, int64_t row) {
       const size_t at = *own_.Find(oid);
       const bool is_unreachable = own_.fates[at] == Fate::kUnreachable;
       if (pack.times) {
         can_stay = can_stay && is_unreachable && pack.TimeOf(row) == own_.times[at];
-        return absl::OkStatus();
+        return false;
       }
       can_stay = can_stay && (own_.fates[at] == Fate::kReachable || (is_unreachable && !request_.collects_all_garbage));
-      REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, pack.index->OffsetAt(row));
-      entries.emplace_back(offset, is_unreachable);
-      return absl::OkStatus();
-    }));
-    if (!can_stay) return std::nullopt;
-    std::sort(entries.rbegin(), entries.rend());
-    int64_t garbage = 0, end = pack.bytes;
-    for (const auto& [offset, is_garbage] : entries) {
-      if (is_garbage) garbage += end - offset;
-      end = offset;
-    }
-    return garbage;
+      return is_unreachable;
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t garbage, StoredBytesOf(pack, is_garbage));
+    return can_stay ? std::optional(garbage) : std::nullopt;
   }
 
   // Keeps all of `packs` or none.
@@ -472,6 +480,26 @@ class Repacking {
     return objects;
   }
 
+  // Only `objects` count, so that a repack which would free a full disk is not refused.
+  absl::Status AnnounceWrite(const std::vector<ObjectAtPath>& objects, bool has_scratch_pack) const {
+    if (!request_.before_writing) return absl::OkStatus();
+    std::vector<bool> is_uncounted(own_.ids.size());
+    for (const ObjectAtPath& object : objects) is_uncounted[object.at] = true;
+    const auto take = [&](const ObjectId& oid, int64_t) {
+      const size_t at = *own_.Find(oid);
+      const bool counts = is_uncounted[at];
+      is_uncounted[at] = false;
+      return counts;
+    };
+    int64_t bytes = 0;
+    for (const OldPack& pack : packs_) {
+      if (pack.is_kept) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t stored, StoredBytesOf(pack, take));
+      bytes += has_scratch_pack && !pack.is_searched ? 2 * stored : stored;
+    }
+    return request_.before_writing(bytes, std::ssize(objects));
+  }
+
   // Packs `objects`, and searches those that no searched pack has.
   absl::StatusOr<PackedObjects> Write(Fate fate, std::vector<ObjectAtPath> objects) {
     const auto unsearched_end =
@@ -479,6 +507,7 @@ class Repacking {
     ObjectPackingOptions options = options_;
     // If all are to be searched, one pass does it.
     if (unsearched_end == objects.end()) options.reuses_entries = false;
+    REPOTXN_RETURN_IF_ERROR(AnnounceWrite(objects, /*has_scratch_pack=*/options.reuses_entries));
     REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "packed-objects"));
     REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
     for (auto each = objects.begin(); each != objects.end(); ++each) {

@@ -27,6 +27,7 @@
 #define REPOTXN_OBJECTS_REPACK_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -74,6 +75,8 @@ struct RepackRequest {
   // Those of `packs` whose objects are to be searched for deltas and compressed anew, unless another pack has them too.
   // The stored deltas of all others are reused. Sorted.
   std::vector<std::string> unsearched = {};
+  // Called before a pack is written, with an estimate of its size and that of any temporary pack. An error ends the repack.
+  std::function<absl::Status(int64_t bytes, int64_t objects)> before_writing = nullptr;
 };
 
 struct RepackedObjects {

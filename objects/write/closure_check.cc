@@ -1,10 +1,35 @@
 #include "objects/write/closure_check.h"
 
+#include <utility>
+
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
+#include "objects/error_detail.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
+namespace {
+
+constexpr std::pair<TipFaultKind, absl::string_view> kTipFaultNames[] = {{TipFaultKind::kMissing, "tip-exists"},
+                                                                         {TipFaultKind::kNotACommit, "tip-is-commit"},
+                                                                         {TipFaultKind::kOtherFormat, "tip-format"}};
+
+}  // namespace
+
+absl::Status TipFaultError(TipFaultKind kind) {
+  absl::Status status = absl::FailedPreconditionError(TipFaultReason(kind));
+  for (const auto& [each, name] : kTipFaultNames) {
+    if (each == kind) return WithDetail(status, "fault", name);
+  }
+  return status;
+}
+
+std::optional<TipFaultKind> TipFaultOf(const absl::Status& status) {
+  for (const auto& [kind, name] : kTipFaultNames) {
+    if (ErrorDetail(status, "fault") == name) return kind;
+  }
+  return std::nullopt;
+}
 
 absl::string_view TipFaultReason(TipFaultKind kind) {
   switch (kind) {

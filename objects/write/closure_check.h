@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -43,6 +44,9 @@ struct TipFault {
 
 // Reason for a client, in the words that tools know from stock Git.
 absl::string_view TipFaultReason(TipFaultKind kind);
+// kFailedPrecondition with that reason, and the kind of such an error.
+absl::Status TipFaultError(TipFaultKind kind);
+std::optional<TipFaultKind> TipFaultOf(const absl::Status& status);
 
 // All faults of `tips`, in order. Errors: only damage or a failing disk, as ObjectLookup.
 absl::StatusOr<std::vector<TipFault>> CheckTips(ObjectLookup& lookup, absl::Span<const Tip> tips);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_stream.h"
@@ -22,7 +23,7 @@ constexpr int64_t kOutputBytesMax = 1 << 20;
 constexpr int kWarningLinesMax = 1000;
 
 constexpr absl::string_view kPackTooLarge = "pack is larger than allowed";
-constexpr absl::string_view kDuplicateObject = "the pack holds an object twice";
+constexpr absl::string_view kDuplicateObjectFault = "duplicate-object";
 
 // The source as index-pack sees it: counted, bounded, hashed, and begun with what was read to judge
 // the header.
@@ -110,18 +111,11 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
   } else if (absl::StrContains(errors, "exceeds maximum allowed size")) {
     status = absl::ResourceExhaustedError(kPackTooLarge);
   } else if (absl::StrContains(errors, "appears twice in the pack") && !ReportsMalformedTree(errors)) {
-    status = absl::InvalidArgumentError(kDuplicateObject);
+    status = WithDetail(absl::InvalidArgumentError("the pack holds an object twice"), "fault", kDuplicateObjectFault);
   } else if (absl::StrContains(errors, "duplicate base")) {
     status = absl::InvalidArgumentError("the pack holds the base of a delta twice");
-  } else if (absl::StrContains(errors, "No space left on device") ||
-             absl::StrContains(errors, "Disk quota exceeded") ||
-             absl::StrContains(errors, "Out of memory") ||
-             absl::StrContains(errors, "Too many open files")) {
-    status = absl::ResourceExhaustedError(
-        "not enough disk space, memory or file descriptors to index the pack");
-  } else if (result.was_killed()) {
-    // A signal: somebody killed the child; that says nothing about the pack.
-    status = absl::UnavailableError("index-pack was killed by a signal");
+  } else {
+    status = LocalGitFailureOr(result, "index the pack", status);
   }
   if (!missing.empty()) status = WithDetail(status, "oid", missing);
   status = WithDetail(status, "exit", absl::StrCat(result.exit_code));
@@ -130,7 +124,7 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
 
 }  // namespace
 
-bool IsDuplicateObjectError(const absl::Status& status) { return status.message() == kDuplicateObject; }
+bool IsDuplicateObjectError(const absl::Status& status) { return ErrorDetail(status, "fault") == kDuplicateObjectFault; }
 
 absl::StatusOr<std::string> JudgeIndexPack(const GitResult& result, ObjectFormat format,
                                            absl::string_view object_snapshot) {

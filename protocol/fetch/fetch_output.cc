@@ -15,8 +15,9 @@ constexpr size_t kUnblockedInputBytes = 4096;
 // Git writes packets of 64 KiB, each of which would fill a pipe of the default size.
 constexpr int kOutputPipeBytes = 512 << 10;
 // Git relays a pack in writes of a few KiB. Reading each at once would cost several thread
-// wake-ups, so a long response is left to collect in the pipe. Below 1 GB/s that does not fill it.
-constexpr absl::Duration kBulkCollectTime = absl::Microseconds(500);
+// wake-ups, so a long response is left to collect in the pipe. Below 500 MB/s that does not fill
+// it.
+constexpr absl::Duration kBulkCollectTime = absl::Milliseconds(1);
 
 }  // namespace
 

@@ -8,8 +8,6 @@
 namespace repotxn::protocol {
 namespace {
 
-// A clone may search so many objects again for each that is unsearched.
-constexpr int64_t kSearchedPerUnsearchedMax = 4;
 // Stock Git would have packed more objects than this by itself, and would not search them again.
 constexpr int64_t kUnsearchedInCloneMax = 50'000;
 
@@ -28,7 +26,7 @@ bool IsMostlyUnsearched(absl::Span<const txn::PackDeltas> packs) {
   }
   // Otherwise no search could make a clone smaller by more than a third.
   return 2 * joined.bytes > others.bytes && joined.objects <= kUnsearchedInCloneMax &&
-         others.objects <= kSearchedPerUnsearchedMax * joined.objects;
+         others.objects <= txn::kSearchedPerUnsearchedMax * joined.objects;
 }
 
 bool AsksOnlyForUnsearched(const FetchRequest& request, absl::Span<const txn::PackDeltas> packs,

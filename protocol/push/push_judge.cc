@@ -303,12 +303,7 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
   }
   const std::string oid = objects::ErrorDetail(status, "oid");
   if (!oid.empty()) *detail = absl::StrCat(name, ": object ", oid);
-  for (const objects::TipFaultKind kind :
-       {objects::TipFaultKind::kMissing, objects::TipFaultKind::kNotACommit,
-        objects::TipFaultKind::kOtherFormat}) {
-    const absl::string_view known = objects::TipFaultReason(kind);
-    if (status.message() == known) return std::string(known);
-  }
+  if (const auto fault = objects::TipFaultOf(status)) return std::string(objects::TipFaultReason(*fault));
   // It was there when the pack was proved, or the ref judged.
   if (!oid.empty() && !objects::IsTagChainTooLong(status) && !absl::IsDataLoss(status)) {
     return absl::StrCat(reason::kMissingObjects, ": removed concurrently, push again");

@@ -30,9 +30,7 @@ constexpr int kGateTriesMax = 25;
 constexpr absl::Duration kGateRetryPause = absl::Milliseconds(20);
 
 // Tells a lock that is held from a disk that fails.
-bool IsLockHeld(const absl::Status& status) {
-  return storage::ErrnoOf(status) == EWOULDBLOCK || absl::StartsWith(status.message(), "locked by");
-}
+bool IsLockHeld(const absl::Status& status) { return storage::ErrnoOf(status) == EWOULDBLOCK; }
 
 absl::StatusOr<std::unique_ptr<storage::FileLock>> LockGate(storage::FileSystem* fs) {
   for (int tries = 1;; ++tries) {

@@ -102,6 +102,8 @@ struct OwnHistory::Survey {
   StoreId incarnation;
   wal::LogPosition head;
   Verdict verdict;
+  // The directory is ahead of this node, which cannot tell whether its cluster is too.
+  bool is_inconclusive = false;
   // Where the store finds that the histories part, and where the directory's notes say so.
   wal::Lsn disputed_after = wal::Lsn::Max();
   wal::Lsn noted_after = wal::Lsn::Max();
@@ -188,7 +190,12 @@ absl::StatusOr<OwnHistory::Survey> OwnHistory::TakeSurvey(Directory* directory,
   }
   const wal::Lsn complete_after = is_alone ? known.complete_after : wal::Lsn::Max();
   survey.verdict.split = tree.FindSplit();
-  survey.JudgeTips(tree, own, ForeignPoints(tree, own, end, complete_after));
+  const PositionSet foreign = ForeignPoints(tree, own, end, complete_after);
+  survey.is_inconclusive =
+      end == wal::Lsn::Max() && absl::c_any_of(tree.points(), [&](const auto& each) {
+        return each.first.lsn > survey.head.lsn && !foreign.contains(each.first);
+      });
+  survey.JudgeTips(tree, own, foreign);
   survey.JudgeNotes(tree, own, index.notes());
   for (const auto& [position, point] : tree.points()) {
     if (point.backup.empty()) continue;
@@ -220,6 +227,11 @@ absl::Status OwnHistory::Supersede(Directory* directory) {
   REPOTXN_ASSIGN_OR_RETURN(const auto session,
                            directory->Begin(DirectorySession::Purpose::kBackup));
   REPOTXN_ASSIGN_OR_RETURN(Survey survey, TakeSurvey(directory, DirectoryIndex::Scope::kAll));
+  if (survey.is_inconclusive) {
+    return absl::FailedPreconditionError(
+        "cannot supersede: the directory has later entries than this node, and only the owner can "
+        "tell whether they are its cluster's; send the command to the owner");
+  }
   // What may be the store's own is abandoned only if histories still differ without the others.
   for (const auto abandoned : {&Survey::foreign, &Survey::unproven}) {
     if (survey.is_settled()) break;

@@ -36,7 +36,8 @@ class OwnHistory {
   // A split that it returns is durably visible to every reader of the directory.
   absl::StatusOr<Verdict> Compare(Directory* directory);
   // Abandons the other histories of the store's incarnation, durably. Removes none of their files.
-  // kAborted if another copy is still writing.
+  // kAborted if another copy is still writing. kFailedPrecondition on a follower that cannot tell
+  // whose the newest files are.
   absl::Status Supersede(Directory* directory);
 
  private:

@@ -345,6 +345,12 @@ absl::Status CacheService::CheckAllWouldFit(const storage::CancellationToken& ca
                                              " beside what the log needs"));
 }
 
+void CacheService::EvictFor(int64_t free_bytes, const storage::CancellationToken& cancel) {
+  // The cache is not emptied in vain.
+  if (records_.files().FreeBytes().value_or(0) + table_->totals().bytes < free_bytes) return;
+  IgnoreBecause(evictor_.MakeRoom(free_bytes, cancel), "the caller measures the free space");
+}
+
 absl::Status CacheService::BringAllBack(const CacheControl& control) {
   return Enter(control.cancellation, [&](const storage::CancellationToken& cancel) {
     REPOTXN_RETURN_IF_ERROR(CheckAllWouldFit(cancel));

@@ -61,6 +61,7 @@ class CacheService final : public BucketCache, public PackGate {
                                    const std::vector<FileDamage>& damage) override;
   absl::StatusOr<PackHold> HoldForRelease(const RepositoryId& id) override;
   bool IsMakingRoom() override;
+  void EvictFor(int64_t free_bytes, const storage::CancellationToken& cancel) override;
 
  private:
   // Runs `call` with a token that Stop() cancels too, and keeps Stop() waiting meanwhile.

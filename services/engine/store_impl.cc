@@ -128,10 +128,13 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   REPOTXN_RETURN_IF_ERROR(wal::ReplayPayloadJournal(*root_.file_system(), layout::Payload()));
   REPOTXN_ASSIGN_OR_RETURN(LocalLog local,
                            OpenLocalLog(root_, state_->metadata(), role_->is_only_copy()));
-  // A directory that is opened outside its cluster keeps the cluster's incarnation.
-  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaMemory memory,
-                           MemoryRows(state_->metadata(), root_.store_id()).LoadMemory());
-  root_.EnterEra(memory.era);
+  // A directory that is only read outside its cluster keeps the cluster's incarnation. One that has
+  // left begins its own, because it does not know which backups the other nodes have written.
+  MemoryRows remembered(state_->metadata(), root_.store_id());
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaMemory memory, remembered.LoadMemory());
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_left,
+                           role_->is_only_copy() ? remembered.WasNode() : false);
+  if (!has_left) root_.EnterEra(memory.era);
   std::unique_ptr<wal::Replicator> log;
   if (role_->is_replica()) {
     REPOTXN_ASSIGN_OR_RETURN(
@@ -146,6 +149,11 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, AcquireLog(*log, local.may_be_dropped));
   REPOTXN_RETURN_IF_ERROR(
       PrepareForWriting(root_, *state_->metadata(), !environment.open_metadata));
+  if (has_left) {
+    REPOTXN_RETURN_IF_ERROR(root_.BeginIncarnation());
+    REPOTXN_RETURN_IF_ERROR(remembered.ForgetBeingNode());
+    storage::LogInfo("this directory has left its cluster, and begins a new incarnation");
+  }
   REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
   recovery_report_.was_clean = local.was_clean;
   recovery_report_.torn_bytes_cut = log->torn_bytes();

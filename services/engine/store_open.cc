@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -13,6 +14,7 @@
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/released_directory.h"
 #include "txn/apply/set_aside.h"
+#include "txn/apply/short_lived_packs.h"
 #include "txn/format/layout.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/retention/unlink_condemned.h"
@@ -81,6 +83,18 @@ absl::Status LoadSetAside(CommittedState& committed, EntryApplier& applier, wal:
   return absl::OkStatus();
 }
 
+absl::Status VisitTail(wal::Replicator& log, wal::Lsn applied, wal::Lsn last,
+                       absl::FunctionRef<absl::Status(const wal::DecodedEntry&)> visit) {
+  if (last <= applied) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log.Follow(applied.Next()));
+  while (applied < last) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
+    REPOTXN_RETURN_IF_ERROR(visit(entry));
+    applied = entry.lsn;
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<storage::MetadataStore>> OpenMetadata(const StoreRoot& root, bool is_new) {
@@ -137,7 +151,7 @@ absl::Status PrepareForWriting(StoreRoot& root, storage::MetadataStore& metadata
 
 absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, EntryApplier& applier, wal::Replicator& log,
                                                 wal::Lsn last, RecoveryReport* report) {
-  wal::Lsn applied = applier.materialized_lsn();
+  const wal::Lsn applied = applier.materialized_lsn();
   REPOTXN_RETURN_IF_ERROR(applier.checksums_or_hints()->DropUnlessAt(applied));
   REPOTXN_RETURN_IF_ERROR(applier.materializer()->LoadOwedPaths(committed.metadata(), applied));
   if (absl::Status emptied = applier.RemovePurgedDirectories(); !emptied.ok()) {
@@ -145,7 +159,12 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
         absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));
   }
   REPOTXN_RETURN_IF_ERROR(committed.LoadCondemned());
-  REPOTXN_RETURN_IF_ERROR(OpenReleasedInTail(*committed.file_system(), log, applied, last, committed.repositories()));
+  ShortLivedPacks short_lived;
+  std::set<RepositoryId> created;
+  REPOTXN_RETURN_IF_ERROR(VisitTail(log, applied, last, [&](const wal::DecodedEntry& entry) {
+    short_lived.Note(entry);
+    return OpenReleased(*committed.file_system(), entry.manifest, &created, committed.repositories());
+  }));
   std::set<RepositoryId> set_aside;
   REPOTXN_RETURN_IF_ERROR(LoadSetAside(committed, applier, applied, &set_aside));
   // Nobody is older any more, and nobody may be answered from them. Those of the tail go with its rows.
@@ -155,18 +174,19 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(pack.id, applied));
     if (row) committed.repositories()->Get(pack.id, *row)->NoteObjectsRemoved(pack.lsn);
   }
-  if (last <= applied) return set_aside;
-  REPOTXN_ASSIGN_OR_RETURN(auto cursor, log.Follow(applied.Next()));
   const int64_t step_bytes = committed.root().options().overlay_bytes_high / 2;
   int64_t kept_bytes = 0;
-  while (applied < last) {
-    REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
-    REPOTXN_RETURN_IF_ERROR(applier.ApplyRecovered(entry, report));
+  const auto replay = [&](const wal::DecodedEntry& entry) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(applier.ApplyRecovered(entry, report, &short_lived));
     // Nothing can be written yet, because the disk may be ahead of this entry.
     if (committed.OverlayBytes() > kept_bytes + std::max(step_bytes, kept_bytes / 8))
       kept_bytes = committed.DropReplacedVersions();
-    applied = entry.lsn;
-  }
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitTail(log, applied, last, replay));
+  if (report->damage.empty()) return set_aside;
+  REPOTXN_RETURN_IF_ERROR(
+      VisitTail(log, applied, last, [&](const wal::DecodedEntry& entry) { return applier.RestoreLeftOut(entry, short_lived); }));
   return set_aside;
 }
 

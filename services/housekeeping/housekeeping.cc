@@ -46,6 +46,8 @@ constexpr int64_t kMergesPerPile = 4;
 constexpr absl::Duration kFloodMergeRest = absl::Milliseconds(250);
 // If the packs of a merge all came within this time, the indexes wait as long, so that they cover the rest of a short burst.
 constexpr absl::Duration kBurstIndexesRest = absl::Seconds(1);
+// A repack learns only after its walk that it cannot fit, so it then rests so many times as long as that took.
+constexpr int kRefusedRepackRest = 50;
 // A shorter task leaves little freed memory behind.
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
@@ -105,7 +107,8 @@ Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline*
       transactions_(transactions),
       ref_packer_(ref_packer),
       history_(history),
-      rules_(RulesOf(root->options())) {
+      rules_(RulesOf(root->options())),
+      jobs_(*transactions->stager()->pack_jobs()) {
   // The founder has lost its bitmap, so the pool needs one soon. The delay lets the entry become visible.
   state_->set_on_network_founded([this](const RepositoryId& pool) {
     const absl::Duration due = root_->clock()->Monotonic() + absl::Seconds(1);
@@ -194,6 +197,7 @@ bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const 
     if (age > absl::ZeroDuration() && age < kBurstIndexesRest && rest + kIndexesPause <= now) rest = now + kBurstIndexesRest;
     return false;
   }
+  if (task == HousekeepingTask::kRepack) until = std::max(until, histories_[id].repack_rests_until);
   if (task == HousekeepingTask::kIndexes) {
     const History& history = histories_[id];
     until = std::max(until, history.indexes_rest_until);
@@ -304,7 +308,7 @@ void Housekeeper::ReliefLoop(PackJob::Scope scope) {
     const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, result.task);
     if (!repository.ok() || !packs.ok() || !HasPile(**repository, rules_)) continue;
     // The repository is also queued for a worker, which repeats and reports a merge that fails.
-    DoTask(repository->get(), work.run, scope, &result);
+    DoTask(repository->get(), work.run, {scope, /*is_background=*/true}, &result);
     const storage::MutexLock lock(&mutex_);
     ++results_[IndexOf(result.task)][static_cast<size_t>(result.outcome())];
     if ((*repository)->CheckNotPurged().ok()) NoteRewrite(**repository, result);
@@ -386,7 +390,7 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
       if (work.is_background && Postpone(id, need.task, plan->sizes)) continue;
       const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, need.task);
       if (IsEvicted(packs.status())) continue;
-      const TaskResult result = RunTask(id, need.task, work.run);
+      const TaskResult result = RunTask(id, need.task, work.run, work.is_background);
       if (result.outcome() == TaskOutcome::kFailed && !absl::IsNotFound(result.status)) {
         first_failure.Update(result.status);
       }
@@ -536,7 +540,28 @@ std::vector<TaskResult> Housekeeper::RunAll(const RepositoryId& id, const Housek
   return {std::move(refs), std::move(merge), std::move(repack), RunTask(id, HousekeepingTask::kIndexes, run)};
 }
 
-TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run) {
+storage::WaitLimit Housekeeper::LimitOf(const HousekeepingRun& run) const {
+  return {root_->clock(), run.deadline, run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token()};
+}
+
+absl::Status Housekeeper::MarkRunning(const RepositoryId& id, HousekeepingTask task, const storage::WaitLimit& limit,
+                                      bool is_background) {
+  const storage::CancellationWaker waker(limit, &mutex_, &task_ended_);
+  const storage::MutexLock lock(&mutex_);
+  while (true) {
+    Record& record = UseRecord(id);
+    bool& runs_in_background = record.runs_in_background[IndexOf(task)];
+    if (!std::exchange(record.tasks[IndexOf(task)].is_running, true)) {
+      runs_in_background = is_background;
+      return absl::OkStatus();
+    }
+    if (is_background || !runs_in_background) return absl::AbortedError("this task is already running for the repository");
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
+    storage::WaitWithin(limit, &task_ended_, &mutex_);
+  }
+}
+
+TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background) {
   TaskResult result;
   result.task = task;
   result.started_at = root_->clock()->Now();
@@ -548,22 +573,18 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     if (absl::IsNotFound(result.status)) Forget(id);
     return result;
   }
-  {
-    const storage::MutexLock lock(&mutex_);
-    TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
-    if (status.is_running) {
-      result.status = absl::AbortedError("this task is already running for the repository");
-      return result;
-    }
-    status.is_running = true;
-  }
+  result.status = MarkRunning(id, task, LimitOf(run), is_background);
+  if (!result.status.ok()) return result;
   // Before the look: what changes from here on counts for the next time.
   const wal::Lsn seen = (*state)->changed_lsn();
   const int packs_seen = (*state)->packs_added();
   const bool is_partial = task == HousekeepingTask::kMergePacks && !run.all;
-  DoTask(state->get(), run, is_partial ? PackJob::Scope::kFreePacksAndLooseObjects : PackJob::Scope::kAllPacks, &result);
+  const PackJob::Scope scope = is_partial ? PackJob::Scope::kFreePacksAndLooseObjects : PackJob::Scope::kAllPacks;
+  DoTask(state->get(), run, {scope, is_background}, &result);
   result.duration = root_->clock()->Monotonic() - begun;
   NoteResult(**state, seen, packs_seen, result);
+  // The record may have been made again after the purge, and somebody may be waiting for it.
+  if (!(*state)->CheckNotPurged().ok()) Forget(id);
   return result;
 }
 
@@ -574,7 +595,7 @@ bool Housekeeper::IsFlooded(const RepositoryId& id) const {
   return history != histories_.end() && now < history->second.flooded_until;
 }
 
-void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Scope scope, TaskResult* result) {
+void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Terms terms, TaskResult* result) {
   if (result->task == HousekeepingTask::kMergePacks || result->task == HousekeepingTask::kRepack) {
     repository->NotePacksMerged();
     pipeline_->pack_pressure()->NoteMerge();
@@ -598,12 +619,12 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
   repack.expire_now = run.expire_now;
   repack.aggressive = run.aggressive;
+  const storage::WaitLimit limit = LimitOf(run);
   RunOptions options;
-  options.begin.deadline = run.deadline;
-  options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
-  const storage::WaitLimit limit{root_->clock(), run.deadline, options.begin.cancellation};
+  options.begin.deadline = limit.deadline;
+  options.begin.cancellation = limit.cancellation;
   const absl::Duration begun = root_->clock()->Monotonic();
-  const CommitResult committed = RunAsJob(*transactions_, jobs_, id, scope, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
+  const CommitResult committed = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
     StagedChanges* const changes = MarkAsHousekeeping(transaction);
     changes->is_incremental = !run.all;
     changes->job = job;
@@ -624,7 +645,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
         break;
       }
     }
-    return absl::OkStatus();
+    return job->CheckNoneIsClaimed();
   });
   if (root_->clock()->Monotonic() - begun > kLargeTaskTime) storage::ReturnFreeMemory();
   result->status = committed.status;
@@ -636,7 +657,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
   if (!pools.ok() || !pools->empty()) {
     // It moves all packs, so it keeps its turn and no merge begins meanwhile.
-    const CommitResult shared = RunAsJob(*transactions_, jobs_, id, scope, limit, [&](Transaction& transaction, PackJob*) {
+    const CommitResult shared = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob*) {
       MarkAsHousekeeping(transaction);
       return transaction.SharePacks(id).status();
     });
@@ -665,6 +686,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
   History& record = histories_[repository.id()];
   TaskStatus& task = UseRecord(repository.id()).tasks[IndexOf(result.task)];
   task.is_running = false;
+  task_ended_.SignalAll();
   task.last = result;
   if (result.is_success()) {
     task.needed_since = absl::InfiniteFuture();
@@ -679,6 +701,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
         record.repacked_lsn = seen;
         record.has_lent = result.repack.borrowers > 0;
       }
+      if (absl::IsFailedPrecondition(result.status)) record.repack_rests_until = now + kRefusedRepackRest * result.duration;
       [[fallthrough]];
     case HousekeepingTask::kMergePacks:
       record.packs_owed = result.is_success() ? 0 : record.packs_owed + packs_seen;
@@ -717,6 +740,7 @@ void Housekeeper::Forget(const RepositoryId& id) {
   if (found == records_.end()) return;
   recent_.erase(found->second.last_use);
   records_.erase(found);
+  task_ended_.SignalAll();
 }
 
 Housekeeper::Record& Housekeeper::UseRecord(const RepositoryId& id) {

@@ -4,7 +4,8 @@
 // Workers of its own (StoreOptions::housekeeping_concurrency) do it in the background: for a repository to which many packs
 // were added at once, and for all of them every housekeeping_interval, those first that came first. A worker does one task
 // after another; two never work on one repository. Others may ask for tasks at any time, beside the workers and one another:
-// only the same task of the same repository is not done twice at once, who comes second gets kAborted.
+// only the same task of the same repository is not done twice at once. A caller waits for a worker; otherwise the second gets
+// kAborted.
 //
 // Two relief workers merge the packs that pile up while those are busy. One of them takes only small packs, so it is never
 // away for long. All tasks reserve their packs (txn/commit/pack_jobs.h).
@@ -100,6 +101,7 @@ class Housekeeper {
   // What callers are told of a repository.
   struct Record {
     std::array<TaskStatus, kHousekeepingTasks> tasks;
+    std::array<bool, kHousekeepingTasks> runs_in_background = {};
     uint64_t last_use = 0;  // zero: not in recent_
   };
   // What planning needs and the directory does not show. Without it tasks would be repeated.
@@ -114,6 +116,7 @@ class Housekeeper {
     absl::Time repacked_at = absl::InfinitePast(), indexed_at = absl::InfinitePast();
     wal::Lsn repacked_lsn;  // newest change that the last repack has seen
     absl::Duration indexes_rest_until = -absl::InfiniteDuration();  // monotonic
+    absl::Duration repack_rests_until = -absl::InfiniteDuration();  // monotonic
     absl::Duration flooded_until = -absl::InfiniteDuration();       // monotonic
   };
   // Who works: whether it goes on after a task, and how it can be called off.
@@ -146,9 +149,12 @@ class Housekeeper {
   // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
   bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
-  TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run)
+  TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background = false)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  void DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Scope scope, TaskResult* result)
+  storage::WaitLimit LimitOf(const HousekeepingRun& run) const;
+  absl::Status MarkRunning(const RepositoryId& id, HousekeepingTask task, const storage::WaitLimit& limit, bool is_background)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  void DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Terms terms, TaskResult* result)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -165,12 +171,13 @@ class Housekeeper {
   const HistoryTable* const history_;
   HousekeepingRules rules_;
   storage::CancellationSource stop_source_;
-  PackJobs jobs_;
+  PackJobs& jobs_;
 
   std::function<void()> before_task_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar wake_;
   storage::CondVar wake_relief_;
+  storage::CondVar task_ended_;
   std::deque<RepositoryId> piles_ ABSL_GUARDED_BY(mutex_);  // for the relief workers
   bool stop_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::thread> workers_ ABSL_GUARDED_BY(mutex_);

@@ -10,7 +10,7 @@ namespace repotxn::txn {
 
 // Waits for the job's turn, and then is like TransactionManager::Run().
 inline CommitResult RunAsJob(TransactionManager& transactions, PackJobs& jobs,
-                             const RepositoryId& id, PackJob::Scope scope,
+                             const RepositoryId& id, PackJob::Terms terms,
                              const storage::WaitLimit& limit,
                              absl::FunctionRef<absl::Status(Transaction&, PackJob*)> body) {
   RunOptions options;
@@ -21,7 +21,7 @@ inline CommitResult RunAsJob(TransactionManager& transactions, PackJobs& jobs,
   options.retries_max = 1;
   CommitResult result;
   for (int turn = 0; turn < 2; ++turn) {
-    PackJob job(&jobs, id, scope);
+    PackJob job(&jobs, id, terms);
     result.status = job.AwaitTurn(limit);
     if (!result.status.ok()) break;
     result = transactions.Run(options,

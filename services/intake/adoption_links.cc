@@ -144,7 +144,8 @@ class AdopteeLinker {
     const auto matches = resolver_.Resolve(adoptee.source);
     if (!matches.ok()) {
       adoptee.Refuse(kAdopteeAlternates,
-                     absl::StrCat(matches.status().message(), "; ", kUnreadableDirectoryRemedy));
+                     absl::StrCat(matches.status().message(), "; ", kUnreadableDirectoryRemedy),
+                     RefusalKind::kExplained);
       adoptee.can_be_surveyed = false;
       return;
     }
@@ -196,7 +197,8 @@ class AdopteeLinker {
 
   void RefuseAt(const StorePath& source, std::string reason) {
     const auto found = indexes_.find(source);
-    if (found != indexes_.end()) adoptees_[found->second].Refuse("", std::move(reason));
+    if (found != indexes_.end())
+      adoptees_[found->second].Refuse("", std::move(reason), RefusalKind::kExplained);
   }
 
   void AddLender(const LenderMatch& match, Adoptee* adoptee) {
@@ -212,7 +214,7 @@ class AdopteeLinker {
                            ", which is not adopted; adopt both at once");
     }
     if (!fault.empty()) {
-      adoptee->Refuse(kAdopteeAlternates, std::move(fault));
+      adoptee->Refuse(kAdopteeAlternates, std::move(fault), RefusalKind::kExplained);
       adoptee->can_be_surveyed = false;
     }
     if (!match.lender) return;

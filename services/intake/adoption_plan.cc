@@ -94,7 +94,7 @@ class Planner {
   absl::Status JudgeServedSettings() {
     REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(listing_.config));
     REPOTXN_ASSIGN_OR_RETURN(const auto fatal, objects::FindSettingsThatBreakPushes(config));
-    for (const std::string& fault : fatal) Refuse("config", fault);
+    for (const std::string& fault : fatal) Refuse("config", fault, RefusalKind::kExplained);
     if (!fatal.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
     for (const std::string& fault : faults) plan_.notes.push_back({"config", fault});
@@ -139,7 +139,7 @@ class Planner {
     // The placeholder of a reftable repository. The survey reads its real HEAD.
     if (absl::EndsWith(target, "refs/heads/.invalid")) {
       if (ref_format_ == RefFormat::kFiles && plan_.refusals.empty()) {
-        Refuse("config", refs::DescribeFormatMismatch(ref_format_));
+        Refuse("config", refs::DescribeFormatMismatch(ref_format_), RefusalKind::kExplained);
       }
       return;
     }
@@ -175,7 +175,7 @@ class Planner {
     if (objects::IsPackContent(file.kind) && plan_.packs.contains(std::string(file.pack))) {
       // Object lookup uses the stem as a path component.
       if (file.pack.empty() || file.pack == "." || file.pack == "..") {
-        Refuse(path, "the pack has no name; rename its files to NAME.pack and NAME.idx");
+        Refuse(path, "the pack has no name; rename its files to NAME.pack and NAME.idx", RefusalKind::kExplained);
       }
       return;
     }

@@ -1,6 +1,5 @@
 #include "services/adoption_remedy.h"
 
-#include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::txn {
@@ -12,6 +11,7 @@ struct RemedyRule {
 };
 
 constexpr RemedyRule kRemedyRules[] = {
+    {RefusalKind::kExplained, ""},
     {RefusalKind::kSymbolicLink, "replace the link with a copy of its target"},
     {RefusalKind::kSpecialFile, "remove it"},
     {RefusalKind::kLockInUse, "stop whatever writes to the repository, then remove the file"},
@@ -48,8 +48,6 @@ std::string RemedyFor(const AdoptionFinding& refusal) {
   for (const RemedyRule& rule : kRemedyRules) {
     if (refusal.kind == rule.kind) return std::string(rule.remedy);
   }
-  // Any other reason is the message of a lower layer. It may end with advice, which is not doubled.
-  if (absl::StrContains(refusal.reason, "; ")) return "";
   if (refusal.path == "objects")
     return "rewrite the history that has it, and run `git gc --prune=now`";
   if (refusal.path == "config" || refusal.path == "packed-refs") return "correct this file";

@@ -224,8 +224,10 @@ absl::Status RepairPlanner::PlanLink(const StorePath& link, const std::string& p
   if (const absl::Status copied = PlanCopy(*fs_, link, path, 0, repairs); !copied.ok()) {
     repairs->notes.resize(notes_before);
     repairs->refusals.push_back(
-        {path, absl::StrCat("cannot copy the target of this link, ", text, ": ", copied.message(),
-                            "; correct the link, replace it with a copy, or remove it")});
+        {path,
+         absl::StrCat("cannot copy the target of this link, ", text, ": ", copied.message(),
+                      "; correct the link, replace it with a copy, or remove it"),
+         RefusalKind::kExplained});
     return absl::OkStatus();
   }
   repairs->set_aside.push_back({path, "symbolic link, replaced by a copy of its target"});

@@ -163,14 +163,14 @@ class Surveyor {
       const std::string fault = path.ok() ? PathFault(*path, FileKind::kRegular, listing) : "";
       if (fault.empty()) continue;
       Refuse("config", absl::StrCat("receive.fsck.skipList ", *path, fault,
-                                    "; every push would fail, so correct or unset it"));
+                                    "; every push would fail, so correct or unset it"), RefusalKind::kExplained);
     }
     if (hooks.empty() || hooks == "/dev/null") return;
     const std::string fault = PathFault(hooks, FileKind::kDirectory, listing);
     if (fault.empty()) return;
     Refuse("config", absl::StrCat("core.hooksPath ", hooks, fault,
                                   "; set it to where the hooks will be, unset it to use hooks/, or "
-                                  "set it to /dev/null for no hooks"));
+                                  "set it to /dev/null for no hooks"), RefusalKind::kExplained);
   }
 
   // Why `path` would not lead to something of this kind after the adoption; empty if it would.
@@ -215,11 +215,12 @@ class Surveyor {
                              refs::ReadForeignRefs(*fs_, survey_.source, survey_.report.format, survey_.ref_format));
     for (const refs::RefFinding& fault : read.faults) {
       const bool lacks_head = fault.name == "HEAD" && read.image != nullptr && read.image->faults().empty();
-      Refuse(fault.name, fault.reason, lacks_head ? RefusalKind::kBadHead : RefusalKind::kOther);
+      const RefusalKind kind = fault.has_remedy ? RefusalKind::kExplained : RefusalKind::kOther;
+      Refuse(fault.name, fault.reason, lacks_head ? RefusalKind::kBadHead : kind);
     }
     if (IsRefused()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, refs::FindMigrationLeftovers(*fs_, survey_.source, survey_.ref_format));
-    for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason);
+    for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason, RefusalKind::kExplained);
     const refs::RefBackend::Traits& backend = read.image->backend().traits();
     const absl::Status served = RequireGitFor(backend.format);
     if (!absl::IsFailedPrecondition(served)) REPOTXN_RETURN_IF_ERROR(served);
@@ -407,7 +408,8 @@ class Surveyor {
         REPOTXN_ASSIGN_OR_RETURN(const std::string existing, NameFromChecksum(name));
         if (existing != name) {
           Refuse(objects::PackFilePath(stem, objects::PathKind::kPack),
-                 absl::StrCat("needs the name ", name, ", which a different pack has; run `git repack -ad` first"));
+                 absl::StrCat("needs the name ", name, ", which a different pack has; run `git repack -ad` first"),
+                 RefusalKind::kExplained);
           continue;
         }
       } else {

@@ -168,7 +168,8 @@ std::vector<AdoptionFinding> FindShadowedRefs(const UnpackedRepository& copy) {
     } else {
       shadowed.push_back(
           {ref.name.text(),
-           absl::StrCat("cannot exist beside ", name.substr(0, slash), "; rename one of them")});
+           absl::StrCat("cannot exist beside ", name.substr(0, slash), "; rename one of them"),
+           RefusalKind::kExplained});
     }
   }
   return shadowed;

@@ -428,7 +428,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
   for (const SkippedDirectory& skipped : tree.skipped) {
     AdoptionReport& report = reports.emplace_back();
     report.source = skipped.path.text();
-    report.refusals.push_back({"", skipped.reason});
+    report.refusals.push_back({"", skipped.reason, RefusalKind::kExplained});
   }
   return reports;
 }

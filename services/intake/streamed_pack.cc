@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/git_stream.h"
 #include "storage/status_macros.h"
 
@@ -30,11 +31,10 @@ absl::StatusOr<ByteSource> OpenStreamedPack(objects::GitCommand command, std::st
     if (got > 0) return got;
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, packer->Finish());
     if (result.exit_code == 0) return size_t{0};
-    if (result.was_killed())
-      return absl::UnavailableError("git pack-objects was killed by a signal");
-    return absl::DataLossError(
-        absl::StrCat("cannot pack the objects: ",
-                     objects::SanitisedErrors(result.errors, objects::kErrorLinesMax, directory)));
+    const std::string errors =
+        objects::SanitisedErrors(result.errors, objects::kErrorLinesMax, directory);
+    return objects::LocalGitFailureOr(result, "pack objects",
+                                      absl::DataLossError("cannot pack the objects: " + errors));
   };
   // Git writes nothing until its walk has succeeded.
   std::string first(1, '\0');

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_errors.h"
 #include "objects/config/config_rules.h"
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
@@ -233,9 +234,10 @@ absl::Status UnpackedRepository::UpgradeIndex(const std::string& stem) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            objects::RunGit(command, nullptr, {.timeout = packing_.timeout}));
   if (result.exit_code == 0) return absl::OkStatus();
-  return absl::DataLossError(
-      absl::StrCat("cannot index the pack of ", index.Name(), ": ",
-                   objects::SanitisedErrors(result.errors, 1, command.repository)));
+  const std::string activity = absl::StrCat("index the pack of ", index.Name());
+  const std::string errors = objects::SanitisedErrors(result.errors, 1, command.repository);
+  return objects::LocalGitFailureOr(
+      result, activity, absl::DataLossError(absl::StrCat("cannot ", activity, ": ", errors)));
 }
 
 absl::Status UnpackedRepository::IndexStreamedPack() {

@@ -5,6 +5,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -33,7 +34,9 @@ absl::Status IndexPackInScratch(storage::FileSystem& fs, const RepositoryState& 
       const objects::GitResult result,
       RunGitForScan(directory, {"index-pack", "--rev-index", "-o", index, source}, pacer));
   if (result.exit_code == 0) return absl::OkStatus();
-  return absl::DataLossError(objects::SanitisedErrors(result.errors, 1, directory));
+  return objects::LocalGitFailureOr(
+      result, "index the pack",
+      absl::DataLossError(objects::SanitisedErrors(result.errors, 1, directory)));
 }
 
 absl::Status InstallIfRight(RepositoryInspector& inspector, RepositoryState& state,

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -9,6 +10,8 @@ namespace {
 
 constexpr int kOldEntriesPerBatch = 128;
 constexpr int kOldEntryBatchesPerCall = 32;
+// Smaller entries can be too many to examine in each round, and their packs are soon merged.
+constexpr int64_t kExaminedEntryBytesMin = 128 << 10;
 
 }  // namespace
 
@@ -51,12 +54,32 @@ absl::StatusOr<bool> KeptPayload::FindOldEntries() {
   return sought_.empty();
 }
 
+std::vector<storage::FileInfo> KeptPayload::FilesOf(const TransactionId& id) {
+  const storage::StorePath directory = payloads_->store()->path(id, 0).Parent();
+  std::vector<storage::FileInfo> files;
+  for (const auto& file : fs_->List(directory).value_or(std::vector<storage::DirectoryEntry>())) {
+    if (const auto info = fs_->Stat(directory / file.name); info.ok()) files.push_back(*info);
+  }
+  return files;
+}
+
+void KeptPayload::DiscountLinks(wal::Lsn trimmed, PayloadUsage* usage) {
+  const auto large = payloads_->retention()->LargeAbove(trimmed, kExaminedEntryBytesMin);
+  absl::flat_hash_map<uint64_t, int64_t> links_seen;  // By inode.
+  for (auto& [lsn, bytes] : usage->entries) {
+    const auto entry = large.find(lsn);
+    if (entry == large.end()) continue;
+    bytes = 0;
+    for (const storage::FileInfo& file : FilesOf(entry->second)) {
+      if (++links_seen[file.inode] >= file.link_count) bytes += file.size;
+    }
+  }
+}
+
 PayloadUsage KeptPayload::MeasureAbove(wal::Lsn trimmed) {
   const auto measure = [this](const TransactionId& id) {
-    const storage::StorePath directory = payloads_->store()->path(id, 0).Parent();
     int64_t bytes = 0;
-    for (const auto& file : fs_->List(directory).value_or(std::vector<storage::DirectoryEntry>()))
-      bytes += fs_->Stat(directory / file.name).value_or(storage::FileInfo()).size;
+    for (const storage::FileInfo& file : FilesOf(id)) bytes += file.size;
     return bytes;
   };
   return {payloads_->retention()->SizesAbove(trimmed, measure),

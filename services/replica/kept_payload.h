@@ -6,6 +6,7 @@
 #define REPOTXN_SERVICES_REPLICA_KEPT_PAYLOAD_H_
 
 #include <cstdint>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
@@ -40,10 +41,16 @@ class KeptPayload {
 
   // An estimate: a file that cannot be read counts as empty, and a hard link counts in full.
   PayloadUsage MeasureAbove(wal::Lsn trimmed);
+  // Lowers such an estimate to what a trim would free. A file that a repository also has counts as
+  // empty, and one that entries share counts for the last of them. Links come and go, so each call
+  // examines the files again, except those of small entries.
+  void DiscountLinks(wal::Lsn trimmed, PayloadUsage* usage);
   // All payload that was committed since the store was opened. Does no I/O.
   int64_t bytes_committed() const { return payloads_->retention()->totals().all; }
 
  private:
+  std::vector<storage::FileInfo> FilesOf(const TransactionId& id);
+
   storage::FileSystem* const fs_;
   PayloadManager* const payloads_;
   wal::SequencedReplicator* const log_;

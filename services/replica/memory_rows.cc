@@ -11,6 +11,7 @@ namespace {
 
 constexpr absl::string_view kLogHistoryKey = "m/history";
 constexpr absl::string_view kReplicaMemoryKey = "m/cluster";
+constexpr absl::string_view kNodeMarkKey = "m/node";
 
 }  // namespace
 
@@ -48,6 +49,21 @@ absl::Status MemoryRows::SaveMemory(absl::FunctionRef<wal::ReplicaMemory()> curr
 
 void MemoryRows::AddHistory(const wal::LogHistory& history, storage::MetadataBatch* rows) const {
   rows->Put(kLogHistoryKey, absl::StrCat(store_.bytes(), history.Encode()));
+  rows->Put(kNodeMarkKey, absl::StrCat(store_.bytes(), "node"));
+}
+
+absl::StatusOr<bool> MemoryRows::WasNode() {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string value, Read(kNodeMarkKey));
+  return !value.empty();
+}
+
+absl::Status MemoryRows::ForgetBeingNode() {
+  REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaMemory memory, LoadMemory());
+  memory.era = 0;
+  REPOTXN_RETURN_IF_ERROR(SaveMemory([&memory] { return memory; }));
+  storage::MetadataBatch batch;
+  batch.Delete(kNodeMarkKey);
+  return metadata_->Write(batch, storage::MetadataSync::kSynced);
 }
 
 }  // namespace repotxn::txn

@@ -1,9 +1,10 @@
-// Keeps what a node remembers of its cluster in two rows of the metadata store:
+// Keeps what a node remembers of its cluster in three rows of the metadata store:
 //
 //   m/history  the store id, then wal/replicated/log_history.h; written with each checkpoint
 //   m/cluster  the store id, then wal/replicated/replica_memory.h; written when it changes
+//   m/node     the store id, then "node"; written with each checkpoint, until it leaves the cluster
 //
-// Copies of the store get both. So do backups, but a restored store has another id and ignores
+// Copies of the store get them. So do backups, but a restored store has another id and ignores
 // them, and so does a release that does not know them.
 //
 // Thread-safe. The metadata store must outlive it.
@@ -37,6 +38,11 @@ class MemoryRows {
   absl::Status SaveMemory(absl::FunctionRef<wal::ReplicaMemory()> current)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void AddHistory(const wal::LogHistory& history, storage::MetadataBatch* rows) const;
+
+  // False also for a directory that left its cluster under a release without that row.
+  absl::StatusOr<bool> WasNode();
+  // Makes that false, durably, and ends the era, so that STORE names the incarnation again.
+  absl::Status ForgetBeingNode() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   // The value without the store id. Empty if there is no row of this store.

@@ -23,6 +23,7 @@
 #include "storage/base/check.h"
 #include "storage/base/critical_section.h"
 #include "storage/base/errno_status.h"
+#include "storage/base/status_payload.h"
 #include "storage/base/sync.h"
 #include "storage/fs/directory_scope.h"
 #include "storage/fs/posix_file.h"
@@ -457,8 +458,8 @@ absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath&
   while (flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
       const auto holders = OtherHoldersOf(fd.get());
-      if (holders.empty()) return absl::UnavailableError("locked by this process, or by one that it cannot see");
-      return absl::UnavailableError(absl::StrCat("locked by process ", absl::StrJoin(holders, ", ")));
+      const std::string who = holders.empty() ? "this process, or by one that it cannot see" : "process " + absl::StrJoin(holders, ", ");
+      return WithPayloadsOf(absl::UnavailableError("locked by " + who), ErrnoStatus(EWOULDBLOCK, "lock"));
     }
     if (errno != EINTR) return ErrnoStatus(errno, "lock", path);
   }

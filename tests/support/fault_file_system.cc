@@ -312,7 +312,7 @@ absl::StatusOr<std::unique_ptr<FileLock>> FaultFileSystem::Lock(const StorePath&
 
 absl::StatusOr<int64_t> FaultFileSystem::FreeBytes() {
   REPOTXN_RETURN_IF_ERROR(Decide(FileOperation::kFreeBytes, StorePath()).status);
-  return base_->FreeBytes();
+  return free_bytes_.load() < 0 ? base_->FreeBytes() : free_bytes_.load();
 }
 
 absl::StatusOr<std::string> FaultFileSystem::AbsolutePath(const StorePath& path) {

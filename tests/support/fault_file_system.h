@@ -11,6 +11,7 @@
 #define REPOTXN_TESTS_SUPPORT_FAULT_FILE_SYSTEM_H_
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -88,6 +89,8 @@ class FaultFileSystem final : public storage::FileSystem {
   void AddRule(FaultRule rule);
   // Removes all rules; files whose syncs lie become honest.
   void ClearRules();
+  // What FreeBytes() says from now on.
+  void SetFreeBytes(int64_t bytes) { free_bytes_.store(bytes); }
   // How often any rule fired.
   int64_t fault_count() const;
   // The calls at which they fired, with their paths.
@@ -144,6 +147,7 @@ class FaultFileSystem final : public storage::FileSystem {
   Decision Decide(FileOperation operation, const storage::StorePath& path);
 
   storage::FileSystem* const base_;
+  std::atomic<int64_t> free_bytes_{-1};
   mutable storage::Mutex mutex_{storage::MutexRank::kInnermost};
   std::vector<ActiveRule> rules_ ABSL_GUARDED_BY(mutex_);
   std::array<int64_t, kFileOperations> calls_ ABSL_GUARDED_BY(mutex_){};

@@ -19,6 +19,7 @@
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/released_directory.h"
+#include "txn/apply/short_lived_packs.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
@@ -79,7 +80,8 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
 
 EntryApplier::~EntryApplier() = default;
 
-absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
+absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report,
+                                          const ShortLivedPacks* left_out) {
   if (wal::FormatLevelOf(entry.manifest) == wal::kBucketFormatLevel) root_->evictable()->Enable();
   REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));
   // What was damaged here meanwhile the others have.
@@ -104,13 +106,36 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, state_->OpenStatesOf(effects, entry.lsn));
   REPOTXN_RETURN_IF_ERROR(NoteLostPacks(effects, entry.lsn));
+  if (left_out != nullptr) {
+    for (wal::AddPack& pack : effects.packs) left_out->LeaveOut(&pack, entry.lsn);
+  }
   // A release needs the repository's state, which publication drops.
   const bool releases = !effects.released.empty();
   if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   state_->PublishEntry(effects, entry.lsn);
   payloads_->retention()->Note(entry);
   if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
+  // The store had freed these before its next checkpoint, so they must not pile up now.
+  if (!effects.derived.empty() && deferred_->empty()) payloads_->RemoveIfAllInline(entry);
+  if (!effects.purged.empty()) IgnoreBecause(RemovePurgedDirectories(), "the background retries");
   ++report->entries_redone;
+  return absl::OkStatus();
+}
+
+absl::Status EntryApplier::RestoreLeftOut(const wal::DecodedEntry& entry,
+                                          const ShortLivedPacks& left_out) {
+  for (const wal::Operation& operation : entry.manifest.operations) {
+    const auto* const pack = std::get_if<wal::AddPack>(&operation);
+    if (pack == nullptr || !left_out.Contains(*pack, entry.lsn) ||
+        state_->condemned().Contains(pack->id, pack->name))
+      continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(pack->id, state_->committed_lsn()));
+    if (!row) continue;
+    const absl::Status added =
+        AddPackFiles(*pack, entry.transaction_id, entry.manifest.created_at, entry.lsn);
+    // The replay has reported a payload file that is lost.
+    if (!absl::IsNotFound(added)) REPOTXN_RETURN_IF_ERROR(Located(added, pack->id));
+  }
   return absl::OkStatus();
 }
 

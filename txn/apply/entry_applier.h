@@ -23,6 +23,7 @@ namespace repotxn::txn {
 
 class AlternatesWriter;
 class HistoryTable;
+class ShortLivedPacks;
 
 class EntryApplier {
  public:
@@ -47,7 +48,11 @@ class EntryApplier {
   // A commit of another node: does the directory work, then publishes. An error changes nothing.
   absl::Status ApplyFollowed(const wal::DecodedEntry& entry);
   // Recovery: publishes, then does the directory work.
-  absl::Status ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report);
+  absl::Status ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report,
+                              const ShortLivedPacks* left_out = nullptr);
+  // After a replay that has found damage: writes those of the packs that it left out of `entry`
+  // which have to stay, because their replacement is damaged.
+  absl::Status RestoreLeftOut(const wal::DecodedEntry& entry, const ShortLivedPacks& left_out);
 
   // Writes refs, files and rows up to `target`. They are not durable before a checkpoint.
   Materializer::Round MaterializeUpTo(wal::Lsn target, Materializer::Try which);

@@ -1,5 +1,6 @@
 #include "txn/apply/payload_manager.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "storage/base/check.h"
@@ -87,6 +88,13 @@ absl::Status PayloadManager::RestoreInlineFiles(const wal::DecodedEntry& entry) 
     REPOTXN_RETURN_IF_ERROR(store_.Restore(entry.transaction_id, derived->content.payload));
   }
   return absl::OkStatus();
+}
+
+void PayloadManager::RemoveIfAllInline(const wal::DecodedEntry& entry) {
+  if (entry.body_payload_bytes == 0 &&
+      std::ranges::all_of(wal::PayloadFilesOf(entry.manifest), &wal::PayloadFile::is_inline)) {
+    IgnoreBecause(store_.Remove(entry.transaction_id), "the next checkpoint removes it");
+  }
 }
 
 }  // namespace repotxn::txn

@@ -44,6 +44,8 @@ class PayloadManager {
   // During recovery: writes the files that the directory work needs and whose content is in the
   // entry.
   absl::Status RestoreInlineFiles(const wal::DecodedEntry& entry);
+  // Undoes that after the directory work, unless the entry has other payload.
+  void RemoveIfAllInline(const wal::DecodedEntry& entry);
   // After recovery on a replica: keeps the payload of applied entries, for other nodes and
   // consumers.
   absl::Status KeepCommittedPayload(RowSpace& rows, wal::Lsn committed, wal::Replicator& log,

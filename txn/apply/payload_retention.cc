@@ -123,6 +123,15 @@ PayloadRetention::Sizes PayloadRetention::SizesAbove(wal::Lsn lsn, absl::Functio
   return sizes;
 }
 
+std::map<wal::Lsn, TransactionId> PayloadRetention::LargeAbove(wal::Lsn lsn, int64_t bytes_min) const {
+  const storage::MutexLock lock(&mutex_);
+  std::map<wal::Lsn, TransactionId> large;
+  for (const Payload& payload : payloads_) {
+    if (payload.lsn > lsn && payload.bytes.value_or(0) >= bytes_min) large.emplace(payload.lsn, payload.id);
+  }
+  return large;
+}
+
 bool PayloadRetention::Has(const TransactionId& id) const {
   const storage::MutexLock lock(&mutex_);
   return std::any_of(payloads_.begin(), payloads_.end(), [&](const Payload& payload) { return payload.id == id; });

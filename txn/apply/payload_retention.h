@@ -10,6 +10,7 @@
 #define REPOTXN_TXN_PAYLOAD_RETENTION_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -56,6 +57,8 @@ class PayloadRetention {
   // each directory whose size is not known. Of very many such directories, some are left for the next call.
   using Sizes = std::vector<std::pair<wal::Lsn, int64_t>>;
   Sizes SizesAbove(wal::Lsn lsn, absl::FunctionRef<int64_t(const TransactionId&)> measure) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Those of them that are known to have at least `bytes_min`.
+  std::map<wal::Lsn, TransactionId> LargeAbove(wal::Lsn lsn, int64_t bytes_min) const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Payload {

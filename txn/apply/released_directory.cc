@@ -1,7 +1,5 @@
 #include "txn/apply/released_directory.h"
 
-#include <set>
-
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -19,24 +17,17 @@ absl::Status CompleteForRelease(storage::FileSystem& fs, Materializer& materiali
   return absl::OkStatus();
 }
 
-absl::Status OpenReleasedInTail(storage::FileSystem& fs, wal::Replicator& log, wal::Lsn applied,
-                                wal::Lsn last, RepositoryTable* repositories) {
-  if (last <= applied) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log.Follow(applied.Next()));
-  std::set<RepositoryId> created;  // The replay rebuilds these in full.
-  while (applied < last) {
-    REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
-    applied = entry.lsn;
-    for (const wal::Operation& operation : entry.manifest.operations) {
-      if (const auto* create = std::get_if<wal::CreateRepository>(&operation))
-        created.insert(create->id);
-      const auto* const purge = std::get_if<wal::RemoveRepository>(&operation);
-      if (purge == nullptr || purge->released_to.empty()) continue;
-      const auto state = repositories->Get(
-          purge->id, RepositoryRow{purge->path, purge->facts.partition, purge->facts.format});
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(fs, state->directory()));
-      if (!is_there && !created.contains(purge->id)) state->NotePurged();
-    }
+absl::Status OpenReleased(storage::FileSystem& fs, const wal::Manifest& manifest,
+                          std::set<RepositoryId>* created, RepositoryTable* repositories) {
+  for (const wal::Operation& operation : manifest.operations) {
+    if (const auto* create = std::get_if<wal::CreateRepository>(&operation))
+      created->insert(create->id);
+    const auto* const purge = std::get_if<wal::RemoveRepository>(&operation);
+    if (purge == nullptr || purge->released_to.empty()) continue;
+    const auto state = repositories->Get(
+        purge->id, RepositoryRow{purge->path, purge->facts.partition, purge->facts.format});
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(fs, state->directory()));
+    if (!is_there && !created->contains(purge->id)) state->NotePurged();
   }
   return absl::OkStatus();
 }

@@ -3,9 +3,10 @@
 #ifndef REPOTXN_TXN_APPLY_RELEASED_DIRECTORY_H_
 #define REPOTXN_TXN_APPLY_RELEASED_DIRECTORY_H_
 
+#include <set>
+
 #include "txn/apply/materializer.h"
 #include "txn/state/repository_table.h"
-#include "wal/log/replicator.h"
 
 namespace repotxn::txn {
 
@@ -14,10 +15,11 @@ namespace repotxn::txn {
 absl::Status CompleteForRelease(storage::FileSystem& fs, Materializer& materializer,
                                 RepositoryState* state, wal::Lsn committed);
 
-// Before recovery replays the entries in (applied, last]: opens the repositories that they release,
-// whose rows may be gone already. Marks those whose directories have left as purged.
-absl::Status OpenReleasedInTail(storage::FileSystem& fs, wal::Replicator& log, wal::Lsn applied,
-                                wal::Lsn last, RepositoryTable* repositories);
+// Call it for each entry of the tail, in order, before the replay. It opens the repositories that
+// the entry releases, whose rows may be gone already, and marks those whose directories have left
+// as purged. `created` collects the new repositories, which the replay rebuilds in full.
+absl::Status OpenReleased(storage::FileSystem& fs, const wal::Manifest& manifest,
+                          std::set<RepositoryId>* created, RepositoryTable* repositories);
 
 // Drops replayed work on directories that have left. It would create a partial directory, and the
 // replayed release would put that in the place of the whole one.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/write/blob_pack.h"
@@ -60,9 +61,10 @@ absl::Status StreamBlobFromGit(const TransactionParts& parts, const RepositoryId
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            StreamGit(parts, command, nullptr, absl::InfiniteDuration(), count));
   if (result.exit_code == 0 && given == blob.size) return absl::OkStatus();
-  return absl::DataLossError(absl::StrCat(
+  const absl::Status damaged = absl::DataLossError(absl::StrCat(
       "cannot read blob ", blob.oid.ToHex(), ": got ", given, " of ", blob.size, " bytes; ",
       objects::SanitisedErrors(result.errors, objects::kErrorLinesMax, command.repository)));
+  return objects::LocalGitFailureOr(result, "read the blob", damaged);
 }
 
 // Reads until the source ends or has given too much to keep in memory.

@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/format/input_errors.h"
@@ -72,11 +73,10 @@ absl::Status CheckGitSucceeded(const objects::GitCommand& command,
   const std::string message = absl::StrCat(
       "git ", objects::QuoteInput(command.arguments.front()), " failed with exit code ",
       result.exit_code, errors.empty() ? "" : ": ", absl::StripTrailingAsciiWhitespace(errors));
-  const bool is_out_of_space = absl::StrContains(result.errors, "No space left on device") ||
-                               absl::StrContains(result.errors, "Disk quota exceeded");
-  return objects::WithDetail(is_out_of_space ? absl::ResourceExhaustedError(message)
-                                             : absl::FailedPreconditionError(message),
-                             "exit", absl::StrCat(result.exit_code));
+  const bool is_short = objects::CauseOfGitErrors(result.errors).mentions_shortage;
+  return objects::WithDetail(
+      is_short ? absl::ResourceExhaustedError(message) : absl::FailedPreconditionError(message),
+      "exit", absl::StrCat(result.exit_code));
 }
 
 absl::StatusOr<std::vector<std::string>> SettingsForObjects(const TransactionParts& parts,

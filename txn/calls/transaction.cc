@@ -99,8 +99,7 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
   if (!value.is_object()) return value;
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
   const auto missing = [&value] {
-    return objects::WithDetail(absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing)), "tip",
-                               value.oid().ToHex());
+    return objects::WithDetail(objects::TipFaultError(objects::TipFaultKind::kMissing), "tip", value.oid().ToHex());
   };
   if (objects == nullptr) return missing();
   if (!name.IsBranch()) {
@@ -117,7 +116,7 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
   if (absl::IsNotFound(type.status())) return missing();
   if (!type.ok()) return type.status();
   if (*type != objects::ObjectType::kCommit) {
-    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kNotACommit));
+    return objects::TipFaultError(objects::TipFaultKind::kNotACommit);
   }
   return refs::RefValue::Object(value.oid());  // a commit: nothing to peel
 }

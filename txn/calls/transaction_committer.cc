@@ -294,7 +294,10 @@ void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
   }
   changes->life->children()->Release();
   changes->write_snapshots.clear();
-  if (changes->memo != nullptr && !changes->is_attempt) changes->memo->pack_holds.clear();
+  if (changes->memo != nullptr && !changes->is_attempt) {
+    changes->memo->pack_holds.clear();
+    changes->memo->pack_claims.clear();
+  }
   if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
   // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.
   if (!changes->is_attempt && !changes->is_detached)
@@ -315,6 +318,9 @@ absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
     commit->effects = {};  // The caller cleans up what they name.
     return made;
   }
+  commit->effects.only_merges_packs = std::ranges::all_of(
+      commit->effects.removed_packs,
+      [&](const wal::RemovePack& pack) { return changes.repositories.at(pack.id).merges_packs; });
   commit->effects.history = applier_->history()->Encode(manifest);
   for (const wal::CreateRepository& created : commit->effects.created) {
     if (created.is_adopted()) continue;

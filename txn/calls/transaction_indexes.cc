@@ -18,9 +18,11 @@
 #include "objects/repack/derived_files.h"
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
@@ -88,6 +90,9 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   objects::DerivedFilesRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));
   if (changes->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes->job->Reserve(request.packs, /*is_long=*/true));
+  int64_t count = 0;
+  for (const std::string& pack : request.packs) count += DeltasOf(committed, *live, pack).objects;
+  REPOTXN_RETURN_IF_ERROR(SetRoomAsideForJob(committed, *changes, /*pack_bytes=*/0, count));
   request.format = live->format();
   request.is_incremental = changes->is_incremental;
   request.snapshot = staged->directory();

@@ -17,6 +17,7 @@
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
+#include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
@@ -26,6 +27,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/staging/delta_records.h"
@@ -57,6 +59,9 @@ constexpr int64_t kPacksInTier = 16;
 constexpr int64_t kSearchedObjectsMax = 250'000;
 // A routine merge would undo the record of a searched pack, so it leaves up to this many of them to the next repack.
 constexpr size_t kSearchedPacksLeftMax = 8;
+// Joined packs of this size, and of this share of the other packs, make a clone noticeably larger.
+constexpr int64_t kBloatingBytesMin = 512 << 10;
+constexpr int64_t kBloatingShareDivisor = 8;
 
 struct ChosenPacks {
   std::vector<std::string> names;
@@ -84,7 +89,7 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
 // The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
 // replicate, and leaves out those of a multi-pack-index that is worth keeping.
 absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const RepositoryState& live, std::vector<std::string> names,
-                                        bool all, const StagedChanges& changes) {
+                                        bool all, bool may_be_long, const StagedChanges& changes) {
   storage::FileSystem& fs = *committed.file_system();
   const bool is_incremental = changes.is_incremental;
   std::vector<std::string> indexed;
@@ -95,7 +100,6 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     const std::set<std::string> reserved = changes.job->ReservedByOthers();
     std::erase_if(names, [&](const auto& name) { return reserved.contains(name) || committed.condemned().Contains(live.id(), name); });
   }
-  const bool may_be_long = all || changes.job == nullptr || changes.job->MayBeLong();
   std::vector<objects::PackSize> sizes;
   absl::flat_hash_map<std::string, std::pair<int64_t, int64_t>> objects_and_bytes;
   for (const std::string& name : names) {
@@ -127,6 +131,33 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     chosen.bytes += objects_and_bytes[name].second;
   }
   return chosen;
+}
+
+// Whether clones would be too large until the next repack, unless the merge of `input` searches for deltas. A fetch searches
+// all objects or none, so it does not help beside many that have been searched.
+bool WouldBloatClones(CommittedState& committed, const RepositoryState& live, const std::vector<std::string>& names,
+                      const ChosenPacks& input) {
+  if (input.bytes < kBloatingBytesMin) return false;
+  PackDeltas joined, others;
+  for (const std::string& name : names) {
+    const PackDeltas pack = DeltasOf(committed, live, name);
+    const bool is_chosen = std::ranges::find(input.names, name) != input.names.end();
+    if (is_chosen ? pack.origin != PackOrigin::kJoined : pack.awaits_search()) continue;
+    (is_chosen ? joined : others).bytes += pack.bytes;
+    (is_chosen ? joined : others).objects += pack.objects;
+  }
+  return joined.bytes >= std::max(kBloatingBytesMin, others.bytes / kBloatingShareDivisor) &&
+         others.objects > kSearchedPerUnsearchedMax * joined.objects && input.objects <= kSearchedObjectsMax;
+}
+
+absl::Status SetRoomAsideForMerge(CommittedState& committed, const StagedChanges& changes, const RepositoryState& live,
+                                  const ChosenPacks& input, const std::vector<ObjectId>& loose) {
+  int64_t bytes = input.bytes;
+  for (const ObjectId& oid : loose) {
+    const auto file = committed.file_system()->Stat(live.directory() / "objects" / objects::LooseObjectName(oid));
+    if (file.ok()) bytes += file->size;
+  }
+  return SetRoomAsideForJob(committed, changes, bytes, input.objects + std::ssize(loose));
 }
 
 absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndexOf(storage::FileSystem& fs, const RepositoryState& live,
@@ -212,23 +243,33 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   // case A7].
   PackJob* const job = changes->job;
   const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
-  REPOTXN_ASSIGN_OR_RETURN(const ChosenPacks input, ChoosePacks(committed, *live, std::move(names), options.all, *changes));
+  const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
+  REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
   const std::vector<std::string>& chosen = input.names;
   std::vector<ObjectId> loose;
   if (job == nullptr || job->takes_loose_objects()) {
     REPOTXN_ASSIGN_OR_RETURN(loose, objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   }
-  merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
+  if (absl::Status room = SetRoomAsideForMerge(committed, *changes, *live, input, loose); !room.ok()) {
+    // Small packs must not pile up while the large ones wait for room.
+    if (options.all) return room;
+    loose.clear();
+    REPOTXN_ASSIGN_OR_RETURN(input, ChoosePacks(committed, *live, names, /*all=*/false, /*may_be_long=*/false, *changes));
+    if (chosen.size() < 2 || !SetRoomAsideForMerge(committed, *changes, *live, input, loose).ok()) return room;
+  }
+  merge.loose_objects = static_cast<int64_t>(loose.size());
+  const bool searches_all =
+      changes->is_incremental && may_be_long && !changes->is_in_flood && WouldBloatClones(committed, *live, names, input);
   const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
-  const bool is_long = !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  const bool is_long = searches_all || !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, chosen));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, stager.pack_jobs(), changes, id, chosen));
   std::optional<objects::IndexedPack> copied;
-  if (loose.empty()) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  if (loose.empty() && !searches_all) copied = CopySmallPacks(*fs, *live, input, bytes_max);
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
   // verified them in memory, which is enough for a routine merge.
   if (!copied || !changes->is_incremental) {
@@ -250,6 +291,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     packing.searches_deltas =
         !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
+    packing.reuses_entries = !searches_all;
     const auto rewrite = [&] {
       if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);
       return MergeByStreaming(*fs, *live, *staged, chosen, packing);
@@ -260,11 +302,12 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
       validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
+  repository->merges_packs = !removed.empty();
   for (const std::string& name : removed) {
     repository->operations.push_back(wal::RemovePack{id, name});
     if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
   }
-  // Even if Git has merged them, it knew no paths, and has not compared the objects of one source.
+  // Even if Git has merged them, it knew no paths, so a repack will find better deltas.
   if (!packed.pack_name.empty()) repository->operations.push_back(OriginRecord(*repository, packed.pack_name, PackOrigin::kJoined));
   // A job beside this one may have changed the multi-pack-index, which is read only now.
   if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
@@ -310,7 +353,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
     auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
     StagedRepository& pool = changes_->repositories[id];
-    REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
+    REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, stager_->pack_jobs(), changes_.get(), member, {}));
     const LinkedObjects wanted{.from = {member}, .with_staged = true, .is_long_step = true};
     const absl::Status pooled = StageLinkedObjects(*state_, *validator_, *stager_, changes_.get(), wanted, &pool);
     REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));

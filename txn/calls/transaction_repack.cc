@@ -18,6 +18,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
@@ -155,7 +156,7 @@ class RepackStaging {
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
     REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
     if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
-    REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, changes_, id_, request_.packs));
+    REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
     for (const std::string& name : request_.packs) {
       const PackDeltas pack = DeltasOf(committed_, *live_, name);
       const bool is_unknown = pack.origin == PackOrigin::kUnknown;
@@ -231,6 +232,7 @@ class RepackStaging {
   absl::StatusOr<objects::RepackedObjects> Rewrite() {
     objects::ObjectPackingOptions packing = PackingOptions(committed_, live_->format(), changes_->limit);
     packing.uses_one_core = changes_->is_in_flood;
+    request_.before_writing = [this](int64_t bytes, int64_t count) { return SetRoomAsideForJob(committed_, *changes_, bytes, count); };
     auto repacked = validator_.RunLongStep(changes_, [&] { return objects::RepackObjects(fs_, request_, packing); });
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.

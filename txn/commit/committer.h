@@ -19,7 +19,8 @@
 //   I1  The critical section makes no system call but the futex of its mutexes, starts no child and allocates nothing
 //       that grows with history or repository. Its two looks at the clock are read from the vDSO, without the kernel.
 //   I2  Until step 3 succeeded no live repository is touched.
-//   I3  Directory work that fails poisons the store: the entry is durable, its outcome for the caller is unknown.
+//   I3  A store defers directory work that fails (txn/apply/deferred_work.h), so the entry is committed all the same. Only
+//       an error that the callback returns poisons the log, and makes the outcome unknown.
 //   I4  A reserved commit passes steps 3 to 5 whether its caller waits or not.
 //
 // Thread-safe.

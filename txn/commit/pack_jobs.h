@@ -1,12 +1,16 @@
 // Keeps the jobs of housekeeping in one repository on different packs, so that small merges can go
 // on beside a large merge, a repack or an index write.
 //
-// A reservation only avoids wasted work. The conflict check still decides who commits, also against
-// transactions that reserve nothing. Private to txn/.
+// Any other transaction that removes packs *claims* them. It never waits, and background jobs give
+// way to it. Jobs also set aside the disk space that they will fill.
+//
+// Reservations and claims only avoid wasted work. The conflict check still decides who commits.
+// Private to txn/.
 #ifndef REPOTXN_TXN_COMMIT_PACK_JOBS_H_
 #define REPOTXN_TXN_COMMIT_PACK_JOBS_H_
 
 #include <cstdint>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -25,15 +29,25 @@ class PackJob;
 // The jobs of a store. Thread-safe; its mutex is a leaf.
 class PackJobs {
  public:
-  // Whether a job that needs all packs would have to wait for long.
+  // Whether a job that needs all packs would have to wait for long, or to give way.
   bool HasLongJob(const RepositoryId& id) const;
+  // The claim lasts as long as the result, which may outlive this object.
+  std::shared_ptr<const void> Claim(const RepositoryId& id, std::vector<std::string> packs);
 
  private:
   friend class PackJob;
+  struct ClaimedPacks {
+    RepositoryId id;
+    std::vector<std::string> packs;
+  };
+
+  std::set<std::string> ClaimedIn(const RepositoryId& id) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar changed_;
   std::vector<const PackJob*> jobs_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::weak_ptr<const ClaimedPacks>> claims_ ABSL_GUARDED_BY(mutex_);
 };
 
 // One job, from before its transaction begins until that has ended. Used by one thread.
@@ -45,9 +59,13 @@ class PackJob {
     kFreePacksAndLooseObjects,
     kAllPacks,
   };
+  struct Terms {
+    Scope scope = Scope::kAllPacks;
+    bool is_background = false;
+  };
 
   // `jobs` must outlive it.
-  PackJob(PackJobs* jobs, const RepositoryId& id, Scope scope);
+  PackJob(PackJobs* jobs, const RepositoryId& id, Terms terms);
   PackJob(const PackJob&) = delete;
   PackJob& operator=(const PackJob&) = delete;
   ~PackJob();
@@ -59,8 +77,13 @@ class PackJob {
   // False also while a job waits for all packs, which long merges in a row would starve.
   bool MayBeLong() const;
   bool takes_loose_objects() const { return scope_ >= Scope::kFreePacksAndLooseObjects; }
-  // Replaces the job's reservation. kAborted if another job has one of `packs`.
+  // Replaces the job's reservation. kAborted if one of `packs` is in ReservedByOthers().
   absl::Status Reserve(const std::vector<std::string>& packs, bool is_long);
+  // kAborted if the job has to give way. Call it just before the commit.
+  absl::Status CheckNoneIsClaimed() const;
+  // Sets aside the `bytes` that the job is about to write, in place of any earlier amount. Returns
+  // the sum for all jobs of the store.
+  int64_t SetRoomAside(int64_t bytes);
 
  private:
   friend class PackJobs;
@@ -74,7 +97,9 @@ class PackJob {
   PackJobs* const table_;
   const RepositoryId id_;
   const Scope scope_;
-  // The table's mutex guards both.
+  const bool is_background_;
+  // The table's mutex guards the rest.
+  int64_t room_bytes_ = 0;
   Stage stage_ = Stage::kWaiting;
   std::set<std::string> packs_;
 };

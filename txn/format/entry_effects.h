@@ -86,6 +86,8 @@ struct EntryEffects {
   std::vector<InventoryChange> inventories = {};  // sorted by id
   bool has_undeletion = false;
   std::optional<OutcomeRow> outcome = std::nullopt;  // Set by FillEffectsToPublish() alone.
+  // Every object of `removed_packs` stays in its repository. The log does not say so, so only a local commit sets it.
+  bool only_merges_packs = false;
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();

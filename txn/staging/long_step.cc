@@ -27,8 +27,12 @@ absl::Status MovableSnapshot::Finish(wal::Lsn* lsn) {
   return conflict_;
 }
 
-absl::Status GuardPacks(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
-                        const std::vector<std::string>& packs) {
+absl::Status GuardPacks(CommittedState& committed, PackJobs* jobs, StagedChanges* changes,
+                        const RepositoryId& id, const std::vector<std::string>& packs) {
+  if (changes->job == nullptr && !packs.empty()) {
+    if (changes->memo == nullptr) changes->memo = std::make_shared<RunMemo>();
+    changes->memo->pack_claims.push_back(jobs->Claim(id, packs));
+  }
   auto& files = changes->long_step_guards;
   for (const std::string& pack : packs)
     files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});

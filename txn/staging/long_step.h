@@ -22,6 +22,7 @@
 #include "absl/status/status.h"
 #include "storage/base/sync.h"
 #include "storage/status_macros.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/snapshot_registry.h"
@@ -64,9 +65,9 @@ class MovableSnapshot {
 
 // Declares that the following steps rewrite `packs` of a repository. Their removal is staged only
 // afterwards, so until then the packs, and the links and shallow files of the chain, are validated
-// in its place.
-absl::Status GuardPacks(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
-                        const std::vector<std::string>& packs);
+// in its place. A transaction that is no job also claims them until it ends.
+absl::Status GuardPacks(CommittedState& committed, PackJobs* jobs, StagedChanges* changes,
+                        const RepositoryId& id, const std::vector<std::string>& packs);
 
 }  // namespace repotxn::txn
 

@@ -161,7 +161,7 @@ absl::StatusOr<RepositoryId> NetworkStaging::Found(const RepositoryId& founder,
   REPOTXN_RETURN_IF_ERROR(create_pool(id, path));
   founded_ = id;
   REPOTXN_ASSIGN_OR_RETURN(const auto moved, MovablePacks(*member));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, changes_, founder, moved));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, founder, moved));
   REPOTXN_RETURN_IF_ERROR(
       Link(founder, {.from = chain, .is_long_step = true}, &changes_->repositories.at(id)));
   REPOTXN_RETURN_IF_ERROR(CopyShallow(transaction_, founder, id));
@@ -328,7 +328,7 @@ absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const auto packs, MovablePacks(*member));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const pool, Change(*pool_id));
   if (packs.empty() || pool->removes_packs()) return 0;
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, changes_, id, packs));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id, packs));
   // Packs that the pool seems to have are added all the same, since a prune may be removing them.
   REPOTXN_RETURN_IF_ERROR(Link(id, {.from = {id}, .is_long_step = true}, pool));
   pool->has_unproved_links = true;

@@ -309,8 +309,8 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
                            id == removal->id ? ListPacksFrom(*state_, *watched.live, at) : ListPacks(*state_, id));
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);
-  // A borrower that has packed anew may have given up what it had of its own.
-  const bool has_packed_anew = id != removal->id && !Without(watched.packs, packs).empty();
+  // A borrower that has packed anew may have given up what it had of its own. A merge keeps every object.
+  const bool has_packed_anew = id != removal->id && watched.live->objects_given_up() > watched.refs_seen;
   if (has_packed_anew) to_read = packs;
   const std::set<std::string> left = id == removal->id ? Without(packs, removal->removed_packs) : packs;
   PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));

@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "objects/format/indexed_pack.h"
 #include "txn/apply/payload_manager.h"
+#include "txn/commit/pack_jobs.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
@@ -41,6 +42,7 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsToWalk(
       const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at,
       StagingOptions options = {});
+  PackJobs* pack_jobs() { return &pack_jobs_; }
 
  private:
   absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id,
@@ -52,6 +54,7 @@ class ObjectStager {
   CommittedState* const state_;
   PayloadManager* const payloads_;
   SnapshotMaker* const snapshots_;
+  PackJobs pack_jobs_;
 };
 
 }  // namespace repotxn::txn

@@ -74,6 +74,8 @@ struct StagedRepository {
   std::vector<ObjectId> given_up_objects;
   // What it borrows from after this transaction; unset: unchanged.
   std::optional<std::vector<RepositoryId>> alternates;
+  // Its packs are removed by a merge, so all their objects stay.
+  bool merges_packs = false;
 
   template <typename Operation>
   bool has_operation() const {
@@ -97,6 +99,8 @@ struct RunMemo {
   std::optional<ConflictLog::Entry> unexplained = {};
   // Of the current attempt alone. It is here because most transactions never need it.
   std::shared_ptr<EmptyKeyRanges> empty_keys = {};
+  // See txn/commit/pack_jobs.h. They outlast an attempt, so that no merge begins before the next one.
+  std::vector<std::shared_ptr<const void>> pack_claims = {};
 };
 
 // Kept within 1,032 bytes, the most that glibc's malloc serves from its per-thread cache.

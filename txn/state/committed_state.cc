@@ -322,8 +322,11 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   }
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs) {
+    const std::shared_ptr<RepositoryState> state = repositories_->Find(pack.id);
+    // This comes first, so that a prune that misses the pack knows why.
+    if (state != nullptr && !effects.only_merges_packs) state->NoteObjectsGivenUp(lsn);
     condemned_.Condemn({pack.id, pack.name, lsn});
-    if (const auto state = repositories_->Find(pack.id)) state->NotePacksChanged(lsn);
+    if (state != nullptr) state->NotePacksChanged(lsn);
   }
   // An unlink copies only the objects that are needed. Git still finds the others in a removed pack
   // that awaits deletion, and would accept a push that builds on them, as it would after a prune.

@@ -75,6 +75,8 @@ class PackGate {
   virtual absl::StatusOr<PackHold> HoldForRelease(const RepositoryId& id) = 0;
   // Whether a bulk load should pause, because the cache is overfull and uploads are making room.
   virtual bool IsMakingRoom() = 0;
+  // Tries to evict until so many bytes are free. The caller must hold no mutex.
+  virtual void EvictFor(int64_t /*free_bytes*/, const storage::CancellationToken& /*cancel*/) {}
 };
 
 }  // namespace repotxn::txn

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
@@ -88,7 +89,10 @@ absl::Status RepositoryState::ReloadImage() {
   for (const auto& [name, fault] : disk->faults()) {
     // Tables from Git may hold names such as ORIG_HEAD, which a store does not keep.
     if (!absl::IsDataLoss(fault) && !absl::StartsWith(name, "refs/")) continue;
-    storage::LogWarning(absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message()));
+    // A power cut tears the files of recent commits, which are about to be written again.
+    if (Lock(&versions_)->refs().chains().contains(name)) continue;
+    storage::LogWarning(
+        absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message(), ": ", absl::CHexEscape(name)));
   }
   const storage::MutexLock lock(&mutex_);
   versions_.SetDisk(std::move(disk));
@@ -237,13 +241,15 @@ absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const File
     if (known == nullptr || versions_.files().chains().contains(path)) return absl::OkStatus();
     item = *known;
   }
-  if (found.content != nullptr && InventoryItem::OfContent(*found.content) == item) {
+  std::optional<DamageKind> kind = DamageKind::kMissing;
+  if (found.content != nullptr) kind = CompareItem(item, {std::ssize(*found.content), info.mode, storage::Sha256(*found.content)});
+  if (!kind) {
     if (IsReadByComparison(path, item)) Lock(&inventory_)->KeepFile(std::string(path), {item, info, found});
     return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   if (!inventories_->is_caught_up()) return NotCaughtUpError();
-  const FileDamage damage = MakeDamage(found.content == nullptr ? DamageKind::kMissing : DamageKind::kChanged, path);
+  const FileDamage damage = MakeDamage(*kind, path);
   const storage::MutexLock lock(&mutex_);
   inventory_.AddDamage(damage);
   AnnounceVerdict();

@@ -186,6 +186,9 @@ class RepositoryState : public PackCounts {
   // The newest entry that added or removed a pack while this object existed. It may not be published yet.
   wal::Lsn packs_changed() const { return wal::Lsn(packs_changed_.load()); }
   void NotePacksChanged(wal::Lsn lsn);
+  // The same for entries that removed a pack other than by a merge. The repository may rely on its pools for more since.
+  wal::Lsn objects_given_up() const { return wal::Lsn(objects_given_up_.load()); }
+  void NoteObjectsGivenUp(wal::Lsn lsn) { objects_given_up_.store(lsn.value()); }
   // See RepositoryVersions.
   std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid, wal::Lsn after) const ABSL_LOCKS_EXCLUDED(mutex_) {
     return Lock(&versions_)->FindRefSetTo(oid, after);
@@ -311,6 +314,7 @@ class RepositoryState : public PackCounts {
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
   std::atomic<uint64_t> packs_changed_{0};
+  std::atomic<uint64_t> objects_given_up_{0};
   std::atomic<uint64_t> live_at_{0};
   std::atomic<uint64_t> without_alternates_at_{0};
   std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch

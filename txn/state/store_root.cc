@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -160,6 +161,21 @@ void StoreRoot::EnterEra(uint32_t era) {
   newest_incarnation_.store(
       &later_incarnations_.emplace_back(wal::IncarnationOfEra(store_id_, era)));
   era_.store(era);
+}
+
+absl::Status StoreRoot::BeginIncarnation() {
+  REPOTXN_DCHECK(!is_replica_ && era() == 0 && is_closed());
+  incarnation_ = storage::NewId<StoreId>(*random_);
+  // A crash must not leave two files that differ. A missing copy is written at the next opening.
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_copy, storage::Exists(*fs_, StoreFileCopy()));
+  if (has_copy) REPOTXN_RETURN_IF_ERROR(fs_->Remove(StoreFileCopy()));
+  REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(layout::Metadata()));
+  const std::string content = StoreFileContent(store_id_, incarnation_, format_level());
+  const storage::StorePath temporary = layout::Staging() / "STORE";
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*fs_, temporary, content));
+  REPOTXN_RETURN_IF_ERROR(fs_->Rename(temporary, layout::StoreFile()));
+  REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(storage::StorePath()));
+  return has_copy ? WriteStoreFileCopy(*fs_, content) : absl::OkStatus();
 }
 
 absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> restore_empty) {

@@ -71,6 +71,8 @@ class StoreRoot {
   // The era (wal/format/era.h) of a store that is or was in a cluster. It only rises.
   uint32_t era() const { return era_.load(); }
   void EnterEra(uint32_t era) ABSL_LOCKS_EXCLUDED(era_mutex_);
+  // Gives a single node a new incarnation, durably. Call it while the store is being opened.
+  absl::Status BeginIncarnation();
   int lock_descriptor() const { return lock_descriptor_.load(); }
 
  private:

@@ -8,6 +8,7 @@
 #include "cluster/health/stall_watch.h"
 #include "services/log_restore.h"
 #include "tests/txn/replicas.h"
+#include "txn/repository_objects.h"
 
 namespace repotxn::testing {
 namespace {
@@ -36,6 +37,26 @@ class LogRetentionTest : public ::testing::Test {
                          })
                     .status);
     }
+  }
+  // Returns a new repository with one pack of about this size.
+  RepositoryId CreateWithPack(size_t bytes) {
+    std::string noise(bytes, '\0');
+    SeededRandom(1).Fill(noise.data(), noise.size());
+    RepositoryId id;
+    const auto create = [&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.CreateRepository(Path("large"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const objects, txn.Objects(id));
+      return objects->WriteBlob(noise).status();
+    };
+    EXPECT_OK(nodes_.world(0).store().Run({}, create).status);
+    return id;
+  }
+  void Purge(const RepositoryId& id) {
+    txn::Store& store = nodes_.world(0).store();
+    ASSERT_OK(
+        store.Run({}, [&](txn::Transaction& txn) { return txn.DeleteRepository(id); }).status);
+    ASSERT_OK(store.PurgeRepository(id));
+    ASSERT_OK(store.RunBackgroundWork());
   }
   void Enforce(size_t node, bool is_full = false) {
     cluster::LogRetention retention(&nodes_.world(node).store(), nodes_.link(node),
@@ -142,6 +163,35 @@ TEST_F(LogRetentionTest, ShortSpaceDropsThePayloadThatAMajorityHasCheckpointed) 
   ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
   ASSERT_OK(nodes_.world(0).store().Checkpoint());
   EXPECT_EQ(CountPayloads(0), 1U);
+}
+
+TEST_F(LogRetentionTest, APackCountsOnlyOnceNoRepositoryHasIt) {
+  const auto freed_by_a_trim = [kept = nodes_.replica(0).kept_payload()] {
+    txn::PayloadUsage usage = kept->MeasureAbove({});
+    kept->DiscountLinks({}, &usage);
+    return usage.BytesAbove({});
+  };
+  const RepositoryId id = CreateWithPack(300'000);
+  EXPECT_EQ(freed_by_a_trim(), 0);
+  Purge(id);
+  EXPECT_GT(freed_by_a_trim(), 300'000);
+}
+
+TEST_F(LogRetentionTest, ANodeWithoutRoomCopiesOnceThePackIsPurged) {
+  TakeDown(2);
+  const RepositoryId id = CreateWithPack(300'000);
+  BringUp(2);
+  nodes_.world(2).fs().SetFreeBytes(200'000);
+  const absl::Status followed = nodes_.Follow(2);
+  ASSERT_THAT(followed, StatusIs(absl::StatusCode::kResourceExhausted));
+  // The copy wants some room of its own.
+  nodes_.world(2).fs().SetFreeBytes((16 << 20) + 200'000);
+  cluster::StallWatch watch = WatchOf(2);
+  for (const int second : {0, 5, 10})
+    EXPECT_FALSE(watch.NeedsCopy(followed, absl::Seconds(second)));
+  Purge(id);
+  EXPECT_FALSE(watch.NeedsCopy(followed, absl::Seconds(15)));
+  EXPECT_TRUE(watch.NeedsCopy(followed, absl::Seconds(20)));
 }
 
 TEST_F(LogRetentionTest, PayloadOutlastsItsOutcomeARestartAndAChangeOfOwner) {

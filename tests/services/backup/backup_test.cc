@@ -17,6 +17,7 @@
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/txn/crash_sweep.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
@@ -448,6 +449,51 @@ TEST(BackupArchive, NodesShareADirectoryAcrossAFailOver) {
   ASSERT_OK(nodes.world(2).store().Checkpoint());
   ASSERT_OK(nodes.world(2).store().backups()->ArchiveNow());
   EXPECT_EQ(Restored(&directory), StateOf(nodes.world(1).store()));
+}
+
+TEST(BackupArchive, ADirectoryThatLeavesItsClusterBeginsAnIncarnation) {
+  const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
+  for (const bool has_archive : {false, true}) {
+    SCOPED_TRACE(has_archive);
+    const StoreOptions options = has_archive ? ArchivingOptions() : World::Options();
+    MemoryFileSystem directory;
+    testing::Replicas nodes(3);
+    ASSERT_OK(nodes.Found());
+    nodes.Crash(2, {CrashSurvival::kEverything});
+    ASSERT_OK(nodes.Open(2, options));
+    nodes.world(2).store().backups()->SetArchiveFileSystem(&directory);
+    Store& owner = nodes.world(0).store();
+    ASSERT_OK(owner.Run({}, put).status);
+    ASSERT_OK(owner.backups()->Create(&directory, {}));
+    ASSERT_OK(owner.Run({}, put).status);
+    ASSERT_OK(nodes.FollowAll());
+    ASSERT_OK(nodes.world(2).store().Close());
+
+    World single(9);
+    single.owned_fs() = CopyOf(nodes.world(2).fs());
+    ASSERT_OK(single.fs().Remove(layout::NodeFile()));
+    ASSERT_OK(single.fs().SyncAll());
+    testing::CrashSweep sweep(&single.fs(), /*stride=*/has_archive ? 1000 : 3);
+    sweep.Record([&] { ASSERT_OK(single.Open(options)); });
+    for (testing::CrashSweep::Image& image : sweep.Sample()) {
+      World crashed(10);
+      ASSERT_OK(crashed.OpenOn(image.fs.get())) << image.when;
+      EXPECT_NE(crashed.store().incarnation(), owner.incarnation());
+    }
+
+    single.store().backups()->SetArchiveFileSystem(&directory);
+    ASSERT_OK(single.store().Run({}, put).status);
+    // With an archive, the store takes the backup by itself.
+    ASSERT_OK(has_archive ? single.store().RunBackgroundWork()
+                          : single.store().backups()->Create(&directory, {}).status());
+    const BackupStatus status = single.store().backups()->Status();
+    EXPECT_EQ(status.diverged + status.missing_backup + status.archive_error, "");
+    EXPECT_TRUE(VerifyBackups(&directory, {}).value().ok());
+    EXPECT_EQ(Restored(&directory), StateOf(single.store()));
+    const StoreId incarnation = single.store().incarnation();
+    ASSERT_OK(single.Reopen());
+    EXPECT_EQ(single.store().incarnation(), incarnation);
+  }
 }
 
 // Two backups, with archived entries between and after them.

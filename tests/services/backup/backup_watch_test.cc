@@ -372,6 +372,8 @@ TEST(ClonedClusterTest, TheOwnerNoticesABackupBeyondItsLog) {
   ASSERT_OK(image.world(0).store().Run({}, put).status);
   ASSERT_OK(image.FollowAll());
   ASSERT_OK(image.world(2).store().backups()->Create(&directory, {}));
+  EXPECT_THAT(real.world(1).store().backups()->Create(&directory, {.supersede = true}),
+              StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_FALSE(is_one_history_after_backup(real.world(0)));
 }
 

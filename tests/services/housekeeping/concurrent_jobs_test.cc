@@ -14,6 +14,7 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
 #include "txn/commit/pack_jobs.h"
+#include "txn/repository_objects.h"
 
 REPOTXN_LABEL("*", kThreads);
 
@@ -147,17 +148,87 @@ TEST_F(ConcurrentJobsTest, PacksAreMergedWhileTheOnlyWorkerIsBusy) {
   EXPECT_EQ(attempts_++, 1);
 }
 
+TEST_F(ConcurrentJobsTest, ACallerWaitsForTheSameTaskInTheBackground) {
+  StoreOptions options = GitStore::Options();
+  options.background_thread = true;
+  options.packs_added_max = 3;
+  Reopen(options);
+  During("multi-pack-index", [this] {
+    while (attempts_ == 1) std::this_thread::yield();
+  });
+  Push(3);
+  while (attempts_ == 0) std::this_thread::yield();
+  HousekeepingRun run{.tasks = {HousekeepingTask::kIndexes},
+                      .deadline = absl::Now() + absl::Milliseconds(20)};
+  const auto ask = [&] { return world_.store().RunHousekeeping(GitStore::Path("r"), run)->at(0); };
+  EXPECT_EQ(ask().status.code(), absl::StatusCode::kDeadlineExceeded);
+  run.deadline = absl::InfiniteFuture();
+  ++attempts_;
+  EXPECT_THAT(ask().status, IsOk());
+}
+
+TEST_F(ConcurrentJobsTest, TheBackgroundLeavesThePacksThatANewNetworkTakes) {
+  StoreOptions options = GitStore::Options();
+  options.background_thread = true;
+  options.packs_added_max = 3;
+  Reopen(options);
+  Push(2);
+  const auto founding = world_.store().Begin({}).value();
+  ASSERT_THAT(founding->JoinNetwork(id_), IsOk());
+  Push(6);
+  while (world_.store().Metrics().pack_merges == 0) std::this_thread::yield();
+  EXPECT_THAT(founding->Commit().status, IsOk());
+}
+
+TEST_F(ConcurrentJobsTest, APruneDoesNotReadAForkAgainAfterAMergeThere) {
+  Push(1);
+  RepositoryId fork;
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(id_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const objects, txn.Objects(id_));
+    return objects->WriteBlob("garbage").status();
+  }));
+  ASSERT_OK(world_.Push("source", "main~2", "fork", "refs/heads/main", "^main~39"));
+  const std::string large = world_.git().Run(
+      absl::StrCat("cd ", GitStore::Directory(fork), "/objects/pack && printf %s *.pack"));
+  ASSERT_OK(world_.Push("source", "main~1", "fork", "refs/heads/main", "^main~2"));
+  ASSERT_OK(world_.Push("source", "main", "fork", "refs/heads/main", "^main~1"));
+  const auto prune = world_.store().Begin({}).value();
+  ASSERT_EQ(prune->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()})->removed, 1);
+  const auto merge = world_.store().Begin({}).value();
+  ASSERT_EQ(merge->MergePacks(fork, {})->packs_merged, 2);
+  ASSERT_OK(merge->Commit().status);
+
+  fs_.AddRule({.operation = testing::FileOperation::kReadAt,
+               .path_suffix = large,
+               .status = absl::InternalError("the fork was read again")});
+  EXPECT_OK(prune->Commit().status);
+  fs_.ClearRules();
+}
+
+TEST(PackJobTest, OnlyABackgroundJobGivesWayToAClaim) {
+  PackJobs jobs;
+  PackJob background(&jobs, {}, {PackJob::Scope::kFreePacks, /*is_background=*/true});
+  PackJob requested(&jobs, {}, {PackJob::Scope::kFreePacks});
+  ASSERT_OK(background.Reserve({"a"}, /*is_long=*/false));
+  auto claim = jobs.Claim({}, {"a", "b"});
+  EXPECT_TRUE(absl::IsAborted(background.CheckNoneIsClaimed()));
+  EXPECT_OK(requested.Reserve({"b"}, /*is_long=*/false));
+  claim.reset();
+  EXPECT_OK(background.CheckNoneIsClaimed());
+}
+
 TEST(PackJobTest, AJobThatWaitsForAllPacksLetsOnlyShortMergesPass) {
   storage::CancellationSource source;
   source.request_stop();
   const storage::WaitLimit at_once{.cancellation = source.get_token()};
   PackJobs jobs;
-  PackJob repack(&jobs, {}, PackJob::Scope::kAllPacks);
+  PackJob repack(&jobs, {}, {PackJob::Scope::kAllPacks});
   {
-    PackJob large(&jobs, {}, PackJob::Scope::kFreePacks);
+    PackJob large(&jobs, {}, {PackJob::Scope::kFreePacks});
     ASSERT_THAT(large.Reserve({"a"}, /*is_long=*/true), IsOk());
     EXPECT_TRUE(absl::IsCancelled(repack.AwaitTurn(at_once)));
-    PackJob small(&jobs, {}, PackJob::Scope::kFreePacks);
+    PackJob small(&jobs, {}, {PackJob::Scope::kFreePacks});
     EXPECT_THAT(small.AwaitTurn(at_once), IsOk());
     EXPECT_FALSE(small.MayBeLong());
     EXPECT_TRUE(absl::IsAborted(small.Reserve({"a", "b"}, /*is_long=*/false)));

@@ -88,6 +88,24 @@ TEST_F(DeltaRecordsTest, AMergedPackIsSearchedOnceByARoutineRepack) {
   EXPECT_EQ(LoseRecords(), 1U);
 }
 
+TEST_F(DeltaRecordsTest, AMergeSearchesWhatWouldBloatTheClonesOfASearchedHistory) {
+  Push(0, 0);
+  const int64_t searched = OnlyPack().bytes;
+  const auto push_version = [this](int version) {
+    world_.git().Run(absl::StrCat("cd work && git reset -q --hard && seq ", version,
+                                  " 140000 >large && git add large && git commit -qm large"));
+    Push(1, 0);
+  };
+  const auto merge = [&] {
+    EXPECT_TRUE(Run(kMerge));
+    return Packs(id_).at(0).bytes + Packs(id_).at(1).bytes - searched;
+  };
+  for (const int version : {1, 2}) push_version(version);
+  const int64_t of_two = merge();
+  for (const int version : {3, 4}) push_version(version);
+  EXPECT_LT(merge(), of_two);
+}
+
 TEST_F(DeltaRecordsTest, APackWithoutARecordIsSearchedByTheNextFullRepackOnly) {
   Push(0, 1);
   LoseRecords();

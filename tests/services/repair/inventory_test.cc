@@ -86,6 +86,37 @@ TEST_F(InventoryTest, BlocksARepositoryWhoseHookIsNoLongerExecutable) {
   EXPECT_OK(Write());
 }
 
+TEST_F(InventoryTest, NoticesTheModeOfAHookWhileTheRepositoryIsInUse) {
+  const auto put = [&](txn::Transaction& txn) {
+    return txn.PutFile(id_, "hooks/update", {"exit 1\n", 0755});
+  };
+  ASSERT_OK(store().Run({}, put).status);
+  ASSERT_OK(world_.Reopen());
+  const auto user = world_.Begin();
+  ASSERT_OK(user->ReadFile(id_, "hooks/update"));
+  ASSERT_OK(
+      world_.fs().SetPermissions(txn::layout::RepositoryDirectory(id_) / "hooks/update", 0644));
+
+  EXPECT_TRUE(IsBlockedBy(world_.Begin()->ReadFile(id_, "hooks/update").status(),
+                          "hooks/update: is no longer executable"));
+}
+
+TEST_F(InventoryTest, ATornRefFileThatTheReplayRepairsIsNoDamage) {
+  ASSERT_OK(world_.Set(id_, Branch("main"), World::At(2)).status);
+  world_.CrashAndKeep({CrashSurvival::kEverything});
+  disk().Write("refs/heads/main", "");
+  std::vector<std::string> warnings;
+  storage::SetLogLevel(storage::LogLevel::kWarning);
+  storage::SetLogSink(
+      [&](storage::LogLevel, absl::string_view text) { warnings.emplace_back(text); });
+  EXPECT_OK(world_.Open());
+  EXPECT_OK(store().Materialize());
+  storage::SetLogSink(nullptr);
+
+  EXPECT_THAT(warnings, IsEmpty());
+  EXPECT_EQ(World::Name(world_.Read(id_, Branch("main"))), "c2");
+}
+
 TEST_F(InventoryTest, ReplaySkipsWhatARowAheadOfTheCheckpointContains) {
   ASSERT_OK(world_.Set(id_, Branch("main"), World::At(2)).status);
   ASSERT_OK(store().RunBackgroundWork());  // It stores the row, so that the repository can close.

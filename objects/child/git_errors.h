@@ -1,0 +1,41 @@
+// Tells from Git's error output whether it has failed because of this machine. Git has no exit code
+// for that. Its children run in the C locale, so the words are those of its source.
+//
+// Pure and thread-safe.
+#ifndef REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_
+#define REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_
+
+#include <cerrno>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "objects/git_child.h"
+
+namespace repotxn::objects {
+
+// The errors of a system call that speak against the disk, and not against the input.
+inline constexpr int kLocalErrors[] = {ENOSPC, EDQUOT, EIO,    EROFS, EMFILE,
+                                       ENFILE, EFBIG,  EACCES, EPERM, EUCLEAN};
+
+// Git quotes pushed content, including newlines, so only the start of its first informative line is
+// certain to be its own.
+struct GitErrorCause {
+  // One of kLocalErrors with which that line reports failed I/O, or 0.
+  int io_error = 0;
+  // That line reports damage in a stored pack.
+  bool shows_damage = false;
+  // These two hold for any line, so a client can fake them.
+  bool mentions_local_error = false;
+  bool mentions_shortage = false;  // Of space, quota, memory, descriptors or processes.
+};
+
+GitErrorCause CauseOfGitErrors(absl::string_view errors);
+
+// The status of a child that has failed while it was to `activity`, such as "pack objects".
+// kResourceExhausted for a shortage, kUnavailable for failed I/O or a signal, and else `otherwise`.
+absl::Status LocalGitFailureOr(const GitResult& result, absl::string_view activity,
+                               absl::Status otherwise);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_

@@ -1,0 +1,44 @@
+#include "txn/calls/job_room.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "txn/commit/pack_jobs.h"
+
+namespace repotxn::txn {
+namespace {
+
+// This covers a line in a list of objects and a row in each index, also with SHA-256.
+constexpr int64_t kJobBytesPerObject = 200;
+// Clients write for as long as a job runs, so their share grows with it. A small merge frees space,
+// and has to run even when there is little.
+constexpr int64_t kClientRoomMin = 1 << 20;
+constexpr int64_t kClientRoomMax = 256 << 20;
+constexpr int64_t kJobBytesPerClientByte = 4;
+
+}  // namespace
+
+absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& changes,
+                                int64_t pack_bytes, int64_t objects) {
+  // Without a reserve, writes are attempted until they fail.
+  if (changes.job == nullptr || committed.root().options().reserve_bytes == 0)
+    return absl::OkStatus();
+  const int64_t bytes = pack_bytes + objects * kJobBytesPerObject;
+  const int64_t of_all_jobs = changes.job->SetRoomAside(bytes);
+  // What the others have written so far counts twice, which must not hold up the smallest merges.
+  const int64_t needed = (bytes > kClientRoomMin ? of_all_jobs : bytes) +
+                         std::clamp(bytes / kJobBytesPerClientByte, kClientRoomMin, kClientRoomMax);
+  const auto measure = [&] { return committed.file_system()->FreeBytes().value_or(needed); };
+  int64_t free_bytes = measure();
+  if (free_bytes < needed && committed.gate() != nullptr) {
+    committed.gate()->EvictFor(needed, changes.limit.cancellation);
+    free_bytes = measure();
+  }
+  if (free_bytes >= needed) return absl::OkStatus();
+  changes.job->SetRoomAside(0);
+  return absl::FailedPreconditionError(
+      absl::StrCat("the task is put off: it needs ", (needed >> 20) + 1,
+                   " MiB of free disk space, and there are ", free_bytes >> 20, " MiB"));
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,22 @@
+// Keeps housekeeping from filling the disk. Private to txn/. Thread-safe.
+#ifndef REPOTXN_TXN_CALLS_JOB_ROOM_H_
+#define REPOTXN_TXN_CALLS_JOB_ROOM_H_
+
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+// Sets aside room for new packs of `pack_bytes`, and for the lists and indexes of so many
+// `objects`, until the job of `changes` ends. Does nothing for a transaction that is no job.
+//
+// Errors: kFailedPrecondition, with the amount, if that would leave too little for clients.
+absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& changes,
+                                int64_t pack_bytes, int64_t objects);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_CALLS_JOB_ROOM_H_
