@@ -6,15 +6,14 @@ cmake_minimum_required(VERSION 3.25)
 if(REPOTXN_PREFER_CLANG)
   include(cmake/prefer_clang.cmake)
 endif()
-project(repotxn VERSION 0.3.0 LANGUAGES CXX)
+project(repotxn VERSION 0.4.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 # Where CMAKE_UNITY_BUILD is on: a build from nothing takes about half the time. So a name at file level, in an anonymous
-# namespace too, stands in one file of its folder only. Off in the presets `debug` and `clang`, for everyday work: there a
-# missing #include is noticed.
+# namespace too, must be unique in its library. Off in the presets `debug` and `clang`, where a missing #include is noticed.
 if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
   set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
 endif()
