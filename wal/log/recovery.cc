@@ -314,6 +314,8 @@ absl::Status MakeZeroFilled(FileSystem* file_system, const StorePath& path, int6
     REPOTXN_RETURN_IF_ERROR(
         file->Append(absl::string_view(zeros.data(), static_cast<size_t>(chunk))));
     written += chunk;
+    // A write of the log waits for whatever the disk was given before it.
+    if (written < bytes) REPOTXN_RETURN_IF_ERROR(file->Sync());
   }
   REPOTXN_RETURN_IF_ERROR(file->Sync());
   return file->Close();
