@@ -44,6 +44,10 @@ class StoreContender final : public Contender {
     const auto syncs = static_cast<double>(metrics.log_syncs), commits = static_cast<double>(metrics.commits);
     state.counters["commits_a_sync"] = commits / syncs;
     state.counters["sync_us"] = absl::ToDoubleMicroseconds(metrics.group_appended.total) / syncs;
+    for (size_t bucket = 0; bucket < storage::TimeCounts::kBounds; ++bucket) {
+      if (metrics.group_appended.buckets[bucket] == 0) continue;
+      state.counters["syncs_within_ms"] = absl::ToDoubleMilliseconds(storage::TimeCounts::BoundOf(bucket));
+    }
     state.counters["log_busy"] = absl::FDivDuration(metrics.group_appended.total, elapsed_);
     state.counters["section_ns"] = absl::ToDoubleNanoseconds(metrics.critical_section.total) / commits;
     return committers_.Close(metrics.commits);
@@ -58,10 +62,10 @@ class RocksContender final : public Contender {
  public:
   using Write = absl::Status (RocksPeer::*)(const std::string&, const ObjectId&);
   RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int committers, Write write)
-      : history_(history), peer_(std::move(peer)), committers_(committers), write_(write) {}
+      : history_(history), peer_(std::move(peer)), threads_(committers), write_(write) {}
 
   LoadResult Run(absl::Duration duration) override {
-    return RunLoad(committers_, duration, [this](int thread, int64_t number) {
+    return threads_.Run(duration, [this](int thread, int64_t number) {
       const size_t commit = static_cast<size_t>(number) % history_->commits.size();
       return ((*peer_).*write_)(absl::StrCat("refs/heads/c", thread), history_->commits[commit]);
     });
@@ -70,7 +74,7 @@ class RocksContender final : public Contender {
  private:
   const History* const history_;
   const std::unique_ptr<RocksPeer> peer_;
-  const int committers_;
+  LoadThreads threads_;
   const Write write_;
 };
 

@@ -61,7 +61,7 @@ LoadResult StoreCommitters::Run(absl::Duration duration) {
       UpdateRefAsync(store(), id, update, std::move(done));
     });
   }
-  return RunLoad(shape_.committers, duration, [&](int thread, int64_t number) {
+  return threads_.Run(duration, [&](int thread, int64_t number) {
     const auto next = NextUpdate(thread, number);
     return store()
         .Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(next.first, next.second); })
@@ -113,7 +113,7 @@ absl::Status StoreCommitters::CheckRefs(int64_t done) const {
 LoadResult RawCommitters::Measure(absl::Duration duration) {
   if (log_ == nullptr) log_ = RawLog::Create(path_);
   if (log_ == nullptr) return {.status = absl::UnknownError("cannot make the raw log's file")};
-  return RunLoad(committers_, duration, [&](int, int64_t) {
+  return threads_.Run(duration, [&](int, int64_t) {
     return log_->Append(record_) ? absl::OkStatus() : absl::UnavailableError("raw append failed");
   });
 }

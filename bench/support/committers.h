@@ -43,7 +43,7 @@ class StoreCommitters {
     bool is_async = false;
   };
   StoreCommitters(const History* history, std::string root, const Shape& shape)
-      : history_(history), root_(std::move(root)), shape_(shape) {}
+      : history_(history), root_(std::move(root)), shape_(shape), threads_(shape.is_async ? 0 : shape.committers) {}
 
   LoadResult Measure(absl::Duration duration, benchmark::State& state);
 
@@ -62,6 +62,7 @@ class StoreCommitters {
   const History* const history_;
   const std::string root_;
   const Shape shape_;
+  LoadThreads threads_;
   std::unique_ptr<BenchStore> store_;
   struct Committed {
     int64_t repository = 0;
@@ -76,7 +77,7 @@ class RawCommitters {
  public:
   RawCommitters(std::string path, int committers)
       : path_(std::move(path)),
-        committers_(committers),
+        threads_(committers),
         record_(committers == 1 ? RawLog::kBlock : kRecordBytes, 'x') {}
 
   LoadResult Measure(absl::Duration duration);
@@ -85,7 +86,7 @@ class RawCommitters {
 
  private:
   const std::string path_;
-  const int committers_;
+  LoadThreads threads_;
   const std::string record_;
   std::unique_ptr<RawLog> log_;
 };

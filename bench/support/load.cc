@@ -2,39 +2,57 @@
 
 #include <algorithm>
 #include <atomic>
-#include <latch>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "absl/synchronization/blocking_counter.h"
 #include "absl/time/clock.h"
 
 namespace repotxn::bench {
 
-LoadResult RunLoad(int threads, absl::Duration duration, const Work& work, int64_t count_max) {
-  std::atomic<int64_t> begun{0};
-  std::atomic<bool> must_stop{false};
-  std::vector<int64_t> done(static_cast<size_t>(threads));
-  std::vector<absl::Status> statuses(static_cast<size_t>(threads));
-  std::latch ready(threads + 1);
-  std::vector<std::thread> running;
-  absl::Time deadline;
-  for (int thread = 0; thread < threads; ++thread) {
-    running.emplace_back([&, thread] {
-      ready.arrive_and_wait();
-      const auto index = static_cast<size_t>(thread);
-      int64_t number = 0;
-      while (!must_stop && absl::Now() < deadline && begun.fetch_add(1) < count_max) {
-        statuses[index] = work(thread, number++);
-        if (!statuses[index].ok()) must_stop = true;
+LoadThreads::LoadThreads(int count) : start_(count + 1) {
+  for (int thread = 0; thread < count; ++thread) {
+    threads_.emplace_back([this, thread] {
+      while (true) {
+        start_.arrive_and_wait();
+        // Run() may return, and the next one set its job, just before this one has ended.
+        const std::function<void(int)> job = job_;
+        if (!job) return;
+        job(thread);
       }
-      done[index] = number;
     });
   }
-  const absl::Time start = absl::Now();
-  deadline = start + duration;
-  ready.arrive_and_wait();
-  for (std::thread& thread : running) thread.join();
+}
+
+LoadThreads::~LoadThreads() {
+  job_ = nullptr;
+  start_.arrive_and_wait();
+}
+
+LoadResult RunLoad(int threads, absl::Duration duration, const Work& work, int64_t count_max) {
+  return LoadThreads(threads).Run(duration, work, count_max);
+}
+
+LoadResult LoadThreads::Run(absl::Duration duration, const Work& work, int64_t count_max) {
+  std::atomic<int64_t> begun{0};
+  std::atomic<bool> must_stop{false};
+  std::vector<int64_t> done(threads_.size());
+  std::vector<absl::Status> statuses(threads_.size());
+  absl::BlockingCounter running(static_cast<int>(threads_.size()));
+  const absl::Time start = absl::Now(), deadline = start + duration;
+  job_ = [&](int thread) {
+    const auto index = static_cast<size_t>(thread);
+    int64_t number = 0;
+    while (!must_stop && absl::Now() < deadline && begun.fetch_add(1) < count_max) {
+      statuses[index] = work(thread, number++);
+      if (!statuses[index].ok()) must_stop = true;
+    }
+    done[index] = number;
+    running.DecrementCount();
+  };
+  start_.arrive_and_wait();
+  running.Wait();
   LoadResult result{.done = 0, .elapsed = absl::Now() - start};
   for (const absl::Status& status : statuses) result.status.Update(status);
   for (const int64_t number : done) result.done += number;

@@ -4,9 +4,12 @@
 
 #include <benchmark/benchmark.h>
 
+#include <barrier>
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <thread>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
@@ -29,6 +32,24 @@ struct LoadResult {
 // many units were begun in all. Starting the threads is not in the time.
 LoadResult RunLoad(int threads, absl::Duration duration, const Work& work,
                    int64_t count_max = INT64_MAX);
+
+// Threads that stay from one load to the next. New ones would spend much of a short load on
+// touching their stacks and filling their caches. Thread-compatible.
+class LoadThreads {
+ public:
+  explicit LoadThreads(int count);
+  ~LoadThreads();
+  LoadThreads(const LoadThreads&) = delete;
+  LoadThreads& operator=(const LoadThreads&) = delete;
+
+  // As RunLoad().
+  LoadResult Run(absl::Duration duration, const Work& work, int64_t count_max = INT64_MAX);
+
+ private:
+  std::function<void(int thread)> job_;  // Empty ends the threads.
+  std::barrier<> start_;
+  std::vector<std::jthread> threads_;
+};
 
 // A tenth of a second of `work` that does not count: what the first units open, the measured ones
 // find open, on our side as on a peer's.
