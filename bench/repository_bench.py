@@ -65,8 +65,9 @@ class History:
             self.steps[name], rest = rest[:count], rest[count:]
 
     def pack(self, *revisions: str) -> bytes:
+        # New deltas make the result independent of how the source happens to be packed.
         return git(self.source, "pack-objects", "-q", "--revs", "--thin", "--delta-base-offset", "--stdout",
-                   data="".join(r + "\n" for r in revisions).encode())
+                   "--no-reuse-delta", "--no-use-bitmap-index", data="".join(r + "\n" for r in revisions).encode())
 
     def count_objects(self, *arguments: str) -> int:
         return git(self.source, "rev-list", "--objects", *arguments).count(b"\n")
