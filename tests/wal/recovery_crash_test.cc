@@ -189,6 +189,28 @@ TEST_F(LogCrashTest, ALongTailIsRecoveredInTheRoomThatItHas) {
   }
 }
 
+TEST_F(LogCrashTest, DamageToARecoveredLongTailIsNoTornTail) {
+  const auto log = OpenLog(&fs_);
+  ASSERT_OK_AND_ASSIGN(const LogTail tail, log->Acquire());
+  for (int group = 0; group < 3; ++group) {
+    ASSERT_OK(log->PrepareSpace());
+    Append(log.get(), tail, 3, 8'200);
+  }
+  const auto crashed = fs_.CrashClone({CrashSurvival::kNothing});
+  ASSERT_OK(OpenLog(crashed.get())->Acquire());
+  ASSERT_OK_AND_ASSIGN(const auto files, ScanLog(crashed.get(), StorePath::Literal("log")));
+  ASSERT_EQ(files.at(1).scan.entries.back().lsn, Lsn(9));
+
+  for (const int64_t offset : {int64_t{0}, files[1].scan.entries.back().offset}) {
+    const auto damaged = crashed->CrashClone({CrashSurvival::kNothing});
+    ASSERT_OK_AND_ASSIGN(const auto file, damaged->OpenForWrite(StorePath::Literal("log/2.seg"), storage::OpenMode::kExisting));
+    ASSERT_OK(file->WriteAt(offset, "damage"));
+    ASSERT_OK(file->Sync());
+
+    EXPECT_TRUE(absl::IsDataLoss(OpenLog(damaged.get())->Acquire().status())) << offset;
+  }
+}
+
 // Field case C019, hard case A15: the process dies, not the machine; what recovery then tells must
 // outlive a power cut.
 TEST_F(LogCrashTest, WhatRecoveryToldSurvivesThePowerCutAfterIt) {

@@ -56,9 +56,9 @@ bool IsCopiedGroupFull(size_t entries, int64_t bytes, int64_t next_bytes) {
   return bytes + next_bytes > kCopyBytes || entries >= kCopyEntries;
 }
 
-// The size of a segment that holds copies of these entries.
-int64_t BytesOfCopy(absl::Span<const RecoveryPlan::Source> tail) {
-  int64_t bytes = kSegmentHeaderBytes, group_bytes = 0;
+// The size of a segment that holds copies of these entries, and `extra_bytes` behind them.
+int64_t BytesOfCopy(absl::Span<const RecoveryPlan::Source> tail, int64_t extra_bytes = 0) {
+  int64_t bytes = kSegmentHeaderBytes + extra_bytes, group_bytes = 0;
   size_t group_entries = 0;
   for (const RecoveryPlan::Source& source : tail) {
     for (const ScannedEntry& entry : source.entries) {
@@ -100,6 +100,7 @@ class Rewriter {
     REPOTXN_RETURN_IF_ERROR(file_->Sync());
     // Only now: whoever sees this header may believe all that is behind it.
     const std::string header = EncodeSegmentHeader(log_.header);
+    REPOTXN_DCHECK(DecodeSegmentHeader(header, log_.header.number).ok());
     REPOTXN_RETURN_IF_ERROR(file_->WriteAt(0, absl::string_view(header.data(), header.size())));
     REPOTXN_RETURN_IF_ERROR(file_->Sync());
     REPOTXN_RETURN_IF_ERROR(file_->Close());
@@ -131,7 +132,7 @@ class Rewriter {
     if (options_.keeps_full_segments && plan_.tail.size() > 1 && BytesOfCopy(plan_.tail) > options_.segment_bytes) {
       KeepFullSegments();
     }
-    log_.file_bytes = std::max(options_.segment_bytes, BytesOfCopy(plan_.tail));
+    log_.file_bytes = std::max(options_.segment_bytes, BytesOfCopy(plan_.tail, log_.kept.empty() ? 0 : kGroupRecordBytes));
   }
 
   // Leaves only the last segment to be copied.
@@ -142,7 +143,6 @@ class Rewriter {
     REPOTXN_DCHECK(!header.is_recovered() && header.first_lsn > base_.lsn);
     header.salt = log_.header.salt;
     header.epoch = log_.header.epoch;
-    header.durable_lsn = log_.header.durable_lsn;
     log_.header = header;
     log_.groups = 0;
   }
@@ -175,7 +175,10 @@ class Rewriter {
   // Step 3.
   absl::Status CopyTail() {
     REPOTXN_RETURN_IF_ERROR(ForEachEntry(&Rewriter::CopyEntry));
-    return WriteCopies();
+    REPOTXN_RETURN_IF_ERROR(WriteCopies());
+    if (log_.header.is_recovered()) return absl::OkStatus();
+    // The header of an ordinary segment cannot say that its entries are durable, so an empty group does (R3).
+    return WriteGroup(plan_.end.lsn.Next(), plan_.end.lsn);
   }
 
   absl::Status ForEachEntry(absl::Status (Rewriter::*visit)(const ReadableFile&, uint64_t, const ScannedEntry&)) {
@@ -225,12 +228,15 @@ class Rewriter {
 
   // Writes the collected entries as one group.
   absl::Status WriteCopies() {
-    if (copied_.empty()) return absl::OkStatus();
+    return copied_.empty() ? absl::OkStatus() : WriteGroup(copied_.front().lsn, base_.lsn);
+  }
+
+  absl::Status WriteGroup(Lsn first_lsn, Lsn durable_before) {
     GroupHeader group;
     group.segment_number = log_.header.number;
-    group.first_lsn = copied_.front().lsn;
+    group.first_lsn = first_lsn;
     group.entries = static_cast<uint32_t>(copied_.size());
-    group.durable_before = base_.lsn;
+    group.durable_before = durable_before;
     group.known_committed = base_.lsn;
     if (!log_.header.is_recovered()) group.ordinal = ++log_.groups;
     std::string bytes;
