@@ -169,7 +169,7 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
       {"idle-timeout", TimeValue(&o.http.idle_timeout),
        "maximum time without traffic on a connection"},
       {"packing-timeout", TimeValue(&o.packing_timeout),
-       "how long Git may pause in a large push to build its pack, if above `--idle-timeout`"},
+       "how long a client may pause in a push to build its pack, if above `--idle-timeout`"},
       {"hook-timeout", TimeValue(&o.push.hook_timeout), "maximum duration of a hook"},
       {"pin-time", TimeValue(&o.fetch.pin_duration), "how long advertised refs stay fetchable"},
       {"pack-cache", SizeOrOffValue(&o.fetch.cache_bytes_max),
