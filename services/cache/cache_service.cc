@@ -348,7 +348,8 @@ absl::Status CacheService::CheckAllWouldFit(const storage::CancellationToken& ca
 void CacheService::EvictFor(int64_t free_bytes, const storage::CancellationToken& cancel) {
   // The cache is not emptied in vain.
   if (records_.files().FreeBytes().value_or(0) + table_->totals().bytes < free_bytes) return;
-  IgnoreBecause(evictor_.MakeRoom(free_bytes, cancel), "the caller measures the free space");
+  if (const absl::Status made = evictor_.MakeRoom(free_bytes, cancel); !made.ok())
+    storage::LogInfo(absl::StrCat("cannot make room for housekeeping: ", made.message()));
 }
 
 absl::Status CacheService::BringAllBack(const CacheControl& control) {

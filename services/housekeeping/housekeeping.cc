@@ -1,7 +1,6 @@
 #include "services/housekeeping/housekeeping.h"
 
 #include <algorithm>
-#include <limits>
 #include <string>
 #include <utility>
 
@@ -12,6 +11,7 @@
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
+#include "services/housekeeping/round_lists.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
@@ -27,10 +27,6 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr int kListedAtOnce = 1000;
-// A slice has at least so many repositories, and so many of the 256 first bytes of an id: 24 rounds cover any store.
-constexpr size_t kSliceRepositoriesMin = 4096;
-constexpr int kSliceBytesMin = 11;
 // While the multi-pack-index is kept, the commit-graph gets a layer after about this many merges.
 constexpr int64_t kMergesPerIndexUpdate = 16;
 // A repository counts as flooded for a while after a merge during which the next one became due.
@@ -316,16 +312,7 @@ void Housekeeper::ReliefLoop(PackJob::Scope scope) {
 }
 
 absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
-  std::vector<RepositoryId> all;
-  // Pools come last, after their members have fed them.
-  for (const absl::string_view prefix : {absl::string_view(), locks::kNetworkPathPrefix}) {
-    for (std::string after;;) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->ListRepositories(prefix, after, kListedAtOnce));
-      for (const RepositoryInfo& row : rows) all.push_back(row.id);
-      if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
-      after = rows.back().path;
-    }
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> all, ListWholeRound(*state_));
   // And those that are remembered and gone: who looks at them forgets them.
   const absl::flat_hash_set<RepositoryId> listed(all.begin(), all.end());
   const storage::MutexLock lock(&mutex_);
@@ -336,20 +323,12 @@ absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
 }
 
 absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
-  std::vector<RepositoryId> slice;
   uint8_t byte = 0;
   {
     const storage::MutexLock lock(&mutex_);
     byte = next_slice_;
   }
-  const ScopedSnapshot snapshot(state_->registry());
-  for (int n = 0; n < 256 && (n < kSliceBytesMin || slice.size() < kSliceRepositoriesMin); ++n, ++byte) {
-    const std::string prefix = {'r', '/', static_cast<char>(byte)};
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan(prefix, "", snapshot.lsn(), std::numeric_limits<int>::max()));
-    for (const Row& row : rows) {
-      REPOTXN_ASSIGN_OR_RETURN(slice.emplace_back(), RepositoryId::FromBytes(row.key.substr(2)));
-    }
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> slice, ListSlice(*state_, &byte));
   const storage::MutexLock lock(&mutex_);
   next_slice_ = byte;
   for (const auto& [id, record] : records_) {

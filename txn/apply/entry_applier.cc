@@ -117,7 +117,9 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   // The store had freed these before its next checkpoint, so they must not pile up now.
   if (!effects.derived.empty() && deferred_->empty()) payloads_->RemoveIfAllInline(entry);
-  if (!effects.purged.empty()) IgnoreBecause(RemovePurgedDirectories(), "the background retries");
+  const absl::Status freed = effects.purged.empty() ? absl::OkStatus() : RemovePurgedDirectories();
+  if (!freed.ok())
+    storage::LogWarning(absl::StrCat("cannot free a purged repository yet: ", freed.message()));
   ++report->entries_redone;
   return absl::OkStatus();
 }

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "wal/format/manifest_codec.h"
@@ -93,7 +95,9 @@ absl::Status PayloadManager::RestoreInlineFiles(const wal::DecodedEntry& entry) 
 void PayloadManager::RemoveIfAllInline(const wal::DecodedEntry& entry) {
   if (entry.body_payload_bytes == 0 &&
       std::ranges::all_of(wal::PayloadFilesOf(entry.manifest), &wal::PayloadFile::is_inline)) {
-    IgnoreBecause(store_.Remove(entry.transaction_id), "the next checkpoint removes it");
+    if (const absl::Status removed = store_.Remove(entry.transaction_id); !removed.ok())
+      storage::LogWarning(
+          absl::StrCat("payload stays until the next checkpoint: ", removed.message()));
   }
 }
 

@@ -16,10 +16,9 @@
 #include "services/backup/backup_format.h"
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
+#include "tests/services/backup/store_states.h"
 #include "tests/support/fault_file_system.h"
-#include "tests/txn/crash_sweep.h"
 #include "tests/txn/git_store.h"
-#include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/ref_history.h"
 
@@ -27,91 +26,10 @@ namespace repotxn::txn {
 namespace backup_test {
 
 using absl::StatusCode;
-using storage::StorePath;
-using testing::CrashSurvival;
 using testing::FaultFileSystem;
 using testing::GitStore;
 using ::testing::HasSubstr;
-using ::testing::IsEmpty;
-using testing::MemoryFileSystem;
 using testing::StatusIs;
-using testing::World;
-
-// Everything that a reader can see of the store, except objects.
-std::string StateOf(Store& store) {
-  const auto txn = store.Begin({}).value();
-  std::string text = absl::StrCat("lsn ", txn->snapshot_lsn().value(), "\n");
-  const auto add_keys = [&](const KeySpace& space) {
-    const auto keys = txn->ScanKeys(space, "", "", 1000).value();
-    for (const auto& [key, value] : keys) {
-      absl::StrAppend(&text, " key ", key, " ", storage::Xxh3(value), "\n");
-    }
-  };
-  add_keys(KeySpace::OfStore());
-  const auto live = store.ListRepositories("", "", 1000).value();
-  for (const RepositoryInfo& info : live) {
-    absl::StrAppend(&text, info.path, " ", info.id.ToHex(), "\n");
-    const auto refs = txn->ListRefs(info.id, "").value();
-    for (const auto& [name, value] : refs) {
-      absl::StrAppend(&text, " ", name.text(), " ", value.ToString(), "\n");
-    }
-    for (const char* path : {"config", "extra", "extra/inner", "hooks/update"}) {
-      const auto file = txn->ReadFile(info.id, path);
-      if (!file.ok()) continue;
-      absl::StrAppend(&text, " ", path, " ", file->mode, " ", storage::Xxh3(file->content), "\n");
-    }
-    add_keys(KeySpace::OfRepository(info.id));
-    const RefLogPage log = store.ref_history()->Log(info.id, {.limit = 1000}).value();
-    for (const RefLogEntry& entry : log.entries) {
-      absl::StrAppend(&text, " log ", entry.lsn.value(), " ", entry.change.name.text(), "\n");
-    }
-  }
-  const auto deleted = store.ListDeletedRepositories().value();
-  for (const RepositoryInfo& info : deleted) absl::StrAppend(&text, "deleted ", info.path, "\n");
-  return text;
-}
-
-std::string StateOfClosed(storage::FileSystem* fs) {
-  testing::ScriptedClock clock;  // At the real time, the ref history would have expired.
-  StoreOptions options = World::Options();
-  options.create_if_missing = false;
-  options.segment_bytes = 64 << 10;
-  const auto store = Store::Open(Environment{fs, &clock}, options);
-  if (!store.ok()) return store.status().ToString();
-  return (*store)->recovery_report().was_clean ? StateOf(**store) : "not closed cleanly";
-}
-
-// The restored state, or the error.
-std::string Restored(storage::FileSystem* directory, const RestoreOptions& options = {}) {
-  MemoryFileSystem target;
-  const auto report = RestoreBackup(directory, &target, options);
-  if (report.ok()) return StateOfClosed(&target);
-  EXPECT_THAT(target.List(StorePath()).value(), IsEmpty());
-  return report.status().ToString();
-}
-
-std::vector<StorePath> FilesBelow(storage::FileSystem& fs, const StorePath& directory = {}) {
-  std::vector<StorePath> files;
-  for (const auto& entry : fs.List(directory).value_or(std::vector<storage::DirectoryEntry>())) {
-    const StorePath path = directory / entry.name;
-    const auto below = entry.kind == storage::FileKind::kDirectory ? FilesBelow(fs, path)
-                                                                   : std::vector<StorePath>{path};
-    files.insert(files.end(), below.begin(), below.end());
-  }
-  return files;
-}
-
-std::unique_ptr<MemoryFileSystem> CopyOf(const MemoryFileSystem& fs) {
-  return fs.CrashClone({CrashSurvival::kEverything});
-}
-
-StoreOptions ArchivingOptions() {
-  StoreOptions options = World::Options();
-  options.segment_bytes = 64 << 10;
-  options.loose_refs_max = 1;
-  options.archive_directory = "/dev/null/archive";  // Tests give a file system in its place.
-  return options;
-}
 
 // An archiving store that changes at random, and its state at each LSN.
 class Scene {
@@ -418,82 +336,6 @@ TEST(BackupArchive, ALongOutageLeavesANamedGapAndANewBackup) {
   ASSERT_OK(scene.world.store().RunBackgroundWork());
   EXPECT_FALSE(scene.backups().Status().archive_gap.has_value());
   EXPECT_EQ(Restored(&scene.directory), scene.now());
-}
-
-TEST(BackupArchive, NodesShareADirectoryAcrossAFailOver) {
-  MemoryFileSystem directory;
-  testing::Replicas nodes(3);
-  ASSERT_OK(nodes.Found());
-  const RepositoryId id = nodes.Create(0, "r");
-  for (const size_t node : {1U, 2U}) {
-    nodes.Crash(node, {CrashSurvival::kEverything});
-    ASSERT_OK(nodes.Open(node, ArchivingOptions()));
-    nodes.world(node).store().backups()->SetArchiveFileSystem(&directory);
-  }
-  ASSERT_OK(nodes.FollowAll());
-  ASSERT_OK(nodes.world(2).store().backups()->Create(&directory, {}));
-  const auto put = [&](size_t owner, char letter) {
-    const auto body = [&](Transaction& txn) {
-      return txn.PutFile(id, "extra", {std::string(70'000, letter), 0644});
-    };
-    ASSERT_OK(nodes.world(owner).store().Run({}, body).status);
-    ASSERT_OK(nodes.FollowAll());
-  };
-  put(0, 'a');
-  ASSERT_OK(nodes.world(1).store().backups()->ArchiveNow());
-  ASSERT_OK(nodes.world(2).store().backups()->ArchiveNow());
-  EXPECT_EQ(FilesBelow(directory, backup::ArchiveDirectory()).size(), 1U);
-  put(0, 'b');
-  ASSERT_OK(nodes.replica(1).TakeOver());
-  put(1, 'c');
-  ASSERT_OK(nodes.world(2).store().Checkpoint());
-  ASSERT_OK(nodes.world(2).store().backups()->ArchiveNow());
-  EXPECT_EQ(Restored(&directory), StateOf(nodes.world(1).store()));
-}
-
-TEST(BackupArchive, ADirectoryThatLeavesItsClusterBeginsAnIncarnation) {
-  const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
-  for (const bool has_archive : {false, true}) {
-    SCOPED_TRACE(has_archive);
-    const StoreOptions options = has_archive ? ArchivingOptions() : World::Options();
-    MemoryFileSystem directory;
-    testing::Replicas nodes(3);
-    ASSERT_OK(nodes.Found());
-    nodes.Crash(2, {CrashSurvival::kEverything});
-    ASSERT_OK(nodes.Open(2, options));
-    nodes.world(2).store().backups()->SetArchiveFileSystem(&directory);
-    Store& owner = nodes.world(0).store();
-    ASSERT_OK(owner.Run({}, put).status);
-    ASSERT_OK(owner.backups()->Create(&directory, {}));
-    ASSERT_OK(owner.Run({}, put).status);
-    ASSERT_OK(nodes.FollowAll());
-    ASSERT_OK(nodes.world(2).store().Close());
-
-    World single(9);
-    single.owned_fs() = CopyOf(nodes.world(2).fs());
-    ASSERT_OK(single.fs().Remove(layout::NodeFile()));
-    ASSERT_OK(single.fs().SyncAll());
-    testing::CrashSweep sweep(&single.fs(), /*stride=*/has_archive ? 1000 : 3);
-    sweep.Record([&] { ASSERT_OK(single.Open(options)); });
-    for (testing::CrashSweep::Image& image : sweep.Sample()) {
-      World crashed(10);
-      ASSERT_OK(crashed.OpenOn(image.fs.get())) << image.when;
-      EXPECT_NE(crashed.store().incarnation(), owner.incarnation());
-    }
-
-    single.store().backups()->SetArchiveFileSystem(&directory);
-    ASSERT_OK(single.store().Run({}, put).status);
-    // With an archive, the store takes the backup by itself.
-    ASSERT_OK(has_archive ? single.store().RunBackgroundWork()
-                          : single.store().backups()->Create(&directory, {}).status());
-    const BackupStatus status = single.store().backups()->Status();
-    EXPECT_EQ(status.diverged + status.missing_backup + status.archive_error, "");
-    EXPECT_TRUE(VerifyBackups(&directory, {}).value().ok());
-    EXPECT_EQ(Restored(&directory), StateOf(single.store()));
-    const StoreId incarnation = single.store().incarnation();
-    ASSERT_OK(single.Reopen());
-    EXPECT_EQ(single.store().incarnation(), incarnation);
-  }
 }
 
 // Two backups, with archived entries between and after them.
