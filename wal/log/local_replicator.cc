@@ -65,6 +65,7 @@ class LocalReplicator::Cursor : public EntryCursor {
   absl::Status Locate() {
     SegmentHeader header;
     int64_t used_bytes = 0;
+    Lsn last;
     {
       MutexLock lock(&replicator_->mutex_);
       if (next_ > replicator_->committed_) {
@@ -74,6 +75,7 @@ class LocalReplicator::Cursor : public EntryCursor {
       if (segment == nullptr) return Trimmed();
       header = segment->header;
       used_bytes = segment->used_bytes;
+      last = segment->last_lsn;
     }
     if (file_ == nullptr || header.number != number_) {
       number_ = header.number;
@@ -82,9 +84,9 @@ class LocalReplicator::Cursor : public EntryCursor {
       ahead_.reset();
       REPOTXN_ASSIGN_OR_RETURN(file_, replicator_->file_system_->OpenForRead(replicator_->PathOf(number_)));
     }
-    if (!ahead_ || offset_ >= ahead_bytes_) {
+    if (!ahead_ || next_ > ahead_last_) {
       ahead_.emplace(file_.get(), used_bytes, kCursorReadBytes);
-      ahead_bytes_ = used_bytes;
+      ahead_last_ = last;
     }
     return absl::OkStatus();
   }
@@ -111,7 +113,7 @@ class LocalReplicator::Cursor : public EntryCursor {
   std::unique_ptr<storage::ReadableFile> file_;
   // As much of it as was committed when there was nothing left to be read.
   std::optional<ReadAhead> ahead_;
-  int64_t ahead_bytes_ = 0;
+  Lsn ahead_last_;  // Its last entry, which an empty group may follow.
 };
 
 class LocalReplicator::BytesCursor : public EntryBytesCursor {
