@@ -242,7 +242,7 @@ absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const File
     item = *known;
   }
   std::optional<DamageKind> kind = DamageKind::kMissing;
-  if (found.content != nullptr) kind = CompareItem(item, {std::ssize(*found.content), info.mode, storage::Sha256(*found.content)});
+  if (found.content != nullptr) kind = CompareItem(item, {std::ssize(*found.content), found.mode, storage::Sha256(*found.content)});
   if (!kind) {
     if (IsReadByComparison(path, item)) Lock(&inventory_)->KeepFile(std::string(path), {item, info, found});
     return absl::OkStatus();
