@@ -15,6 +15,7 @@ from backup_bench import Commit
 from busy_bench import SMALL_CLIENTS
 from git_servers import BenchmarkError, Repotxnd
 from http_servers import RepotxnSite, Site
+from repository_bench import positive
 
 PERIODS = 10
 WINDOWS = 6  # In each period.
@@ -71,7 +72,8 @@ def table_of(options: argparse.Namespace) -> list[dict[str, object]]:
         site = RepotxnSite("repotxn", server.port)
         site.create("hot", "sha1")
         clients = [Client(site, number) for number in range(SMALL_CLIENTS)]
-        periods = [run_period(server, clients, 3 if options.quick else 60, rates) for _ in range(PERIODS)]
+        seconds = (30 if options.quick else options.seconds) / PERIODS
+        periods = [run_period(server, clients, seconds, rates) for _ in range(PERIODS)]
     finally:
         server.stop()
     rows = [(f"{name}, last tenth", last, unit, "first tenth", first)
@@ -88,6 +90,7 @@ def main() -> int:
     parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd")
     parser.add_argument("--dir", type=Path, required=True, help="an empty directory with 16 GB of space")
     parser.add_argument("--table", type=Path, required=True, help="file for the results as JSON")
+    parser.add_argument("--seconds", type=positive, default=600, help="the length of the run")
     parser.add_argument("--quick", action="store_true", help="run for 30 seconds")
     options = parser.parse_args()
     # Unwinds, so that the server is stopped.
