@@ -3,8 +3,8 @@
 //
 // Beside them etcd itself, in the same rounds: the same three members, the same client and entries
 // of the same size, each transaction comparing one value and putting so many entries as a group of
-// ours may hold. That is the least that an order of entries on three machines costs here; packs and
-// files never go that way in life, since etcd takes 1.5 MiB at once.
+// ours may hold. A further row puts the whole group into one value, which saves etcd the work for
+// each key. Packs and files never go that way in life, since etcd takes 1.5 MiB at once.
 //
 // Nodes, etcd and committers share this machine's processors. Without etcd the program says so, and
 // asks nothing.
@@ -36,6 +36,7 @@ constexpr int kMany = 64;
 constexpr size_t kFileBytes = 4 << 20;
 constexpr size_t kPieceBytes = 1 << 20;  // what etcd takes at once
 constexpr int kFilesARound = 20;         // etcd keeps all of them
+constexpr int kPieces = kFileBytes / kPieceBytes;
 
 class ClusterBench final : public Program {
  public:
@@ -51,8 +52,10 @@ class ClusterBench final : public Program {
     nodes_ = *std::move(nodes);
     cluster::EtcdOptions etcd;
     etcd.endpoints = nodes_->etcd_endpoints();
-    REPOTXN_ASSIGN_OR_RETURN(auto sequencer, cluster::EtcdSequencer::Create(etcd));
-    log_ = std::make_unique<EtcdLog>(std::move(sequencer));
+    for (int i = 0; i < kPieces; ++i) {
+      REPOTXN_ASSIGN_OR_RETURN(auto sequencer, cluster::EtcdSequencer::Create(etcd));
+      logs_.push_back(std::make_unique<EtcdLog>(std::move(sequencer), absl::StrCat("/bench/", i, "/")));
+    }
     REPOTXN_RETURN_IF_ERROR(MakeHistoryOnAllNodes());
     AddCommits(1, "one committer");
     AddCommits(kMany, absl::StrCat(kMany, " committers"));
@@ -105,19 +108,24 @@ class ClusterBench final : public Program {
         UpdateRefAsync(store(), id_, UpdateOf(lane, number), std::move(done));
       }));
     });
-    Register("EtcdTransaction" + n, [=, this](auto&) {
-      LoadResult result = RunLoad(1, Length(4, 0.7), [=, this](int, int64_t) {
-        return log_->Append(committers, kRecordBytes);
-      });
-      result.done *= committers;
-      return result;
-    });
+    Register("EtcdTransaction" + n, [=, this](auto&) { return AppendGroups(committers, 1); });
     const std::string peer =
         absl::StrCat("etcd, transactions of ", committers, committers == 1 ? " entry" : " entries");
     questions_.push_back({absl::StrCat("commits on three nodes, ", who), "/s", "ReplicatedCommit" + n, peer,
                           "EtcdTransaction" + n});
     questions_.push_back({absl::StrCat("asynchronous commits on three nodes, ", committers, " in flight"), "/s",
                           "ReplicatedAsyncCommit" + n, peer, "EtcdTransaction" + n});
+    if (committers == 1) return;
+    Register("EtcdOneValue" + n, [=, this](auto&) { return AppendGroups(1, committers); });
+    questions_.push_back({absl::StrCat("commits on three nodes, ", who), "/s", "ReplicatedCommit" + n,
+                          absl::StrCat("etcd, ", committers, " entries in one value"), "EtcdOneValue" + n});
+  }
+  LoadResult AppendGroups(int keys, int entries_a_key) {
+    LoadResult result = RunLoad(1, Length(4, 0.7), [=, this](int, int64_t) {
+      return logs_.front()->Append(keys, static_cast<size_t>(entries_a_key) * kRecordBytes);
+    });
+    result.done *= int64_t{keys} * entries_a_key;
+    return result;
   }
   refs::RefUpdate UpdateOf(int committer, int64_t number) const {
     return {.name = refs::RefName::Literal(absl::StrCat("refs/heads/c", committer)),
@@ -147,20 +155,22 @@ class ClusterBench final : public Program {
       return RunLoad(
           1, absl::InfiniteDuration(),
           [this](int, int64_t) {
-            for (size_t at = 0; at < kFileBytes; at += kPieceBytes)
-              REPOTXN_RETURN_IF_ERROR(log_->Append(1, kPieceBytes));
-            return absl::OkStatus();
+            // The pieces need no order, so etcd can replicate and sync them together.
+            const Work put = [this](int thread, int64_t) {
+              return logs_[static_cast<size_t>(thread)]->Append(1, kPieceBytes);
+            };
+            return RunLoad(kPieces, absl::InfiniteDuration(), put, kPieces).status;
           },
           FilesOfRound());
     });
     questions_.push_back({"commits of a file of 4 MiB on three nodes", "/s", "ReplicatedFile",
-                          "etcd, the same in pieces of 1 MiB", "EtcdPieces"});
+                          "etcd, the same in parallel pieces of 1 MiB", "EtcdPieces"});
   }
 
   int64_t FilesOfRound() const { return options().quick ? kFilesARound / 3 : kFilesARound; }
 
   std::unique_ptr<ThreeNodes> nodes_;
-  std::unique_ptr<EtcdLog> log_;
+  std::vector<std::unique_ptr<EtcdLog>> logs_;
   History history_;
   RepositoryId id_;
   int64_t files_ = 0;
