@@ -89,10 +89,12 @@ class FetchBench final : public Program {
 
  private:
   LoadResult Alone(const Side& side) const {
+    if (absl::Status maintained = side.server->Maintain(); !maintained.ok()) return {.status = maintained};
     return RunLoad(kFetchers, Length(3, 0.5), [&](int, int64_t) { return Fetch(side, request_); });
   }
   // Counter: pushes_a_second, how many of those that were due were done.
   LoadResult BesidePushes(Side* side, benchmark::State& state) const {
+    if (absl::Status maintained = side->server->Maintain(); !maintained.ok()) return {.status = maintained};
     const int64_t before = side->pushed;
     const absl::Time start = absl::Now();
     LoadResult result =

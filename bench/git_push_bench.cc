@@ -47,7 +47,9 @@ class GitPushBench final : public Program {
     REPOTXN_ASSIGN_OR_RETURN(ours_.server, StartOurServer(Directory("store")));
     REPOTXN_ASSIGN_OR_RETURN(stock_.server,
                              StartStockServer(Directory("stock"), StockKind::kRealClients));
-    for (Side* const side : {&ours_, &stock_}) {
+    REPOTXN_ASSIGN_OR_RETURN(keeping_packs_.server,
+                             StartStockServer(Directory("packs"), StockKind::kRealClients, /*keeps_packs=*/true));
+    for (Side* const side : {&ours_, &stock_, &keeping_packs_}) {
       REPOTXN_RETURN_IF_ERROR(side->server->Create(kRepository));
       REPOTXN_RETURN_IF_ERROR(Push(*side, "+refs/heads/main"));
     }
@@ -56,22 +58,25 @@ class GitPushBench final : public Program {
       const std::string n = absl::StrCat("/clients:", clients);
       Register("GitPush" + n, [=, this](auto&) { return Measure(clients, &ours_); });
       Register("GitPushToHttpBackend" + n, [=, this](auto&) { return Measure(clients, &stock_); });
-      questions.push_back({absl::StrCat("git push of one commit, end to end, ", clients,
-                                        clients == 1 ? " client" : " clients"),
-                           "/s", "GitPush" + n, "the same to git http-backend, core.fsync=all",
-                           "GitPushToHttpBackend" + n});
+      Register("GitPushKeepingPacks" + n, [=, this](auto&) { return Measure(clients, &keeping_packs_); });
+      const std::string text =
+          absl::StrCat("git push of one commit, end to end, ", clients, clients == 1 ? " client" : " clients");
+      questions.push_back(
+          {text, "/s", "GitPush" + n, "git http-backend, fsyncMethod=batch", "GitPushToHttpBackend" + n});
+      questions.push_back({text, "/s", "GitPush" + n, "git http-backend, unpackLimit=1", "GitPushKeepingPacks" + n});
     }
     return questions;
   }
   absl::Status Finish() override {
-    std::string refs[2];
-    for (Side* const side : {&ours_, &stock_}) {
+    std::vector<std::string> refs;
+    for (Side* const side : {&ours_, &stock_, &keeping_packs_}) {
       REPOTXN_RETURN_IF_ERROR(side->server->Stop());
       const std::string at = "--git-dir=" + side->server->Directory(kRepository);
       REPOTXN_RETURN_IF_ERROR(RunGit({at, "fsck", "--strict"}).status());
-      REPOTXN_ASSIGN_OR_RETURN(refs[side == &ours_ ? 0 : 1], RunGit({at, "for-each-ref"}));
+      REPOTXN_ASSIGN_OR_RETURN(refs.emplace_back(), RunGit({at, "for-each-ref"}));
+      if (refs.back() != refs.front()) return absl::DataLossError("the repositories differ");
     }
-    return refs[0] == refs[1] ? absl::OkStatus() : absl::DataLossError("the repositories differ");
+    return absl::OkStatus();
   }
 
  private:
@@ -89,6 +94,7 @@ class GitPushBench final : public Program {
         .status();
   }
   LoadResult Measure(int clients, Side* side) const {
+    if (absl::Status maintained = side->server->Maintain(); !maintained.ok()) return {.status = maintained};
     return RunLoad(
         clients, absl::InfiniteDuration(),
         [&](int, int64_t) { return Push(*side, absl::StrCat("refs/heads/b", ++side->pushed)); },
@@ -98,6 +104,7 @@ class GitPushBench final : public Program {
   const std::string client_ = Directory("client.git");
   Side ours_;
   Side stock_;
+  Side keeping_packs_;
 };
 
 }  // namespace

@@ -40,6 +40,7 @@ class Pushes {
         if (!made.ok()) return {.status = made};
       }
     }
+    if (absl::Status maintained = server_->Maintain(); !maintained.ok()) return {.status = maintained};
     const ObjectId parent = FirstPush().commit;
     std::vector<PreparedPush> prepared;
     for (int64_t i = 0; i < count; ++i) prepared.push_back(PushNumber(++next_, parent));
@@ -119,8 +120,8 @@ class PushBench final : public Program {
                                           repositories == 1 ? " repository" : " repositories");
     for (const bool keeps_packs : {false, true}) {
       const std::string name = keeps_packs ? "GitReceivePackKeepingPacks" : "GitReceivePack";
-      const StockKind kind = keeps_packs ? StockKind::kPreparedRequestsKeepingPacks : StockKind::kPreparedRequests;
-      REPOTXN_ASSIGN_OR_RETURN(auto stock, StartStockServer(absl::StrCat(place, "-", name), kind));
+      REPOTXN_ASSIGN_OR_RETURN(
+          auto stock, StartStockServer(absl::StrCat(place, "-", name), StockKind::kPreparedRequests, keeps_packs));
       pairs_.emplace_back(our_pushes, add(name, std::move(stock)));
       questions_.push_back({text, "/s", "DurablePush" + n,
                             keeps_packs ? "git receive-pack, unpackLimit=1" : "git receive-pack, fsyncMethod=batch",

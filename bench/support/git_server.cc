@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "bench/support/disk.h"
 #include "bench/support/git_peer.h"
 #include "bench/support/http_client.h"
 #include "bench/support/prepared_push.h"
@@ -51,7 +52,8 @@ class OurServer final : public GitServer {
 
 class StockServer final : public GitServer {
  public:
-  StockServer(std::string root, StockKind kind) : root_(std::move(root)), kind_(kind) {}
+  StockServer(std::string root, StockKind kind, bool keeps_packs)
+      : root_(std::move(root)), kind_(kind), keeps_packs_(keeps_packs) {}
 
   absl::Status Start() {
     const auto serve = [this](const daemon::HttpRequest& request, const daemon::BodyReader& body,
@@ -65,6 +67,15 @@ class StockServer final : public GitServer {
     REPOTXN_RETURN_IF_ERROR(RunGit({"init", "-q", "--bare", "-b", "main", directory}).status());
     const PreparedPush first = FirstPush();
     return JudgePush(RunGit({"receive-pack", "--stateless-rpc", directory}, first.body), first);
+  }
+  // Every request reads all refs, so Git would slow down as loose ones pile up.
+  absl::Status Maintain() override {
+    for (const auto& repository : std::filesystem::directory_iterator(root_ + "/bench")) {
+      REPOTXN_RETURN_IF_ERROR(RunGit({"--git-dir=" + repository.path().string(), "-c", "pack.writeReverseIndex=true",
+                                      "-c", "pack.writeBitmapLookupTable=true", "gc", "-q"})
+                                  .status());
+    }
+    return SyncFileSystem(root_);
   }
   int port() const override { return server_->port(); }
   absl::Status Stop() override {
@@ -112,7 +123,7 @@ class StockServer final : public GitServer {
   std::vector<std::string> Settings(const std::vector<std::string>& command) const {
     std::vector<std::string> words = {"-c", "core.fsync=all",        "-c", "receive.autogc=false",
                                       "-c", "http.receivepack=true", "-c", "core.fsyncMethod=batch"};
-    if (kind_ == StockKind::kPreparedRequestsKeepingPacks) words.insert(words.end(), {"-c", "receive.unpackLimit=1"});
+    if (keeps_packs_) words.insert(words.end(), {"-c", "receive.unpackLimit=1"});
     words.insert(words.end(), command.begin(), command.end());
     return words;
   }
@@ -128,6 +139,7 @@ class StockServer final : public GitServer {
 
   const std::string root_;
   const StockKind kind_;
+  const bool keeps_packs_;
   std::unique_ptr<daemon::HttpServer> server_;
 };
 
@@ -150,8 +162,8 @@ absl::StatusOr<std::unique_ptr<GitServer>> StartOurServer(const std::string& roo
   return Started(std::make_unique<OurServer>(root));
 }
 absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root,
-                                                            StockKind kind) {
-  return Started(std::make_unique<StockServer>(root, kind));
+                                                            StockKind kind, bool keeps_packs) {
+  return Started(std::make_unique<StockServer>(root, kind, keeps_packs));
 }
 
 }  // namespace repotxn::bench

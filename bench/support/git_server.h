@@ -24,6 +24,9 @@ class GitServer {
   virtual ~GitServer() = default;
   // Makes repository "/bench/<name>.git" with the commit of FirstPush() as main.
   virtual absl::Status Create(absl::string_view name) = 0;
+  // Does an operator's scheduled housekeeping between measurements. repotxnd needs none, because
+  // it has its own in the background.
+  virtual absl::Status Maintain() { return absl::OkStatus(); }
   virtual int port() const = 0;
   // Takes no more requests; afterwards Directory() may be read by stock Git.
   virtual absl::Status Stop() = 0;
@@ -37,11 +40,11 @@ class GitServer {
 // The server of repotxnd, in this process, with the store at `root`.
 absl::StatusOr<std::unique_ptr<GitServer>> StartOurServer(const std::string& root);
 
-// The last stores each push as a pack (receive.unpackLimit=1) instead of as loose objects.
-enum class StockKind { kPreparedRequests, kRealClients, kPreparedRequestsKeepingPacks };
-// Stock Git with the repositories below `root`.
+enum class StockKind { kPreparedRequests, kRealClients };
+// Stock Git with the repositories below `root`. With `keeps_packs` it stores each push as a pack
+// (receive.unpackLimit=1) instead of as loose objects.
 absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root,
-                                                            StockKind kind);
+                                                            StockKind kind, bool keeps_packs = false);
 
 }  // namespace repotxn::bench
 
