@@ -36,9 +36,9 @@ def commit_over_http(site: Site, text: str) -> float:
 
 
 def commit_with_git(site: Site, text: str, work: Path) -> float:
-    """Checks out only the top directory, which is all that this change needs."""
+    """Fetches and checks out only the files of the top directory, which are all that this change needs."""
     begun = time.perf_counter()
-    client(work.parent, "clone", "-q", "--depth=1", "--sparse", url_of(site), work.name)
+    client(work.parent, "clone", "-q", "--depth=1", "--filter=blob:none", "--sparse", url_of(site), work.name)
     (work / "BENCHMARK").write_text(text)
     for words in (("add", "BENCHMARK"), ("commit", "-qm", text), ("push", "-q")):
         client(work, *words)
