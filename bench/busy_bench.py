@@ -10,15 +10,16 @@ import statistics
 import sys
 import tempfile
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 from backup_bench import Commit
-from git_servers import BenchmarkError, Repotxnd, git, pack_of
+from git_servers import PUSH_SETTINGS, BenchmarkError, Repotxnd, git, pack_of
 from http_servers import RepotxnSite, Site, http_backend
-from repository_bench import MAIN, History, Step, parse_options
+from repository_bench import MAIN, WARM_UP_CLONES, History, Step, parse_options
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
 from local_cluster import LocalCluster  # noqa: E402
@@ -61,14 +62,22 @@ class Workload:
         self._history = history
         self._small = [small_steps(n, 3 if is_quick else 60) for n in range(SMALL_CLIENTS)]
         self.small_count = sum(map(len, self._small))
-        self._late = [step for steps in history.steps.values() for step in steps][:30]
-        self._line = git(history.source, "rev-list", "--first-parent", "--reverse", self._late[15].new).decode().split()
+        self._steps = [step for steps in history.steps.values() for step in steps]
+        self._late = self._steps[:30]
+        # The number of steps that main has taken, by site and repository.
+        self._taken: Counter[tuple[Site, str]] = Counter()
+        self._line = git(history.source, "rev-list", "--first-parent", "--reverse", self._late[-1].new).decode().split()
         self._early = [Step(history.zero, self._line[0], history.pack(self._line[0]))]
         self._early += [Step(old, new, history.pack(new, f"^{old}")) for old, new in zip(self._line, self._line[1:21])]
         # The number of objects in each clone, on which the sites must agree.
         self._counts: dict[str, bytes] = {}
         # The mean size of a response in KiB, for each call of clones() and fetches().
         self.sizes: list[float] = []
+
+    def _next_steps(self, site: Site, repository: str, count: int) -> list[Step]:
+        begin = self._taken[site, repository]
+        self._taken[site, repository] += count
+        return self._steps[begin:begin + count]
 
     def small_pushes(self, site: Site, branches: int = 0) -> float:
         name = f"hot{branches}"
@@ -97,17 +106,20 @@ class Workload:
         site.reserve(2 * len(first.pack))
         return rate_of(len(self._late), CLIENTS, lambda n: push_steps(site, "big", refs[n], self._late))
 
-    def clones(self, site: Site, begin: int, end: int, *arguments: str) -> float:
+    def clones(self, site: Site, count: int, *arguments: str, warm_up: int = 1) -> float:
+        for step in self._next_steps(site, "big", warm_up):
+            push_steps(site, "big", MAIN, [step])
+            site.fetch("big", step.new, *arguments)
         os.sync()
         begun, size = time.perf_counter(), 0
-        for step in self._late[begin:end]:
+        for step in self._next_steps(site, "big", count):
             push_steps(site, "big", MAIN, [step])
             response = site.fetch("big", step.new, *arguments)
             size += len(response)
-        rate = (end - begin) / (time.perf_counter() - begun)
-        self.sizes.append(size / (end - begin) / 1024)
-        count = pack_of(bytes(response))[8:12]
-        if self._counts.setdefault(step.new, count) != count:
+        rate = count / (time.perf_counter() - begun)
+        self.sizes.append(size / count / 1024)
+        objects = pack_of(bytes(response))[8:12]
+        if self._counts.setdefault(step.new, objects) != objects:
             raise BenchmarkError(f"the clones of {step.new} differ in their number of objects")
         return rate
 
@@ -125,49 +137,55 @@ class Workload:
         push_steps(site, "checked", MAIN, [self._history.first])
         site.housekeeping("checked")
         site.configure("checked", "[receive]\nfsckObjects = true\n")
-        return rate_of(14, 1, lambda _: push_steps(site, "checked", MAIN, self._late[:14]))
+        return rate_of(14, 1, lambda _: push_steps(site, "checked", MAIN, self._next_steps(site, "checked", 14)))
 
-    def old_fetches(self, site: Site, begin: int, end: int, *arguments: str) -> float:
+    def old_fetches(self, site: Site, count: int, *arguments: str, warm_up: int = 1) -> float:
         """Times only the fetch after each push. In an argument, {} stands for the previous tip."""
-        seconds = 0.0
-        for step in self._late[begin:end]:
+        seconds = []
+        for step in self._next_steps(site, "checked", warm_up + count):
             push_steps(site, "checked", MAIN, [step])
             begun = time.perf_counter()
             site.fetch_version_0("checked", step.new, *(argument.format(step.old) for argument in arguments))
-            seconds += time.perf_counter() - begun
-        return (end - begin) / seconds
+            seconds.append(time.perf_counter() - begun)
+        return count / sum(seconds[warm_up:])
 
 
 def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
-    """Returns our rate or size and Git's for each row, but only our value for SMALL_PUSH_CPU."""
+    """Returns our rate or size and the faster Git's for each row, but only our value for SMALL_PUSH_CPU."""
     loads: dict[str, Callable[[Site], float]] = {} if is_history_only else {
         SMALL_PUSHES: work.small_pushes,
         "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES)}
     loads |= {
         "real commits, 8 clients, a repository each": work.own_repositories,
         "real commits, 8 clients, one repository": work.one_repository,
-        "push, then a clone of depth 1": lambda site: work.clones(site, 0, 8, "deepen 1"),
-        "push, then a clone without blobs": lambda site: work.clones(site, 8, 12, "filter blob:none"),
-        "push, then a full clone": lambda site: work.clones(site, 12, 16),
+        "push, then the cold first clone of depth 1": lambda site: work.clones(site, 1, "deepen 1", warm_up=0),
+        "push, then a clone of depth 1": lambda site: work.clones(site, 8, "deepen 1", warm_up=WARM_UP_CLONES),
+        "push, then a clone without blobs": lambda site: work.clones(site, 4, "filter blob:none"),
+        "push, then a full clone": lambda site: work.clones(site, 4),
         "fetches from up to 300 commits behind": work.fetches,
         "real commits with receive.fsckObjects": work.checked_pushes,
-        "version 0: fetch of one commit": lambda site: work.old_fetches(site, 14, 22, "have {}"),
-        "version 0: clone of depth 1": lambda site: work.old_fetches(site, 22, 27, "deepen 1"),
-        "version 0: full clone": lambda site: work.old_fetches(site, 27, 30)}
+        "version 0: fetch of one commit": lambda site: work.old_fetches(site, 8, "have {}"),
+        "version 0: clone of depth 1": lambda site: work.old_fetches(site, 5, "deepen 1", warm_up=WARM_UP_CLONES),
+        "version 0: full clone": lambda site: work.old_fetches(site, 3)}
     rates = {}
+    print("; git with ".join(("repotxn", *PUSH_SETTINGS)), flush=True)
     server = Repotxnd(binaries, directory / "store", "sha1")
     try:
-        with http_backend(directory / "git") as peer:
+        with ExitStack() as stack:
+            peers = [stack.enter_context(http_backend(directory / f"git{n}", setting))
+                     for n, setting in enumerate(PUSH_SETTINGS)]
             ours = RepotxnSite("repotxn", server.port)
             for row, load in loads.items():
                 before = server.cpu_seconds()
-                rates[row] = [load(ours), load(peer)]
+                measured = [load(site) for site in (ours, *peers)]
+                best = max(range(1, len(measured)), key=measured.__getitem__)
+                rates[row] = [measured[0], measured[best]]
                 if work.sizes:
-                    rates[row + RESPONSE_SIZE], work.sizes = work.sizes, []
+                    rates[row + RESPONSE_SIZE], work.sizes = [work.sizes[0], work.sizes[best]], []
                 if row == SMALL_PUSHES:
                     # The background work that the pushes have caused is done during Git's turn.
                     rates[SMALL_PUSH_CPU] = [1000 * (server.cpu_seconds() - before) / work.small_count]
-                print(f"{row:44}{rates[row][0]:9.1f}/s{rates[row][1]:9.1f}/s", flush=True)
+                print(f"{row:44}" + "".join(f"{rate:9.1f}/s" for rate in measured), flush=True)
     finally:
         server.stop()
     if is_history_only:

@@ -16,6 +16,14 @@ from pathlib import Path
 
 GIT_ENVIRONMENT = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C",
                    "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_SYSTEM": os.devnull}
+# Git cannot read a pack whose index a crash has lost, so a durable push has to sync derived files too.
+GIT_SETTINGS = ("core.fsync=all", "receive.autogc=false", "http.receivepack=true", "uploadpack.allowFilter=true",
+                "pack.writeBitmapLookupTable=true")
+# Each is durable. Which is faster depends on the disk and the history, so both are measured.
+PUSH_SETTINGS = ("core.fsyncMethod=batch", "receive.unpackLimit=1")
+# In a bare repository this also writes a bitmap and a commit-graph. Only gc writes a reverse index, because that would
+# cost each push another sync.
+GC = ("-c", "pack.writeReverseIndex=true", "gc", "-q")
 # A ref's name, old id and new id.
 Update = tuple[str, str, str]
 
@@ -30,6 +38,13 @@ def git(directory: Path, *words: str, data: bytes = b"", protocol: str = "") -> 
     if done.returncode != 0:
         raise BenchmarkError(f"git {words[0]} failed in {directory}: {done.stderr.decode(errors='replace').strip()}")
     return done.stdout
+
+
+def init_stock(directory: Path, object_format: str, *settings: str) -> None:
+    """Creates a repository for stock Git to serve. Each setting is KEY=VALUE."""
+    git(directory, "init", "-q", "--bare", "-b", "main", f"--object-format={object_format}")
+    for setting in (*GIT_SETTINGS, *settings):
+        git(directory, "config", *setting.split("="))
 
 
 def packets(*lines: str) -> bytes:
@@ -221,12 +236,10 @@ class Repotxnd(Server):
 class StockGit(Server):
     """One `--stateless-rpc` process per request, without the cost of a web server."""
 
-    def __init__(self, directory: Path, object_format: str, setting: str) -> None:
-        super().__init__(f"git, {setting}", object_format)
+    def __init__(self, directory: Path, object_format: str, *settings: str) -> None:
+        super().__init__(", ".join(("git", *settings)), object_format)
         self._directory = directory
-        git(directory, "init", "-q", "--bare", "-b", "main", f"--object-format={object_format}")
-        for line in ("core.fsync=all", "receive.autogc=false", setting):
-            git(directory, "config", *line.split("="))
+        init_stock(directory, object_format, *settings)
 
     def request(self, service: str, body: bytes | None) -> bytes:
         advertise = ["--advertise-refs"] if body is None else []
@@ -234,7 +247,7 @@ class StockGit(Server):
                    protocol="version=2" if service == "upload-pack" else "")
 
     def housekeeping(self) -> None:
-        git(self._directory, "gc", "-q")
+        git(self._directory, *GC)
 
     def pack_bytes(self) -> int:
         files = (self._directory / "objects/pack").iterdir()

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from git_servers import GIT_ENVIRONMENT, BenchmarkError, Update, git, packets
+from git_servers import GC, GIT_ENVIRONMENT, PUSH_SETTINGS, BenchmarkError, Update, git, init_stock, packets
 
 FASTCGI_WORKERS = 8
 NGINX_CONFIGURATION = """
@@ -141,26 +141,23 @@ class RepotxnSite(Site):
 
 
 class BackendSite(Site):
-    def __init__(self, port: int, directory: Path) -> None:
-        super().__init__("git http-backend", port)
-        self._directory = directory
+    def __init__(self, port: int, directory: Path, setting: str) -> None:
+        super().__init__(f"git http-backend, {setting}", port)
+        self._directory, self._setting = directory, setting
 
     def create(self, repository: str, object_format: str) -> None:
-        path = self._directory / f"{repository}.git"
-        git(path, "init", "-q", "--bare", "-b", "main", f"--object-format={object_format}")
-        self.configure(repository, "[core]\nfsync = all\nfsyncMethod = batch\n[receive]\nautogc = false\n"
-                                   "[http]\nreceivepack = true\n[uploadpack]\nallowFilter = true\n")
+        init_stock(self._directory / f"{repository}.git", object_format, self._setting)
 
     def configure(self, repository: str, text: str) -> None:
         with open(self._directory / f"{repository}.git/config", "a") as config:
             config.write(text)
 
     def housekeeping(self, repository: str) -> None:
-        git(self._directory / f"{repository}.git", "gc", "-q")
+        git(self._directory / f"{repository}.git", *GC)
 
 
 @contextmanager
-def http_backend(directory: Path) -> Iterator[Site]:
+def http_backend(directory: Path, setting: str = PUSH_SETTINGS[0]) -> Iterator[Site]:
     """Runs a durable `git http-backend` behind nginx and fcgiwrap in a new directory."""
     directory.mkdir()
     with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -183,4 +180,4 @@ def http_backend(directory: Path) -> Iterator[Site]:
             if time.monotonic() > deadline:
                 raise BenchmarkError("nginx and fcgiwrap did not start")
             time.sleep(0.02)
-        yield BackendSite(port, directory)
+        yield BackendSite(port, directory, setting)

@@ -15,17 +15,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from git_servers import BenchmarkError, Repotxnd, Server, StockGit, git, pack_of
+from git_servers import GC, PUSH_SETTINGS, BenchmarkError, Repotxnd, Server, StockGit, git, pack_of
 
 Item = TypeVar("Item")
 MAIN = "refs/heads/main"
-# Each is durable. Which is faster depends on the disk and the history, so both are measured.
-GIT_SETTINGS = ("core.fsyncMethod=batch", "receive.unpackLimit=1")
 # `git gc` with a new delta search, at the usual window and depth.
-SEARCHING_GC = ("-c", "gc.aggressiveWindow=10", "-c", "gc.aggressiveDepth=50", "gc", "-q", "--aggressive")
+SEARCHING_GC = ("-c", "gc.aggressiveWindow=10", "-c", "gc.aggressiveDepth=50", *GC, "--aggressive")
 OUR_REPOSITORY = "store/repositories/r.git"
+# repotxnd leaves clones to Git until they have cost as much as loading the bitmap. Each of these follows a push,
+# because an answer from the cache does not count.
+WARM_UP_CLONES = 6
 # Commits that are pushed for each row after the first.
-STEPS = {"fetch": 40, "clone": 3, "shallow clone": 3, "many push": 10, "many fetch": 10, "hook": 20}
+STEPS = {"fetch": 40, "warm-up": WARM_UP_CLONES, "clone": 3, "shallow clone": 3, "many push": 10, "many fetch": 10,
+         "hook": 20}
 
 
 @dataclass(frozen=True)
@@ -97,6 +99,9 @@ class Round:
     def run(self, refs: int) -> None:
         steps = self._history.steps
         self._compare("first push of the history", [self._history.first], push)
+        # An operator would do this after an import, and repotxnd has its background housekeeping.
+        for repository in self._peers.values():
+            git(repository, "commit-graph", "write", "--reachable")
         self._compare("push of the next commit", steps["push"], push)
         self._compare("fetch of the commit just pushed", steps["fetch"], fetch, before=push)
         tip = steps["fetch"][-1].new
@@ -126,6 +131,13 @@ class Round:
 
     def _clones(self, tip: str) -> None:
         count = self._history.count_objects
+        self._compare("cold first full clone", [tip], lambda server, tip: server.fetch(tip, "done"), objects=count(tip))
+        for step in self._history.steps["warm-up"]:
+            tip = step.new
+            for server in (self._ours, *self._peers):
+                push(server, step)
+                server.fetch(tip, "deepen 1", "done")
+                server.fetch(tip, "done")
         self._compare("same clone of depth 1, 10 times", [tip] * 10,
                       lambda server, tip: server.fetch(tip, "deepen 1", "done"), objects=count("-1", tip))
         self._compare("same full clone, 5 times", [tip] * 5, lambda server, tip: server.fetch(tip, "done"),
@@ -180,10 +192,10 @@ def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
     history = History(options.repository, options.rev, options.pushes or (30 if options.quick else 300))
     rounds, memory = [], []
     for number in range(options.rounds or (1 if options.quick else 3)):
-        print(f"round {number + 1}: repotxn; git with " + "; git with ".join(GIT_SETTINGS), flush=True)
+        print(f"round {number + 1}: repotxn; git with " + "; git with ".join(PUSH_SETTINGS), flush=True)
         with tempfile.TemporaryDirectory(dir=options.dir) as name:
             directory = Path(name)
-            paths = {setting: directory / f"{n}.git" for n, setting in enumerate(GIT_SETTINGS)}
+            paths = {setting: directory / f"{n}.git" for n, setting in enumerate(PUSH_SETTINGS)}
             peers: dict[Server, Path] = {StockGit(path, history.object_format, setting): path
                                          for setting, path in paths.items()}
             ours = Repotxnd(options.binaries, directory / "store", history.object_format)
