@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from git_servers import BenchmarkError, Repotxnd, StockGit, git
+from git_servers import PUSH_SETTINGS, BenchmarkError, Repotxnd, StockGit, git
 from repository_bench import positive
 
 PUSHES_PER_STAGE = 10
@@ -101,9 +101,9 @@ def cpu_milliseconds(side: Side) -> float:
 
 def run_round(binaries: Path, directory: Path, histories: list[History], cells: Cells) -> None:
     directory.mkdir()
-    peers = [StockGit(directory / f"r{n}.git", "sha1", "pack.writeReverseIndex=true") for n in range(len(histories))]
-    for n in range(len(histories)):
-        git(directory / f"r{n}.git", "config", "uploadpack.allowFilter", "true")
+    # The first clones come before any gc, so the pushed pack needs a reverse index too.
+    peers = [StockGit(directory / f"r{n}.git", "sha1", PUSH_SETTINGS[0], "pack.writeReverseIndex=true")
+             for n in range(len(histories))]
     server = Repotxnd(binaries, directory / "store", "sha1", ["--create-on-push", "--scrub-interval", "off"])
     try:
         server.pause_housekeeping()
@@ -128,7 +128,8 @@ def worst_rows(cells: Cells) -> list[dict[str, object]]:
     for (group, unit, name), pairs in cells.items():
         cell = (*statistics.median_high((ours / theirs, ours, theirs) for ours, theirs in pairs), name, len(pairs))
         worst[group, unit] = max(worst.get((group, unit), cell), cell)
-    return [{"benchmark": "Site", "question": f"worst {'CPU' if unit == 'ms' else 'size'} of {group}: {name}",
+    return [{"benchmark": "Site", "padding": ALLOWANCE[unit], "speed_up": 1 / ratio,
+             "question": f"worst {'CPU' if unit == 'ms' else 'size'} + {ALLOWANCE[unit]} {unit} of {group}: {name}",
              "value": ours, "unit": unit, "peer": "git", "peer_value": theirs, "ratio": ratio, "runs": runs}
             for (group, unit), (ratio, ours, theirs, name, runs) in worst.items()]
 
