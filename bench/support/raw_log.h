@@ -3,7 +3,7 @@
 // Callers that arrive while a sync is running form the next group; one of them writes and syncs for
 // all. A group is padded to 4 KiB, so that no sync rewrites a page that another wrote. No checksums,
 // no recovery, no segments: at the end of the file it begins anew, so that neither blocks nor size
-// ever change under fdatasync. What a real log costs beside it is the price of being one.
+// ever change under a sync. What a real log costs beside it is the price of being one.
 //
 // Thread-safe.
 #ifndef REPOTXN_BENCH_RAW_LOG_H_
@@ -14,6 +14,7 @@
 
 #include <condition_variable>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -27,9 +28,11 @@ class RawLog {
 
   // Makes and zero-fills the file. Null when the machine refuses.
   static std::unique_ptr<RawLog> Create(const std::string& path) {
-    const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_DSYNC | O_CLOEXEC, 0644);
     if (fd < 0) return nullptr;
     std::unique_ptr<RawLog> log(new RawLog(fd));
+    // Our log bypasses the page cache too. Where the file system refuses that, both do without.
+    fcntl(fd, F_SETFL, O_DIRECT);
     const std::string zeros(1 << 20, '\0');
     for (int64_t at = 0; at < kFileBytes; at += static_cast<int64_t>(zeros.size())) {
       if (!log->WriteAt(zeros, at)) return nullptr;
@@ -68,7 +71,7 @@ class RawLog {
     lock.unlock();
     group_.resize((group_.size() + kBlock - 1) / kBlock * kBlock, '\0');
     if (offset_ + static_cast<int64_t>(group_.size()) > kFileBytes) offset_ = 0;
-    const bool is_durable = WriteAt(group_, offset_) && fdatasync(fd_) == 0;
+    const bool is_durable = WriteAt(group_, offset_);
     offset_ += static_cast<int64_t>(group_.size());
     lock.lock();
     ++syncs_;
@@ -78,10 +81,16 @@ class RawLog {
     changed_.notify_all();
   }
   bool WriteAt(const std::string& bytes, int64_t at) {
+    // Direct writes need aligned memory.
+    if (buffer_.size() < bytes.size() + kBlock) buffer_.resize(bytes.size() + kBlock);
+    void* place = buffer_.data();
+    size_t room = buffer_.size();
+    char* const aligned = static_cast<char*>(std::align(kBlock, bytes.size(), place, room));
+    std::memcpy(aligned, bytes.data(), bytes.size());
     size_t done = 0;
     while (done < bytes.size()) {
       const ssize_t n =
-          pwrite(fd_, bytes.data() + done, bytes.size() - done, at + static_cast<int64_t>(done));
+          pwrite(fd_, aligned + done, bytes.size() - done, at + static_cast<int64_t>(done));
       if (n <= 0) return false;
       done += static_cast<size_t>(n);
     }
@@ -100,6 +109,7 @@ class RawLog {
   bool has_failed_ = false;
   // The leader's.
   std::string group_;
+  std::string buffer_;
   int64_t offset_ = 0;
 };
 
