@@ -76,6 +76,7 @@ endif()
 # The faster linker where the compiler can run it; it halves the time of a small change.
 include(CheckLinkerFlag)
 check_linker_flag(CXX -fuse-ld=lld REPOTXN_CAN_USE_LLD)
-if(REPOTXN_CAN_USE_LLD)
+# lld cannot read the objects of GCC's link-time optimization.
+if(REPOTXN_CAN_USE_LLD AND NOT (CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU"))
   add_link_options(-fuse-ld=lld)
 endif()
