@@ -1,7 +1,8 @@
 // How many durable single-ref commits a second, by 1 to 256 committers, in one partition and in 64?
 //
 // Each shape is measured in pairs (pairs.h) with RocksDB's transactions, and RocksDB with itself to
-// show the noise. The JSON also has a raw log, Git and RocksDB's plain writes as peers.
+// show the noise. The JSON also has a raw log, Git, RocksDB's plain writes and RocksDB without log
+// recycling as peers.
 #include <memory>
 #include <string>
 #include <utility>
@@ -18,9 +19,6 @@ namespace repotxn::bench {
 namespace {
 
 constexpr int kPartitions = 64;
-// Fewer pairs have no confidence interval, and more narrow it to a few percent.
-constexpr int kFewPairs = 6;
-constexpr int kManyPairs = 30;
 
 class StoreContender final : public Contender {
  public:
@@ -58,24 +56,42 @@ class StoreContender final : public Contender {
   absl::Duration elapsed_;
 };
 
+enum class RocksLoad { kTransactions, kPuts, kBatches };
+
 class RocksContender final : public Contender {
  public:
-  using Write = absl::Status (RocksPeer::*)(const std::string&, const ObjectId&);
-  RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int committers, Write write)
-      : history_(history), peer_(std::move(peer)), threads_(committers), write_(write) {}
+  RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int in_flight, RocksLoad load)
+      : history_(history),
+        peer_(std::move(peer)),
+        load_(load),
+        batch_(load == RocksLoad::kBatches ? in_flight : 1),
+        threads_(in_flight / batch_) {}
 
   LoadResult Run(absl::Duration duration) override {
-    return threads_.Run(duration, [this](int thread, int64_t number) {
-      const size_t commit = static_cast<size_t>(number) % history_->commits.size();
-      return ((*peer_).*write_)(absl::StrCat("refs/heads/c", thread), history_->commits[commit]);
+    return peer_->WatchLog([&] {
+      LoadResult result = threads_.Run(duration, [this](int thread, int64_t number) { return Write(thread, number); });
+      result.done *= batch_;
+      return result;
     });
   }
 
+  absl::Status Finish(benchmark::State& /*state*/) override { return peer_->CheckLogWasRecycled(); }
+
  private:
+  absl::Status Write(int thread, int64_t number) {
+    const ObjectId& value = history_->commits[static_cast<size_t>(number) % history_->commits.size()];
+    for (int lane = thread * batch_; lane < (thread + 1) * batch_; ++lane) {
+      const std::string ref = absl::StrCat("refs/heads/c", lane);
+      REPOTXN_RETURN_IF_ERROR(load_ == RocksLoad::kPuts ? peer_->Put(ref, value) : peer_->Transact(thread, ref, value));
+    }
+    return load_ == RocksLoad::kBatches ? peer_->SyncBatch() : absl::OkStatus();
+  }
+
   const History* const history_;
   const std::unique_ptr<RocksPeer> peer_;
+  const RocksLoad load_;
+  const int batch_;  // The commits that one thread has in flight.
   LoadThreads threads_;
-  const Write write_;
 };
 
 template <typename Committers>
@@ -97,12 +113,15 @@ class CommitBench final : public Program {
   absl::StatusOr<std::vector<Question>> Prepare() override {
     REPOTXN_ASSIGN_OR_RETURN(history_, MakeHistory(Directory("history.git"), 256));
     const std::vector<int> counts = options().quick ? std::vector{1, 64} : std::vector{1, 4, 16, 64, 256};
-    for (const int n : counts) Add("DurableSingleRefCommit", n, "blocking", Ours({.committers = n}), "RocksDB", Rocks(n));
+    for (const int n : counts) Add("DurableSingleRefCommit", n, "blocking", Ours({.committers = n}), rocks_, Rocks(n));
     for (const int n : counts) {
       if (n < 64) continue;
-      Add("AsyncSingleRefCommit", n, "asynchronous", Ours({.committers = n, .is_async = true}), "RocksDB", Rocks(n));
+      // The faster of the two peers is the baseline.
+      const MakeContender ours = Ours({.committers = n, .is_async = true});
+      Add("AsyncSingleRefCommit", n, "asynchronous", ours, rocks_, Rocks(n));
+      Add("AsyncBesideBatches", n, "asynchronous", ours, rocks_ + ", batched", Rocks(n, RocksLoad::kBatches));
     }
-    Add("RocksTransaction", 64, "of RocksDB, as a control", Rocks(64), "RocksDB", Rocks(64));
+    Add("RocksTransaction", 64, "of RocksDB, as a control", Rocks(64), rocks_, Rocks(64));
     if (!options().quick) {
       for (const int n : counts) AddDetails(n);
     }
@@ -113,10 +132,11 @@ class CommitBench final : public Program {
   MakeContender Ours(const StoreCommitters::Shape& shape) const {
     return [=, this](const std::string& directory) { return std::make_unique<StoreContender>(&history_, directory, shape); };
   }
-  MakeContender Rocks(int committers, RocksContender::Write write = &RocksPeer::Transact) const {
+  MakeContender Rocks(int committers, RocksLoad load = RocksLoad::kTransactions, bool recycles_log = true) const {
     return [=, this](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
-      REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(directory));
-      return std::make_unique<RocksContender>(&history_, std::move(peer), committers, write);
+      const RocksPeer::Options rocks{.threads = committers, .recycles_log = recycles_log, .is_batched = load == RocksLoad::kBatches};
+      REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(directory, rocks));
+      return std::make_unique<RocksContender>(&history_, std::move(peer), committers, load);
     };
   }
 
@@ -129,14 +149,15 @@ class CommitBench final : public Program {
     add("BesideGit", "git update-ref --stdin", [n, this](const std::string& directory) {
       return std::make_unique<PlainContender<GitCommitters>>(&history_, directory, n);
     });
-    add("BesideRocksPut", "RocksDB, synced put", Rocks(n, &RocksPeer::Put));
+    add("BesideRocksPut", rocks_ + ", synced put", Rocks(n, RocksLoad::kPuts));
+    add("BesideGrowingLog", rocks_ + ", no recycling", Rocks(n, RocksLoad::kTransactions, /*recycles_log=*/false));
     add("BesidePartitions", "the same in 64 partitions", Ours({.committers = n, .partitions = kPartitions}));
   }
 
   void Add(const std::string& name, int committers, const std::string& kind, MakeContender ours, const std::string& peer,
            MakeContender theirs, bool is_detail = false) {
     const std::string benchmark = absl::StrCat(name, "/committers:", committers);
-    const int pairs = options().has_rounds ? options().rounds : options().quick || is_detail ? kFewPairs : kManyPairs;
+    const int pairs = PairsToRun(options(), is_detail);
     RegisterPairs(benchmark, {std::move(ours), std::move(theirs), Directory("pairs"), pairs, Length(0.4, 0.25)});
     questions_.push_back({.text = absl::StrCat(committers, " ", kind),
                           .unit = "/s",
@@ -146,6 +167,7 @@ class CommitBench final : public Program {
                           .is_detail = is_detail});
   }
 
+  const std::string rocks_ = RocksPeer::Name();
   History history_;
   std::vector<Question> questions_;
 };

@@ -11,15 +11,16 @@
 #include <random>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "bench/support/bench_store.h"
 #include "bench/support/load.h"
+#include "bench/support/pairs.h"
 #include "bench/support/program.h"
 #include "bench/support/rocks_peer.h"
 #include "storage/status_macros.h"
@@ -33,147 +34,183 @@ constexpr int kCommits = 256;
 constexpr double kZipfExponent = 0.99;
 constexpr absl::Duration kHousekeepingPause = absl::Milliseconds(250);
 
-struct Client {
-  std::mt19937_64 random;
-  std::vector<double> latencies_ms = {};
-  int64_t attempts = 0;
+struct Shape {
+  const History* history = nullptr;
+  int clients = 1;
+  double exponent = 0;
 };
 
-// Runs one transaction until it commits, and counts the attempts.
-using Transact = absl::FunctionRef<absl::Status(size_t written, size_t read, int64_t* attempts)>;
-
-LoadResult RunClients(int count, double exponent, absl::Duration length, const Transact& transact,
-                      benchmark::State& state) {
-  std::vector<double> cumulative;
-  for (size_t rank = 1; rank <= kRefs; ++rank) {
-    const double weight = std::pow(static_cast<double>(rank), -exponent);
-    cumulative.push_back(weight + (cumulative.empty() ? 0 : cumulative.back()));
-  }
-  const auto pick = [&](Client& client) {
-    const double at = std::uniform_real_distribution<double>(0, cumulative.back())(client.random);
-    return static_cast<size_t>(std::ranges::lower_bound(cumulative, at) - cumulative.begin());
-  };
-  std::vector<Client> clients;
-  for (uint64_t seed = 0; seed < static_cast<uint64_t>(count); ++seed) {
-    clients.push_back({std::mt19937_64(seed)});
-  }
-  LoadResult result = RunLoad(count, length, [&](int thread, int64_t) {
-    Client& client = clients[static_cast<size_t>(thread)];
-    const size_t written = pick(client);
-    const absl::Time start = absl::Now();
-    absl::Status status = transact(written, pick(client), &client.attempts);
-    client.latencies_ms.push_back(absl::ToDoubleMilliseconds(absl::Now() - start));
-    return status;
-  });
-  std::vector<double> latencies;
-  int64_t attempts = 0;
-  for (const Client& client : clients) {
-    latencies.insert(latencies.end(), client.latencies_ms.begin(), client.latencies_ms.end());
-    attempts += client.attempts;
-  }
-  if (!result.status.ok() || latencies.empty()) return result;
-  std::ranges::sort(latencies);
-  state.counters["p50_ms"] = latencies[latencies.size() / 2];
-  state.counters["p99_ms"] = latencies[latencies.size() * 99 / 100];
-  state.counters["aborted_percent"] =
-      100 * static_cast<double>(attempts - result.done) / static_cast<double>(attempts);
-  return result;
-}
-
-class ContentionBench final : public Program {
+// The clients and their accounts, which are the same on both sides.
+class Clients : public Contender {
  public:
-  using Program::Program;
-
-  absl::StatusOr<std::vector<Question>> Prepare() override {
-    REPOTXN_ASSIGN_OR_RETURN(history_, MakeHistory(Directory("history.git"), kCommits));
-    REPOTXN_ASSIGN_OR_RETURN(store_, BenchStore::Make(&history_, Directory("store"), 1,
-                                                      {.unreachable_grace = absl::ZeroDuration()}));
-    REPOTXN_ASSIGN_OR_RETURN(rocks_, RocksPeer::Open(Directory("rocks")));
-    // Keeps the whole history reachable.
-    REPOTXN_RETURN_IF_ERROR(store_->SetRef(0, "refs/heads/main", history_.commits.back()));
-    for (int i = 0; i < kCommits; ++i) next_[store_->Commit(i)] = store_->Commit(i + 1);
+  // `prefix` begins the names of this side's counters.
+  Clients(const Shape& shape, std::string prefix)
+      : commits_(shape.history->commits), prefix_(std::move(prefix)), threads_(shape.clients) {
+    for (size_t i = 0; i < commits_.size(); ++i) successors_[Commit(i)] = Commit(i + 1);
     for (size_t i = 0; i < kRefs; ++i) {
       names_.push_back(refs::RefName::Literal(absl::StrCat("refs/heads/b", i)));
-      REPOTXN_RETURN_IF_ERROR(store_->SetRef(0, names_.back().view(), store_->Commit(0)));
-      REPOTXN_RETURN_IF_ERROR(rocks_->PutUnsynced(names_.back().text(), store_->Commit(0)));
+      const double weight = std::pow(static_cast<double>(i + 1), -shape.exponent);
+      cumulative_.push_back(weight + (cumulative_.empty() ? 0 : cumulative_.back()));
     }
-    for (const int clients : options().quick ? std::vector{64} : std::vector{1, 4, 16, 64, 256}) {
-      Add("uniform", 0, clients);
-      Add("Zipfian", kZipfExponent, clients);
-    }
-    return std::move(questions_);
+    for (uint64_t seed = 0; seed < static_cast<uint64_t>(shape.clients); ++seed)
+      clients_.push_back({std::mt19937_64(seed)});
   }
 
-  absl::Status Finish() override {
-    REPOTXN_ASSIGN_OR_RETURN(auto reader, store_->store().Begin({}));
+  LoadResult Run(absl::Duration duration) override {
+    return threads_.Run(duration, [this](int thread, int64_t) {
+      Client& client = clients_[static_cast<size_t>(thread)];
+      const size_t written = Pick(client), read = Pick(client);
+      const absl::Time start = absl::Now();
+      REPOTXN_RETURN_IF_ERROR(Advance(thread, names_[written], names_[read], &client.attempts));
+      client.latencies_ms.push_back(absl::ToDoubleMilliseconds(absl::Now() - start));
+      ++updates_[written];
+      return absl::OkStatus();
+    });
+  }
+
+  absl::Status Finish(benchmark::State& state) override {
     for (size_t i = 0; i < kRefs; ++i) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto value, reader->ReadRef(store_->id(0), names_[i]));
-      if (value.oid() != store_->Commit(updates_[i])) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId value, Read(names_[i]));
+      if (value != Commit(updates_[i]))
         return absl::DataLossError(absl::StrCat("an update of ", names_[i].view(), " was lost"));
-      }
     }
-    reader.reset();
+    std::vector<double> latencies;
+    int64_t attempts = 0;
+    for (const Client& client : clients_) {
+      latencies.insert(latencies.end(), client.latencies_ms.begin(), client.latencies_ms.end());
+      attempts += client.attempts;
+    }
+    std::ranges::sort(latencies);
+    state.counters[prefix_ + "p50_ms"] = latencies.at(latencies.size() / 2);
+    state.counters[prefix_ + "p99_ms"] = latencies.at(latencies.size() * 99 / 100);
+    state.counters[prefix_ + "aborted_percent"] =
+        100 * static_cast<double>(attempts - std::ssize(latencies)) / static_cast<double>(attempts);
+    return absl::OkStatus();
+  }
+
+ protected:
+  // Runs one transaction until it commits, and counts the attempts.
+  virtual absl::Status Advance(int thread, const refs::RefName& written, const refs::RefName& read,
+                               int64_t* attempts) = 0;
+  virtual absl::StatusOr<ObjectId> Read(const refs::RefName& name) = 0;
+
+  const ObjectId& Commit(size_t number) const { return commits_[number % commits_.size()]; }
+  const absl::flat_hash_map<ObjectId, ObjectId>& successors() const { return successors_; }
+  const std::vector<refs::RefName>& names() const { return names_; }
+
+ private:
+  struct Client {
+    std::mt19937_64 random;
+    std::vector<double> latencies_ms = {};
+    int64_t attempts = 0;
+  };
+
+  size_t Pick(Client& client) const {
+    const double at = std::uniform_real_distribution<double>(0, cumulative_.back())(client.random);
+    return static_cast<size_t>(std::ranges::lower_bound(cumulative_, at) - cumulative_.begin());
+  }
+
+  const std::vector<ObjectId> commits_;
+  const std::string prefix_;
+  absl::flat_hash_map<ObjectId, ObjectId> successors_;
+  std::vector<refs::RefName> names_;
+  std::vector<double> cumulative_;
+  std::vector<std::atomic<size_t>> updates_ = std::vector<std::atomic<size_t>>(kRefs);
+  std::vector<Client> clients_;
+  LoadThreads threads_;
+};
+
+class RocksClients final : public Clients {
+ public:
+  explicit RocksClients(const Shape& shape) : Clients(shape, "peer_") {}
+
+  absl::Status Open(const Shape& shape, const std::string& directory) {
+    REPOTXN_ASSIGN_OR_RETURN(rocks_, RocksPeer::Open(directory, {.threads = shape.clients}));
+    for (const refs::RefName& name : names())
+      REPOTXN_RETURN_IF_ERROR(rocks_->PutUnsynced(name.text(), Commit(0)));
+    return absl::OkStatus();
+  }
+
+  LoadResult Run(absl::Duration duration) override {
+    return rocks_->WatchLog([&] { return Clients::Run(duration); });
+  }
+
+  absl::Status Finish(benchmark::State& state) override {
+    REPOTXN_RETURN_IF_ERROR(rocks_->CheckLogWasRecycled());
+    return Clients::Finish(state);
+  }
+
+ private:
+  absl::Status Advance(int thread, const refs::RefName& written, const refs::RefName& read,
+                       int64_t* attempts) override {
+    return rocks_->Advance(thread, written.text(), read.text(), successors(), attempts);
+  }
+  absl::StatusOr<ObjectId> Read(const refs::RefName& name) override {
+    return rocks_->Get(name.text());
+  }
+
+  std::unique_ptr<RocksPeer> rocks_;
+};
+
+class StoreClients final : public Clients {
+ public:
+  explicit StoreClients(const Shape& shape) : Clients(shape, "") {}
+
+  absl::Status Open(const Shape& shape, const std::string& directory) {
+    REPOTXN_ASSIGN_OR_RETURN(store_, BenchStore::Make(shape.history, directory, 1,
+                                                      {.unreachable_grace = absl::ZeroDuration()}));
+    // Keeps the whole history reachable.
+    REPOTXN_RETURN_IF_ERROR(store_->SetRef(0, "refs/heads/main", shape.history->commits.back()));
+    for (const refs::RefName& name : names())
+      REPOTXN_RETURN_IF_ERROR(store_->SetRef(0, name.view(), Commit(0)));
+    return absl::OkStatus();
+  }
+
+  LoadResult Run(absl::Duration duration) override {
+    absl::Notification is_over;
+    absl::Status housekeeping;
+    std::thread housekeeper([&] {
+      do {
+        housekeeping = AddGarbageAndPrune(&pruned_);
+      } while (housekeeping.ok() && !is_over.WaitForNotificationWithTimeout(kHousekeepingPause));
+    });
+    LoadResult result = Clients::Run(duration);
+    is_over.Notify();
+    housekeeper.join();
+    result.status.Update(housekeeping);
+    AddTo(&result, [this] { return store_->store().RunBackgroundWork(); });
+    AddTo(&result, [this] { return store_->store().Materialize(); });
+    return result;
+  }
+
+  absl::Status Finish(benchmark::State& state) override {
+    state.counters["objects_pruned"] = static_cast<double>(pruned_);
+    REPOTXN_RETURN_IF_ERROR(Clients::Finish(state));
     REPOTXN_RETURN_IF_ERROR(store_->Close());
     return RunGit({"--git-dir=" + store_->Directory(0), "fsck"}).status();
   }
 
  private:
-  void Add(const std::string& access, double exponent, int clients) {
-    const std::string shape = absl::StrCat("/", access, "/clients:", clients);
-    Register("Contention" + shape,
-             [=, this](auto& state) { return MeasureStore(clients, exponent, state); });
-    Register("RocksContention" + shape, [=, this](auto& state) {
-      const auto transact = [this](size_t written, size_t read, int64_t* attempts) {
-        return rocks_->Advance(names_[written].text(), names_[read].text(), next_, attempts);
-      };
-      return RunClients(clients, exponent, Length(1.5, 0.5), transact, state);
-    });
-    const auto ask = [&](const char* what, const char* unit, const char* measure) {
-      questions_.push_back({absl::StrCat("contention, ", access, ", ", clients,
-                                         clients == 1 ? " client: " : " clients: ", what),
-                            unit, "Contention" + shape, "RocksDB, OptimisticTransactionDB, synced",
-                            "RocksContention" + shape, measure});
-    };
-    ask("commits", "/s", kItemsPerSecond);
-    ask("attempts aborted", "%", "aborted_percent");
-    ask("p50", "ms", "p50_ms");
-    ask("p99", "ms", "p99_ms");
-  }
-
-  LoadResult MeasureStore(int clients, double exponent, benchmark::State& state) {
-    absl::Notification is_over;
-    absl::Status housekeeping;
-    int64_t pruned = 0;
-    std::thread housekeeper([&] {
-      do {
-        housekeeping = AddGarbageAndPrune(&pruned);
-      } while (housekeeping.ok() && !is_over.WaitForNotificationWithTimeout(kHousekeepingPause));
-    });
-    const auto transact = [this](size_t written, size_t read, int64_t* attempts) {
-      return Advance(written, read, attempts);
-    };
-    LoadResult result = RunClients(clients, exponent, Length(1.5, 0.5), transact, state);
-    is_over.Notify();
-    housekeeper.join();
-    result.status.Update(housekeeping);
-    state.counters["objects_pruned"] = static_cast<double>(pruned);
-    return result;
-  }
-
-  absl::Status Advance(size_t written, size_t read, int64_t* attempts) {
+  absl::Status Advance(int /*thread*/, const refs::RefName& written, const refs::RefName& read,
+                       int64_t* attempts) override {
     const auto body = [&](txn::Transaction& txn) -> absl::Status {
       ++*attempts;
-      REPOTXN_ASSIGN_OR_RETURN(const auto old, txn.ReadRef(store_->id(0), names_[written]));
-      REPOTXN_RETURN_IF_ERROR(txn.ReadRef(store_->id(0), names_[read]).status());
-      return txn.UpdateRef(store_->id(0), {.name = names_[written],
-                                           .value = refs::RefValue::Object(next_.at(old.oid()))});
+      REPOTXN_ASSIGN_OR_RETURN(const auto old, txn.ReadRef(store_->id(0), written));
+      REPOTXN_RETURN_IF_ERROR(txn.ReadRef(store_->id(0), read).status());
+      const auto next = refs::RefValue::Object(successors().at(old.oid()));
+      return txn.UpdateRef(store_->id(0), {.name = written, .value = next});
     };
     absl::Status status;
     do {
       status = store_->store().Run({}, body).status;
     } while (absl::IsAborted(status));
-    if (status.ok()) ++updates_[written];
     return status;
+  }
+
+  absl::StatusOr<ObjectId> Read(const refs::RefName& name) override {
+    REPOTXN_ASSIGN_OR_RETURN(const auto reader, store_->store().Begin({}));
+    REPOTXN_ASSIGN_OR_RETURN(const auto value, reader->ReadRef(store_->id(0), name));
+    return value.oid();
   }
 
   absl::Status AddGarbageAndPrune(int64_t* pruned) {
@@ -193,13 +230,47 @@ class ContentionBench final : public Program {
     return absl::OkStatus();
   }
 
-  History history_;
-  absl::flat_hash_map<ObjectId, ObjectId> next_;
-  std::vector<refs::RefName> names_;
-  std::vector<std::atomic<int64_t>> updates_ = std::vector<std::atomic<int64_t>>(kRefs);
   std::unique_ptr<BenchStore> store_;
-  std::unique_ptr<RocksPeer> rocks_;
   int64_t garbage_ = 0;
+  int64_t pruned_ = 0;
+};
+
+template <typename Side>
+MakeContender MakeSide(const Shape& shape) {
+  return [shape](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
+    auto side = std::make_unique<Side>(shape);
+    REPOTXN_RETURN_IF_ERROR(side->Open(shape, directory));
+    return side;
+  };
+}
+
+class ContentionBench final : public Program {
+ public:
+  using Program::Program;
+
+  absl::StatusOr<std::vector<Question>> Prepare() override {
+    REPOTXN_ASSIGN_OR_RETURN(history_, MakeHistory(Directory("history.git"), kCommits));
+    for (const int clients : options().quick ? std::vector{64} : std::vector{1, 4, 16, 64, 256}) {
+      Add("uniform", {&history_, clients, 0});
+      Add("Zipfian", {&history_, clients, kZipfExponent});
+    }
+    return std::move(questions_);
+  }
+
+ private:
+  void Add(const std::string& access, const Shape& shape) {
+    const std::string name = absl::StrCat("Contention/", access, "/clients:", shape.clients);
+    const int pairs = PairsToRun(options(), /*is_detail=*/shape.clients != 64);
+    RegisterPairs(name, {MakeSide<StoreClients>(shape), MakeSide<RocksClients>(shape),
+                         Directory("pairs"), pairs, Length(0.75, 0.5)});
+    questions_.push_back({.text = absl::StrCat(shape.clients, " contending, ", access),
+                          .unit = "/s",
+                          .benchmark = name,
+                          .peer = RocksPeer::Name(),
+                          .measure = kPairs});
+  }
+
+  History history_;
   std::vector<Question> questions_;
 };
 

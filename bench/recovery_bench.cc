@@ -78,7 +78,7 @@ class RecoveryBench final : public Program {
   }
   absl::Status CrashRocks(int64_t entries) const {
     const std::string root = Directory("live-rocks");
-    REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(root));
+    REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(root, {.recycles_log = false}));
     for (int64_t n = 0; n < entries; ++n) {
       const size_t commit = static_cast<size_t>(n) % history_.commits.size();
       REPOTXN_RETURN_IF_ERROR(peer->PutUnsynced(RefOf(n), history_.commits[commit]));
@@ -119,7 +119,7 @@ class RecoveryBench final : public Program {
     LoadResult result{.done = entries, .status = SyncFileSystem(root)};
     std::unique_ptr<RocksPeer> peer;
     AddTo(&result, [&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(peer, RocksPeer::Open(root));
+      REPOTXN_ASSIGN_OR_RETURN(peer, RocksPeer::Open(root, {.recycles_log = false}));
       return absl::OkStatus();
     });
     return result;

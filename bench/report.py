@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TypedDict
 
 TIME_UNITS = ("ns", "us", "ms")
+SIZE_UNITS = ("B", "KiB", "MiB")
 Series = dict[str, list[tuple[int, float]]]
 
 
@@ -20,6 +21,14 @@ class PairFields(TypedDict, total=False):
     ratio_high: float
     cpu_us: float
     peer_cpu_us: float
+    flushes: float
+    peer_flushes: float
+    aborted_percent: float
+    peer_aborted_percent: float
+    p50_ms: float
+    peer_p50_ms: float
+    p99_ms: float
+    peer_p99_ms: float
 
 
 class Row(PairFields):
@@ -44,10 +53,12 @@ def factor(ratio: float | None) -> str:
 
 
 def speed_up(row: Row) -> float | None:
-    """How many times faster repotxn is, for rates and times alike."""
+    """How many times better repotxn is, for rates, times and sizes alike."""
     if not row["ratio"]:
         return None
-    return 1 / row["ratio"] if row["unit"] in TIME_UNITS else row["ratio"] if row["unit"].endswith("/s") else None
+    if row["unit"] in TIME_UNITS + SIZE_UNITS:
+        return 1 / row["ratio"]
+    return row["ratio"] if row["unit"].endswith("/s") else None
 
 
 def print_columns(table: list[tuple[str, ...]]) -> None:
@@ -60,9 +71,19 @@ def print_columns(table: list[tuple[str, ...]]) -> None:
                          for at, (cell, width) in enumerate(zip(line, widths))))
 
 
+def print_latencies(rows: list[Row]) -> None:
+    table: list[tuple[str, ...]] = [("commits in flight", "aborted", "peer's", "p50", "peer's", "p99", "peer's")]
+    for row in rows:
+        times = row["p50_ms"], row["peer_p50_ms"], row["p99_ms"], row["peer_p99_ms"]
+        table.append((row["question"], amount(row["aborted_percent"], "%"), amount(row["peer_aborted_percent"], "%"),
+                      *(amount(time, "ms") for time in times)))
+    print_columns(table)
+
+
 def print_table(rows: list[Row]) -> None:
     both = ("repotxn", "peer", "peer value", "ratio")
-    pairs: list[tuple[str, ...]] = [("commits in flight", *both, "95% interval", "CPU", "peer CPU", "pairs")]
+    pairs: list[tuple[str, ...]] = [("commits in flight", *both, "95% interval", "CPU", "peer CPU",
+                                     "flushes", "peer flushes", "pairs")]
     rounds: list[tuple[str, ...]] = [("question", *both, "speed-up", "runs")]
     for row in rows:
         cells = (row["question"], amount(row["value"], row["unit"]), row["peer"] or "-",
@@ -72,8 +93,10 @@ def print_table(rows: list[Row]) -> None:
         elif not row["detail"]:
             interval = f"{factor(row['ratio_low'])} to {factor(row['ratio_high'])}" if "ratio_low" in row else "-"
             times = amount(row["cpu_us"], "us"), amount(row["peer_cpu_us"], "us")
-            pairs.append((*cells, interval, *times, str(row["runs"])))
+            flushes = factor(row.get("flushes")), factor(row.get("peer_flushes"))
+            pairs.append((*cells, interval, *times, *flushes, str(row["runs"])))
     print_columns(pairs)
+    print_latencies([row for row in rows if "p99_ms" in row])
     print_columns(rounds)
 
 
@@ -103,7 +126,7 @@ def lines(series: Series, x_label: str, y_label: str) -> list[str]:
 def draw_history(rows: list[Row], directory: Path) -> None:
     histories: dict[str, dict[str, float]] = defaultdict(dict)
     for row in rows:
-        if row["benchmark"].startswith("History/") and (speed := speed_up(row)):
+        if row["benchmark"].startswith("History/") and row["unit"] not in SIZE_UNITS and (speed := speed_up(row)):
             histories[row["benchmark"].removeprefix("History/")][row["question"]] = speed
     if not histories:
         return
@@ -124,7 +147,8 @@ def draw_commits(rows: list[Row], directory: Path) -> None:
         name, _, count = row["benchmark"].partition("/committers:")
         if name in ("DurableSingleRefCommit", "AsyncSingleRefCommit"):
             series["repotxn, " + row["question"].split()[-1]].append((int(count), row["value"]))
-        if name in ("DurableSingleRefCommit", "BesideRawLog") and row["peer"] and row["peer_value"]:
+        draws_peer = name in ("DurableSingleRefCommit", "AsyncBesideBatches", "BesideRawLog")
+        if draws_peer and row["peer"] and row["peer_value"]:
             series[row["peer"]].append((int(count), row["peer_value"]))
     if series:
         draw(directory / "commits.svg", 860, 420, lines(series, "Commits in flight", "Durable commits per second"))
@@ -134,10 +158,11 @@ def draw_contention(rows: list[Row], directory: Path) -> None:
     panels: dict[str, Series] = {"commits": defaultdict(list), "p99": defaultdict(list)}
     for row in rows:
         found = re.fullmatch(r"Contention/(\w+)/clients:(\d+)", row["benchmark"])
-        series = panels.get(row["question"].rpartition(": ")[2])
-        if found and series is not None and row["peer_value"] is not None:
-            series[f"repotxn, {found[1]}"].append((int(found[2]), row["value"]))
-            series[f"RocksDB, {found[1]}"].append((int(found[2]), row["peer_value"]))
+        if found and row["peer_value"] is not None:
+            for panel, ours, theirs in (("commits", row["value"], row["peer_value"]),
+                                        ("p99", row["p99_ms"], row["peer_p99_ms"])):
+                panels[panel][f"repotxn, {found[1]}"].append((int(found[2]), ours))
+                panels[panel][f"RocksDB, {found[1]}"].append((int(found[2]), theirs))
     if panels["commits"]:
         draw(directory / "contention.svg", 860, 380, [
             "set multiplot layout 1,2", "set yrange [0:*]", *lines(panels["commits"], "Clients", "Commits per second"),

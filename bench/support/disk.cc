@@ -1,9 +1,15 @@
 #include "bench/support/disk.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <cstdio>
+#include <filesystem>
+#include <fstream>
+
+#include "absl/strings/str_cat.h"
 
 namespace repotxn::bench {
 namespace {
@@ -39,6 +45,19 @@ absl::Status SyncFileSystem(const std::string& directory) {
   const bool is_synced =
       WithFile(directory, O_RDONLY | O_DIRECTORY, [](int fd) { return syncfs(fd) == 0; });
   return is_synced ? absl::OkStatus() : absl::UnavailableError("cannot sync " + directory);
+}
+
+std::optional<int64_t> DeviceFlushes(const std::string& directory) {
+  struct stat status = {};
+  if (stat(directory.c_str(), &status) != 0) return std::nullopt;
+  std::string device = absl::StrCat("/sys/dev/block/", major(status.st_dev), ":", minor(status.st_dev));
+  // Linux counts flushes only for whole disks.
+  if (std::filesystem::exists(device + "/partition")) device += "/..";
+  constexpr int kFlushesField = 16;
+  std::ifstream fields(device + "/stat");
+  int64_t value = 0;
+  for (int field = 1; field <= kFlushesField; ++field) fields >> value;
+  return fields ? std::optional(value) : std::nullopt;
 }
 
 }  // namespace repotxn::bench

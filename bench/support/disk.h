@@ -2,6 +2,8 @@
 #ifndef REPOTXN_BENCH_DISK_H_
 #define REPOTXN_BENCH_DISK_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -15,6 +17,9 @@ absl::Status ReplaceFile(const std::string& directory, const std::string& name,
 
 // Syncs the file system that `directory` is on, and no other.
 absl::Status SyncFileSystem(const std::string& directory);
+
+// How often the block device under `directory` has flushed its cache. Empty if there is no such device.
+std::optional<int64_t> DeviceFlushes(const std::string& directory);
 
 }  // namespace repotxn::bench
 

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "bench/support/disk.h"
-#include "bench/support/rounds.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {
@@ -43,12 +42,15 @@ MachineTicks ReadMachineTicks() {
 // What one side has done so far.
 class Tally {
  public:
-  absl::Status Measure(Contender& contender, absl::Duration duration) {
+  absl::Status Measure(Contender& contender, const Pairing& pairing) {
+    const std::optional<int64_t> flushes_before = DeviceFlushes(pairing.directory);
     const MachineTicks before = ReadMachineTicks();
     cpu_ -= CpuTimeSoFar();
-    const LoadResult result = contender.Run(duration);
+    const LoadResult result = contender.Run(pairing.duration);
     cpu_ += CpuTimeSoFar();
     const MachineTicks after = ReadMachineTicks();
+    if (const auto flushes = DeviceFlushes(pairing.directory); flushes && flushes_before)
+      flushes_ = flushes_.value_or(0) + *flushes - *flushes_before;
     ticks_.idle += after.idle - before.idle;
     ticks_.all += after.all - before.all;
     REPOTXN_RETURN_IF_ERROR(result.status);
@@ -66,6 +68,7 @@ class Tally {
     state.counters[prefix + "value"] = Median(rates_);
     state.counters[prefix + "cpu_us"] = absl::ToDoubleMicroseconds(cpu_) / done_;
     state.counters[prefix + "idle"] = ticks_.idle / std::max(ticks_.all, 1.0);
+    if (flushes_) state.counters[prefix + "flushes"] = static_cast<double>(*flushes_) / done_;
   }
 
  private:
@@ -73,6 +76,7 @@ class Tally {
   double done_ = 0;
   absl::Duration elapsed_, cpu_;
   MachineTicks ticks_;
+  std::optional<int64_t> flushes_;
 };
 
 // How many of the lowest and of the highest of `count` values lie outside the interval. Each value
@@ -100,7 +104,7 @@ absl::Status RunPairs(const Pairing& pairing, benchmark::State& state) {
   std::vector<double> ratios;
   for (size_t pair = 0; pair < static_cast<size_t>(pairing.pairs); ++pair) {
     for (const size_t side : {pair % 2, 1 - pair % 2})
-      REPOTXN_RETURN_IF_ERROR(tallies[side].Measure(*sides[side], pairing.duration));
+      REPOTXN_RETURN_IF_ERROR(tallies[side].Measure(*sides[side], pairing));
     ratios.push_back(tallies[0].last_rate() / tallies[1].last_rate());
   }
   tallies[0].Report("", state);
@@ -119,6 +123,14 @@ absl::Status RunPairs(const Pairing& pairing, benchmark::State& state) {
 }
 
 }  // namespace
+
+int PairsToRun(const Options& options, bool is_detail) {
+  // Fewer pairs have no confidence interval, and more narrow it to a few percent.
+  constexpr int kFewPairs = 6;
+  constexpr int kManyPairs = 30;
+  if (options.has_rounds) return options.rounds;
+  return options.quick || is_detail ? kFewPairs : kManyPairs;
+}
 
 void RegisterPairs(const std::string& name, Pairing pairing) {
   Register(name, [pairing = std::move(pairing)](benchmark::State& state) {

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "bench/support/load.h"
+#include "bench/support/rounds.h"
 
 namespace repotxn::bench {
 
@@ -40,6 +41,9 @@ struct Pairing {
   absl::Duration duration;  // Of one side in one pair.
 };
 
+// What --rounds says, or else few pairs for a quick run or a detail, and many for a main result.
+int PairsToRun(const Options& options, bool is_detail);
+
 // Registers a benchmark for a Question with the measure kPairs. Its counters are:
 //
 //   value, peer_value       the median rates
@@ -48,6 +52,7 @@ struct Pairing {
 //   overall_ratio           of the rates over all pairs, which rare stalls lower too
 //   cpu_us, peer_cpu_us     CPU time for one unit, children included
 //   idle, peer_idle         the share of the machine's processor time that nothing used
+//   flushes, peer_flushes   cache flushes of the block device for one unit, if Linux counts them
 void RegisterPairs(const std::string& name, Pairing pairing);
 
 }  // namespace repotxn::bench
