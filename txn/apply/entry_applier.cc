@@ -112,7 +112,7 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   // A release needs the repository's state, which publication drops.
   const bool releases = !effects.released.empty();
   if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
-  state_->PublishEntry(effects, entry.lsn);
+  REPOTXN_RETURN_IF_ERROR(state_->PublishEntry(effects, entry.lsn));
   payloads_->retention()->Note(entry);
   if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   // The store had freed these before its next checkpoint, so they must not pile up now.
@@ -155,8 +155,11 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
   if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(role_->FlushLog());
   const auto surprised = FindOtherOldValues(*state_->repositories(), entry.manifest.note);
   deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
-  state_->publisher()->PublishFollowed({entry.lsn, entry.chain},
-                                       [&] { state_->PublishEntry(effects, entry.lsn); });
+  state_->publisher()->PublishFollowed({entry.lsn, entry.chain}, [&] {
+    // The tables of a follower are not ahead, so every repository of the entry has been opened.
+    const absl::Status published = state_->PublishEntry(effects, entry.lsn);
+    REPOTXN_DCHECK(published.ok());
+  });
   // The entry is committed, so it counts. The digest is now wrong, which blocks the repository.
   for (const auto& state : surprised) {
     const absl::Status compared = state->CompareWithInventory().status();

@@ -43,7 +43,11 @@ void CommittedState::Start(const wal::LogTail& tail) {
       std::make_unique<RepositoryTable>(root_->file_system(), &condemned_, &inventories_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
-      [this](PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
+      [this](PendingCommit& commit) {
+        // A commit keeps its repositories open, so nothing is read.
+        const absl::Status published = PublishEntry(commit.effects, commit.ticket.lsn());
+        REPOTXN_DCHECK(published.ok());
+      },
       std::bit_ceil(static_cast<uint64_t>(root_->options().commits_in_flight_max) +
                     kOwnCommitsMax));
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
@@ -267,7 +271,7 @@ absl::Status CommittedState::LoadCondemned() {
   return damage;
 }
 
-void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
+absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   if (entry_observer_) entry_observer_(effects, lsn);
   // Before the rows go, so that WasPurgedAfter() looks at them.
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
@@ -296,11 +300,11 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     if (state == nullptr) {
       // Only in recovery: whoever commits has opened the repository. The tables may be ahead of the
       // entry: a repository without a row is purged by a later one.
-      const auto row = RowOf(changed.id, lsn);
-      if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
-      state = repositories_->Get(changed.id, **row);
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(changed.id, lsn));
+      if (!row) continue;
+      state = repositories_->Get(changed.id, *row);
       // OpenStatesOf() skipped it, because the row was absent before this entry wrote it again.
-      if (REPOTXN_NEVER(!state->LoadInventory().ok())) continue;
+      REPOTXN_RETURN_IF_ERROR(state->LoadInventory());
     }
     bytes += state->Publish(changed, change, lsn);
     repositories_->MarkDirty(changed.id);
@@ -314,9 +318,9 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) {
       // Only in recovery; no row: purged by a later entry.
-      const auto row = RowOf(id, lsn);
-      if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
-      state = repositories_->Get(id, **row);
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, lsn));
+      if (!row) continue;
+      state = repositories_->Get(id, *row);
     }
     state->NoteObjectsRemoved(lsn);
   }
@@ -344,6 +348,7 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   if (before <= root_->options().overlay_bytes_high &&
       before + bytes > root_->options().overlay_bytes_high)
     wake_background_();
+  return absl::OkStatus();
 }
 
 absl::StatusOr<RepositoryId> CommittedState::IdOf(const RepositoryPath& path) {

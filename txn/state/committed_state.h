@@ -93,7 +93,11 @@ class CommittedState {
   absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> OpenStatesOf(
       const EntryEffects& effects, wal::Lsn at);
   // Adds the versions of a durable entry. Called in LSN order. Moves from `effects.keys`.
-  void PublishEntry(EntryEffects& effects, wal::Lsn lsn);
+  //
+  // It reads nothing, and cannot fail, if the entry's repositories are open. In recovery the tables
+  // may be ahead and lack a row, so that it has to look again. After an error the entry is only
+  // partly published, and the store must not open.
+  absl::Status PublishEntry(EntryEffects& effects, wal::Lsn lsn);
   // `observer` sees each entry before it becomes visible. Set it before the first one is published.
   void set_entry_observer(std::function<void(const EntryEffects&, wal::Lsn)> observer) {
     entry_observer_ = std::move(observer);
