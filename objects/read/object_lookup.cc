@@ -316,7 +316,13 @@ absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const Obje
 absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPack& listed,
                                      const ObjectId& oid, const Visitor& visit,
                                      bool* is_in_condemned) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, UsePack(directory, listed));
+  auto opened = UsePack(directory, listed);
+  // The files of a condemned pack go one by one, and what is left can look evicted or damaged.
+  if (!opened.ok() && (IsCondemned(listed.file) || absl::IsNotFound(fs_->Stat(listed.file).status()))) {
+    *is_in_condemned = true;
+    return NotHere();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, std::move(opened));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, pack->index().Find(oid));
   if (!offset) {
     for (size_t i = 0; i < listed.unused_first_bytes.size(); ++i) {
