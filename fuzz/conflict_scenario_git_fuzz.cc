@@ -18,3 +18,10 @@ extern "C" size_t LLVMFuzzerCustomMutator(uint8_t* data, size_t size, size_t cap
                                           unsigned seed) {
   return repotxn::scenario::MutateInput(data, size, capacity, seed, /*with_git=*/true);
 }
+
+extern "C" size_t LLVMFuzzerCustomCrossOver(const uint8_t* data, size_t size, const uint8_t* other,
+                                            size_t other_size, uint8_t* out, size_t capacity,
+                                            unsigned seed) {
+  return repotxn::scenario::CrossInputs({data, size}, {other, other_size}, {out, capacity}, seed,
+                                        /*with_git=*/true);
+}

@@ -43,6 +43,22 @@ bool OverlapsAfterEscalation(RowView view, const RowWrites& writes) {
   return view.OverlapsCoarsely(writes);
 }
 
+// Whether `writes` set a ref to, or add a pack that builds on, an object that `prune` removes.
+bool UsesRemovedObject(RowView prune, const RowWrites& writes) {
+  for (const auto& [key, write] : writes) {
+    const std::string user = key.substr(0, key.find(':'));
+    Names used;
+    if (key.starts_with(user + ":ref:")) AddReachable(write.value.value_or(""), &used);
+    if (key.starts_with(user + ":object:")) AddReachable(key.substr(key.rfind(':') + 1), &used);
+    for (const std::string& object : used) {
+      for (const std::string& lender : ChainOf(prune, user)) {
+        if (prune.writes().contains(absl::StrCat(lender, kRemovedRows, object))) return true;
+      }
+    }
+  }
+  return false;
+}
+
 std::string OutcomeText(const Answer& answer) {
   return answer.is_committed ? absl::StrCat("committed at LSN ", answer.lsn) : "not committed";
 }
@@ -157,6 +173,8 @@ void Checker::ApplyExpunges(const History& history) {
     for (const std::string& member : network) {
       for (const auto& object : view.PeekUnder(member + ":object:"))
         view.Put(member + ":object:" + object.first, kOptionalObject);
+      for (const SampleObject& sample : SampleObjects())
+        view.Erase(absl::StrCat(member, kRemovedRows, sample.name));
       view.Put(member + ":pruned", absl::StrCat("expunge ", lsn));
       // These only explain aborts, since the entry may not be one of the expunge's.
       for (const char* row : {":rewritten", ":indexed", ":merged"}) entry.writes[member + row] = {};
@@ -250,13 +268,17 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
   std::vector<CallMemo> memos;
   // An aborted call may have declared its reads, which then explain a later abort.
   RowView declared(&RowsAt(snapshot));
+  // A parent that it created counts as written even if another commit created it first.
+  RowWrites writes;
   const auto note_abort = [&](const RowView& view, const Call& call) {
     aborts_.push_back({view, record.first_snapshot, &record, &call});
     aborts_.back().view.AddReadsOf(declared);
     declared.AddReadsOf(view);
+    // A prune has chosen its objects at an earlier snapshot.
+    for (const auto& [key, write] : writes) {
+      if (absl::StrContains(key, kRemovedRows)) aborts_.back().view.Erase(key);
+    }
   };
-  // A parent that it created counts as written even if another commit created it first.
-  RowWrites writes;
   const auto note_writes = [&] {
     for (const auto& [key, write] : model.view().writes())
       writes.emplace(key, write).first->second.is_ensure &= write.is_ensure;
@@ -306,7 +328,7 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
     model.Commit();
     note_writes();
     entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),
-                       false, commit.begun.tick};
+                       false, commit.begun.tick, commit.ended.tick};
   } else if (commit.result == "committed") {
     for (const auto& [key, write] : model.view().writes()) {
       if (IsVisibleRow(key) && model.view().PeekBase(key) != write.value.value_or(""))
@@ -337,6 +359,8 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     if (named != 0 && other.lsn != 0 && (other.lsn == named) != (other.id == abort.call->winner))
       return Report("wrong winner", abort.call->line, absl::StrCat("it did not write LSN ", named));
   }
+  if (!abort.call->blocked_ref.empty() && !CurrentSettings().escalates_early)
+    CheckBlocked(*abort.call);
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
@@ -345,7 +369,10 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
         abort.call->lost_to_use && named > abort.snapshot && named < entries_.size() &&
         std::ranges::any_of(entry.writes,
                             [](const auto& row) { return row.first.ends_with(":pools"); });
-    if (named != 0 && lsn != named && !may_link_winner) continue;
+    if (abort.call->lost_to_use && UsesRemovedObject(abort.view, entry.writes)) return;
+    // Of several prunes the store names the last, which need not be the one that took the object.
+    const bool may_be_prune = abort.call->lost_to_prune && lsn < named;
+    if (named != 0 && lsn != named && !may_be_prune && !may_link_winner) continue;
     RowWrites writes = entry.writes;
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
@@ -361,6 +388,19 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
   Report("abort without overlap", abort.call->line,
          named == 0 ? "no concurrent commit wrote anything that it used"
                     : absl::StrCat("LSN ", named, " wrote nothing that it used"));
+}
+
+void Checker::CheckBlocked(const Call& call) {
+  const auto is_in_way = [&call](const auto& row) {
+    return row.first.starts_with(call.blocked_ref + "/") ||
+           call.blocked_ref.starts_with(row.first + "/");
+  };
+  // The check has seen at least every commit that had ended before the call.
+  for (uint64_t lsn = entries_.size() - 1; lsn > 0; --lsn) {
+    if (std::ranges::any_of(RowsAt(lsn), is_in_way)) return;
+    if (entries_[lsn].ended_tick < call.begun.tick) break;
+  }
+  Report("abort without overlap", call.line, "no ref is in the way of " + call.blocked_ref);
 }
 
 void Checker::CheckAnswers(const History& history, const Restart& restart) {

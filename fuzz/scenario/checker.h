@@ -43,6 +43,7 @@ class Checker {
     RowWrites writes;
     bool is_internal = true;  // written by the store itself, such as a purge or a fence
     int64_t begun_tick = 0;
+    int64_t ended_tick = INT64_MAX;
   };
   // An abort whose cause is looked for once all entries are known.
   struct Abort {
@@ -70,6 +71,8 @@ class Checker {
   void ApplyExpunges(const History& history);
   void CheckExpunge(const Expunge& expunge);
   void CheckAbort(const History& history, const Abort& abort);
+  // A ref above or below a new one conflicts with it only while it exists.
+  void CheckBlocked(const Call& call);
   void CheckAnswers(const History& history, const Restart& restart);
 
   std::deque<Entry> entries_;  // by LSN

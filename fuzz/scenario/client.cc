@@ -6,10 +6,12 @@
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/host_calls.h"
+#include "fuzz/scenario/store/object_readers.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
 #include "txn/fork_network.h"
+#include "txn/git_operations.h"
 #include "txn/read_only.h"
 #include "txn/ref_history.h"
 #include "txn/ref_selection.h"
@@ -59,30 +61,21 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
   return git.WriteCommit({tree, parents, who, who, sample.name + "\n"});
 }
 
-// The model checks the result of ListRefs(), and SelectRefs() must agree with that.
-absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
-                                             const std::string& prefix) {
-  // The transaction can end between the two calls, for example with its lease.
-  absl::Status failure;
-  auto shown = Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
-    std::string result = "ok";
-    std::string expected;
-    for (const auto& [name, value] : refs) {
-      absl::StrAppend(&result, " ", name.text(), "=", WordOf(value));
-      absl::StrAppend(&expected, " ", name.text(), "=", value.oid().ToHex());
-    }
-    const auto selection = txn.SelectRefs(id, {prefix});
-    failure = selection.status();
-    if (!selection.ok()) return result;
-    std::string selected;
-    selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
-      absl::StrAppend(&selected, " ", ref.name, "=", ref.hex);
-      return true;
-    });
-    return selected == expected ? result : "SelectRefs differs:" + selected;
+std::string ShowListed(const std::vector<std::pair<refs::RefName, refs::RefValue>>& refs) {
+  std::string result = "ok";
+  for (const auto& [name, value] : refs)
+    absl::StrAppend(&result, " ", name.text(), "=", WordOf(value));
+  return result;
+}
+
+// A symbolic ref has no id, and is shown as "-".
+std::string ShowSelected(const txn::RefSelection& selection) {
+  std::string result = "ok";
+  selection.refs.ForEach([&](const refs::RefList::Ref& ref) {
+    absl::StrAppend(&result, " ", ref.name, "=", OrDash(SampleName(std::string(ref.hex))));
+    return true;
   });
-  if (!failure.ok()) return failure;
-  return shown;
+  return result;
 }
 
 }  // namespace
@@ -195,6 +188,8 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     case kGitSetRef:
     case kCopyCommits:
     case kSetQuota:
+    case kSetSharing:
+    case kWriteBlob:
     case kPush:
       if (is_read_only) return Done(txn.AddPack(names_.IdOf(a[0]), nullptr));
       [[fallthrough]];
@@ -258,7 +253,10 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Bind(txn.CreatePool(id, PathOf(a[2])), &a[1]);
     case kPush: {
       REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));
-      REPOTXN_RETURN_IF_ERROR(Stage(txn.id(), info.path, a[1], a[2]));
+      const absl::Status staged = Stage(txn.id(), info.path, a[1], a[2]);
+      // Staging is no call of the transaction, so it cannot say who has purged the repository.
+      if (absl::IsAborted(staged)) REPOTXN_RETURN_IF_ERROR(txn.ListDirectory(id, "").status());
+      REPOTXN_RETURN_IF_ERROR(staged);
       return Done(txn.AddPack(id, std::exchange(staging_, nullptr)));
     }
     case kAddPack:
@@ -277,6 +275,15 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
           call->verb == kResolve ? git->Resolve(a[1]) : WriteSample(*git, *FindSample(a[1])),
           [](const ObjectId& oid) { return "ok " + SampleName(oid.ToHex()); });
     }
+    case kReadObject:
+      return ReadSample(txn, id, *FindSample(a[1]), a[2]);
+    case kWriteBlob:
+      return Done(
+          txn::WriteBlobStream(txn, id, objects::TextSource(FileOf(a[1]).content)).status());
+    case kSetSharing:
+      return Done(txn::SetSharing(txn, id, a[1] == "on"));
+    case kIsSharing:
+      return Shown(txn::IsSharing(txn, id), [](bool is_on) { return is_on ? "ok on" : "ok off"; });
     case kMerge:
       return Shown(txn.MergePacks(id, {.all = a[1] == "all"}), [](const auto& merge) {
         return merge.packs_merged > 0 ? "ok" : "ok unchanged";
@@ -307,7 +314,9 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kReadRef:
       return Shown(txn.ReadRef(id, RefOf(a[1])), word);
     case kListRefs:
-      return ListRefsBothWays(txn, id, OrEmpty(a[1]));
+      return Shown(txn.ListRefs(id, OrEmpty(a[1])), ShowListed);
+    case kSelectRefs:
+      return Shown(txn.SelectRefs(id, {OrEmpty(a[1])}), ShowSelected);
     case kSetRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
     case kSwapRef:

@@ -7,7 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "fuzz/scenario/format_generator.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/search/prediction.h"
 #include "fuzz/scenario/store/store_generator.h"
 
 namespace repotxn::scenario {
@@ -17,7 +17,8 @@ constexpr size_t kStepsMax = 28;
 
 // Uniformly random calls almost never collide. Each scenario therefore draws most of its calls
 // from one theme, and most of its arguments from the few that it has used already. The model weeds
-// out most writes that would fail.
+// out most writes that would fail. Races on single files, refs, keys and paths need no theme,
+// because search/enumeration.h lists them.
 struct Theme {
   std::vector<Verb> calls;  // repeated to weight them; with Git, the first is in every race
   std::vector<Verb> events;
@@ -28,18 +29,6 @@ struct Theme {
 const std::vector<Theme>& Themes(bool with_git) {
   using enum Verb;
   static const auto* const in_memory = new std::vector<Theme>{
-      {{kPutFile, kPutFile, kPutFile, kRemoveFile, kMakeDirectory, kRemoveDirectory, kReadFile,
-        kListDirectory},
-       {kMaterialize}},
-      {{kSetRef, kSetRef, kSetRef, kSetRef, kSwapRef, kReadRef, kListRefs, kResolve},
-       {kPackRefs, kBackground},
-       1,
-       true},
-      {{kPutKey, kPutKey, kDeleteKey, kGetKey, kScanKeys}, {kMaterialize}},
-      {{kCreate, kEnsure, kOpen, kMove, kMove, kDelete, kUndelete, kEnsureGroup, kRemoveGroup,
-        kRemoveGroup, kListGroup, kDescribe},
-       {kMaterialize},
-       2},
       {{kLink, kLink, kFork, kPool, kDelete, kDelete, kUndelete, kMembers, kAlternates},
        {kClock, kBackground},
        5},
@@ -75,29 +64,8 @@ const std::vector<Theme>& Themes(bool with_git) {
 
 // The state after `step`, or nothing if the step would fail or change nothing.
 std::optional<Rows> EffectOf(const Step& step, const Rows& state) {
-  const VerbInfo& info = InfoOf(step.verb);
-  for (size_t i = 0; i < info.arguments.size(); ++i) {
-    if (info.arguments[i] == Argument::kNewRepository &&
-        state.contains(step.arguments[i] + ":repository"))
-      return std::nullopt;
-  }
-  Call call;
-  call.verb = step.verb;
-  call.arguments = step.arguments;
-  // As the client does, name the pool that the call may found.
-  static constexpr Verb kFounders[] = {Verb::kFork, Verb::kForkAs, Verb::kForkNetwork,
-                                       Verb::kJoinNetwork};
-  if (absl::c_linear_search(kFounders, step.verb)) {
-    std::string& pool = call.arguments.emplace_back(kNetworkName);
-    while (state.contains(pool + ":repository")) pool += '+';
-  }
-  CallMemo memo;
-  const TransactionRecord record;
-  ModelTransaction model(&state, &record);
-  if (!model.Apply(call, &memo, ObjectCheck::kExact).starts_with("ok") ||
-      model.view().writes().empty())
-    return std::nullopt;
-  return model.view().Result();
+  const Prediction prediction = Predict(step, &state);
+  return prediction.changes() ? std::optional(prediction.view.Result()) : std::nullopt;
 }
 
 class Generator {
@@ -116,53 +84,12 @@ class Generator {
     return Finish();
   }
 
-  Scenario Mutate(Scenario scenario) {
-    // Counterexamples are short, and a long scenario costs more, so it is mutated less often.
-    // With Git there is time for few runs, and new scenarios find more than variants of old ones.
-    if (scenario.empty() || Below(kStepsMax) < scenario.size() || (with_git_ && OneIn(2)))
-      return Generate();
-    for (Step& step : scenario) {
-      step.expected.clear();
-      if (InfoOf(step.verb).is_call()) theme_.calls.push_back(step.verb);
-      Remember(step);
-      Append(std::move(step));
-    }
-    const auto at = Position();
-    switch (Below(8)) {
-      case 0:
-        steps_.erase(at);
-        break;
-      case 1:
-        std::iter_swap(at, Position());
-        break;
-      case 2:
-        *at = MakeStep(at->slot, at->verb);
-        break;
-      case 3:
-        at->pause = InfoOf(at->verb).can_pause() && !OneIn(4) ? PickPause() : Pause();
-        break;
-      case 4:
-        steps_.insert(at, MakeStep(0, PickEvent()));
-        break;
-      case 5:
-        steps_.erase(at + 1, steps_.end());
-        AddRace();
-        break;
-      default:
-        steps_.insert(at, MakeStep(OneIn(3) ? 0 : at->slot, PickCall()));
-    }
-    return Finish();
-  }
-
  private:
   size_t Below(size_t bound) { return random_() % bound; }
   bool OneIn(size_t n) { return Below(n) == 0; }
   template <typename T>
   T Pick(const std::vector<T>& from) {
     return from[Below(from.size())];
-  }
-  Scenario::iterator Position() {
-    return steps_.begin() + static_cast<ptrdiff_t>(Below(steps_.size()));
   }
   void Append(Step step) { steps_.push_back(std::move(step)); }
 
@@ -361,9 +288,7 @@ class Generator {
 
   Scenario Finish() {
     steps_.resize(std::min(steps_.size(), kStepsMax));
-    int line = 0;
-    for (Step& step : steps_) step.line = ++line;
-    return std::move(steps_);
+    return Numbered(std::move(steps_));
   }
 
   std::mt19937_64 random_;
@@ -376,27 +301,9 @@ class Generator {
   std::vector<std::string> deleted_;
 };
 
-// The additions of a mix get in each other's way: one deletes the repository or restarts the store
-// that another has prepared. Alone, each runs to its end, and in a fraction of the time.
-Scenario AboutOneSubject(uint64_t seed, bool with_git) {
-  const Scenario start = {{0, Verb::kCreate, {"A", "a"}}};
-  const uint64_t tenth = seed % 10;
-  if (tenth < 5) return Generate(seed, with_git);
-  if (tenth < 6) return WithBucket(start, seed, with_git);
-  if (tenth < 7 && !with_git) return WithUnwrittenChanges(start, seed);
-  return WithHousekeeping(start, seed, with_git);
-}
-
 }  // namespace
 
 Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_git).Generate(); }
-
-Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
-  std::mt19937_64 random(seed ^ 0x414c4f4e45);
-  if (random() % 2 == 0) return AboutOneSubject(random(), with_git);
-  scenario = WithMix(Generator(seed, with_git).Mutate(std::move(scenario)), seed, with_git);
-  return seed % 17 < 4 ? WithBucket(std::move(scenario), seed, with_git) : scenario;
-}
 
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git) {
   std::mt19937_64 random(seed ^ 0x4d4958);
@@ -441,9 +348,7 @@ Scenario WithReadersAndReruns(Scenario scenario, uint64_t seed) {
     }
     steps.push_back(*std::move(added));
   }
-  int line = 0;
-  for (Step& step : steps) step.line = ++line;
-  return steps;
+  return Numbered(std::move(steps));
 }
 
 Scenario WithAccepts(Scenario scenario, uint64_t seed) {
@@ -462,9 +367,7 @@ Scenario WithAccepts(Scenario scenario, uint64_t seed) {
     }
     scenario.insert(before + 1, std::move(step));
   }
-  int line = 0;
-  for (Step& step : scenario) step.line = ++line;
-  return scenario;
+  return Numbered(std::move(scenario));
 }
 
 }  // namespace repotxn::scenario

@@ -1,4 +1,4 @@
-// Generates and mutates scenarios. The same seed gives the same scenario.
+// Generates scenarios. The same seed gives the same scenario.
 #ifndef REPOTXN_FUZZ_SCENARIO_GENERATOR_H_
 #define REPOTXN_FUZZ_SCENARIO_GENERATOR_H_
 
@@ -10,10 +10,8 @@ namespace repotxn::scenario {
 
 // Without `with_git`, these add no operation that needs a Git process.
 Scenario Generate(uint64_t seed, bool with_git);
-// Half of the results are new, short scenarios about one subject.
-Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
 // Adds what the seed picks from the functions below, from format_generator.h and from
-// store/store_generator.h, except a bucket. The other half of Mutate() ends with this.
+// store/store_generator.h, except a bucket.
 Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git);
 // Makes about two thirds of the commits asynchronous and the others blocking.
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);

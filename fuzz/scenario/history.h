@@ -53,6 +53,7 @@ inline constexpr const char* kDeletedRow = "(deleted)";
 inline constexpr const char* kDirectoryRow = "/";
 inline constexpr const char* kGroupRow = "group";
 inline constexpr const char* kReadOnlyRow = ":file:repotxn-read-only";
+inline constexpr const char* kRemovedRows = ":removed:";
 inline constexpr const char* kFiles = "files";
 inline constexpr const char* kReftable = "reftable";
 // Follows the word for a `config` that declares the reftable format.
@@ -90,10 +91,12 @@ struct Call {
   // Letters are resolved: the second repository created under the letter A is named A2.
   std::vector<std::string> arguments;
   std::string result;
-  uint64_t snapshot = 0;       // of the transaction after the call
-  uint64_t conflict_lsn = 0;   // the entry that an abort names; 0: none
-  std::string winner;          // the transaction that it names, in hex
-  bool lost_to_use = false;    // It would have removed an object that the winner uses.
+  uint64_t snapshot = 0;      // of the transaction after the call
+  uint64_t conflict_lsn = 0;  // the entry that an abort names; 0: none
+  std::string winner;         // the transaction that it names, in hex
+  bool lost_to_use = false;   // It would have removed an object that the winner uses.
+  bool lost_to_prune = false;
+  std::string blocked_ref;     // The row of a ref that it could not create beside the winner's.
   bool follows_fault = false;  // a file-system call has failed since the store was opened
   Moment begun, ended;
   int line = 0;

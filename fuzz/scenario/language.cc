@@ -82,7 +82,7 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRepackKind:
       return word == "expire" || word == "history";
     case kOptionName:
-      return word == "bucket" || word == "small-cache";
+      return word == "bucket" || word == "small-cache" || word == "no-rest";
     case kRefPrefix:
       return absl::StartsWith(word, "refs/");
     case kLimit:
@@ -212,17 +212,21 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"files|reftable", nullptr, {"reftable", "files"}},
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
       {"OPTION",
-       "grace, tight-memory, reserve, escalate, sha256, shallow, bucket or small-cache",
+       "grace, tight-memory, reserve, escalate, sha256, shallow, bucket, small-cache or no-rest",
        {"grace", "tight-memory", "reserve", "escalate", "sha256", "shallow"}},
       {"CALLS",
        nullptr,
-       {"any", "rename", "repositories", "log", "payload", "staging", "recovery"}},
+       {"any", "rename", "repositories", "log", "payload", "staging", "recovery", "metadata",
+        "recovery-metadata"}},
       {"EIO|ENOSPC", nullptr, {"EIO", "ENOSPC"}},
       {"on|off", nullptr, {"on", "off"}},
       {"Tn", nullptr, {"T1", "T2", "T3", "T4"}},
       {"requests|replies", nullptr, {"requests", "replies"}},
       {"remove|overwrite", nullptr, {"remove", "overwrite"}},
       {"disk|bucket", nullptr, {"disk", "bucket"}},
+      {"READER",
+       nullptr,
+       {"info", "raw", "id", "parsed", "tree", "entry", "path", "blob", "stream", "ancestor"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -346,6 +350,12 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kBackup, "backup", kStore, {kRestoredTo}},
       {kScrub, "scrub", kStore, {}},
       {kVerify, "verify", kStore, {}, kGit},
+      {kSelectRefs, "select-refs", kRead, {kRepository, kRefPrefix}},
+      {kReadObject, "read-object", kRead, {kRepository, kObject, kReader}},
+      {kWriteBlob, "write-blob", kWrite, {kRepository, kContent}},
+      {kSetSharing, "set-sharing", kWrite, {kRepository, kSwitch}},
+      {kIsSharing, "is-sharing", kRead, {kRepository}},
+      {kRun, "run", kControl, {}},
   };
   return *all;
 }
@@ -404,6 +414,12 @@ std::string Format(const Scenario& scenario) {
   return text;
 }
 
+Scenario Numbered(Scenario scenario) {
+  int line = 0;
+  for (Step& step : scenario) step.line = ++line;
+  return scenario;
+}
+
 bool NeedsGit(const Scenario& scenario) {
   return HasOption(scenario, "shallow") ||
          absl::c_any_of(scenario, [](const Step& step) { return InfoOf(step.verb).needs_git; });
@@ -417,6 +433,11 @@ bool HasOption(const Scenario& scenario, absl::string_view name) {
 
 bool TakesFormat(Verb verb) {
   return absl::c_linear_search(InfoOf(verb).arguments, Argument::kFormat);
+}
+
+bool TakesNetworkPool(Verb verb, size_t argument) {
+  return verb == Verb::kMerge || verb == Verb::kRepack || verb == Verb::kWriteIndexes ||
+         (verb == Verb::kUnlink && argument == 1);
 }
 
 bool IsTablePath(const std::string& path) {

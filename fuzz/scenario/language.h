@@ -2,6 +2,7 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
 #define REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -136,7 +137,15 @@ enum class Verb : uint8_t {
   kBackup,
   kScrub,
   kVerify,
+  kSelectRefs,
+  kReadObject,
+  kWriteBlob,
+  kSetSharing,
+  kIsSharing,
+  kRun,
 };
+
+inline bool IsCommit(Verb verb) { return verb == Verb::kCommit || verb == Verb::kCommitAsync; }
 
 enum class VerbKind : uint8_t {
   kRead,     // a call of Transaction
@@ -180,6 +189,7 @@ enum class Argument : uint8_t {
   kLost,
   kHarm,
   kRestoredTo,
+  kReader,
 };
 
 struct ArgumentInfo {
@@ -224,6 +234,14 @@ struct Pause {
   int count = 0;  // pause before this acquisition, from 1; 0: do not pause
 };
 
+// How often a step has passed each kind of point.
+struct PointCounts {
+  std::array<int, kPausePoints> counts = {};
+
+  int at(PausePoint point) const { return counts.at(static_cast<size_t>(point)); }
+  void Add(PausePoint point) { ++counts.at(static_cast<size_t>(point)); }
+};
+
 struct Step {
   int slot = 0;  // 1 to kTransactionSlots; 0: none
   Verb verb = Verb::kCheck;
@@ -238,10 +256,14 @@ using Scenario = std::vector<Step>;
 absl::StatusOr<Scenario> Parse(absl::string_view text);
 std::string Format(const Step& step);
 std::string Format(const Scenario& scenario);
+// Gives the steps the lines that they have in Format().
+Scenario Numbered(Scenario scenario);
 bool NeedsGit(const Scenario& scenario);
 bool HasOption(const Scenario& scenario, absl::string_view name);
 // Whether the last argument of the operation is a ref format.
 bool TakesFormat(Verb verb);
+// Whether this argument may be the pool of a network, which is only housekept or unlinked from.
+bool TakesNetworkPool(Verb verb, size_t argument);
 // Whether a reftable repository reserves this path.
 bool IsTablePath(const std::string& path);
 

@@ -1,20 +1,25 @@
 // repotxn-scenario: runs, generates and minimizes conflict scenarios.
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <map>
 #include <sstream>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/format_twins.h"
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/search/enumeration.h"
 #include "fuzz/scenario/store/store_generator.h"
 
 namespace repotxn::scenario {
@@ -28,9 +33,10 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   generate SEED [--git]      print a random scenario
   explore SEED COUNT [--git] check COUNT random scenarios, from SEED on
   compare SEED COUNT [--git] run them in both ref formats, and compare every result
+  enumerate PART PARTS [DIR] check one of PARTS equal parts of the small races, and save them in DIR
   operations                 list the operations
 
-SEED and COUNT are numbers. FILE may be - for standard input.
+SEED and COUNT are numbers, and PART is from 1 to PARTS. FILE may be - for standard input.
 --git includes the operations that need a Git process.
 --async makes most commits of a random scenario asynchronous.
 --formats adds reftable repositories and migrations to a random scenario.
@@ -40,8 +46,8 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --store adds purges, the read-only switch, the ref history, a consumer, limits and an early close.
 --options turns options on.
 --faults makes file-system calls fail.
---mix lets each seed choose among all these additions and housekeeping, as libFuzzer's mutator does.
---bucket adds uploads, evictions, deletions and outages, as the mutator does too.
+--mix lets each seed choose among all these additions and housekeeping.
+--bucket adds uploads, evictions, deletions and outages.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
@@ -68,7 +74,7 @@ int RunCommand(const Scenario& scenario) {
   // Deriving locks for the trace warms caches and renews leases, so the verdict comes from a run
   // without it.
   const auto traced = RunScenario(scenario, &std::cout).finding;
-  const auto [plain, paused_lines, skipped_steps, results] = RunScenario(scenario);
+  const auto [plain, paused_lines, skipped_steps, results, points] = RunScenario(scenario);
   if (!plain && !traced) {
     if (skipped_steps > 0) std::cout << "note: " << skipped_steps << " steps were skipped\n";
     for (const Step& step : scenario) {
@@ -152,6 +158,50 @@ int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, b
   return failed == 0 ? 0 : kExitFinding;
 }
 
+// Stops at the first finding, and prints it as a scenario. Otherwise it prints a table.
+int EnumerateCommand(uint64_t part, uint64_t parts, const std::string& directory) {
+  struct Counts {
+    int64_t races = 0, aborted = 0, with_prune = 0;
+    absl::Duration time;
+  };
+  std::map<std::string, Counts> table;
+  int status = 0;
+  (void)std::signal(SIGABRT, ReportAbort);
+  const std::vector<ListedRace> races = ListSmallRaces();
+  for (uint64_t i = part - 1; i < races.size() && status == 0; i += std::min(parts, races.size())) {
+    const SmallRace& race = races[i].race;
+    Counts& counts = table[absl::StrCat(race.shape->name, race.needs_git() ? ", with Git" : "")];
+    ForEachScenarioOf(races[i], [&](const Scenario& scenario) {
+      abort_note = Format(scenario);
+      if (!directory.empty() &&
+          !(std::ofstream(absl::StrCat(directory, "/race-", i)) << abort_note << std::flush))
+        status =
+            Fail(absl::StrCat("cannot write to ", directory, ": expected a writable directory"));
+      const absl::Time begun = absl::Now();
+      RunResult result = RunScenario(scenario);
+      counts.time += absl::Now() - begun;
+      ++counts.races;
+      counts.aborted += std::ranges::any_of(
+          result.results, [](const auto& each) { return each.second == "aborted"; });
+      counts.with_prune += std::ranges::any_of(scenario, [](const Step& step) {
+        return step.verb == Verb::kRepack && step.arguments[1] != "keep";
+      });
+      if (result.finding) {
+        std::cout << abort_note << "# FINDING " << Format(*result.finding) << std::endl;
+        status = kExitFinding;
+      }
+      return result;
+    });
+  }
+  if (status != 0) return status;
+  std::cout << "small races                      runs   aborted  with a prune   seconds\n";
+  for (const auto& [name, counts] : table) {
+    std::cout << absl::StrFormat("%-29s%8d%10d%14d%10.2f\n", name, counts.races, counts.aborted,
+                                 counts.with_prune, absl::ToDoubleSeconds(counts.time));
+  }
+  return 0;
+}
+
 int Main(std::vector<std::string> words) {
   InitializeProcess();
   const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
@@ -174,6 +224,10 @@ int Main(std::vector<std::string> words) {
   } else if ((is("explore", 2) || is("compare", 2)) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
     return ExploreCommand(seed, count, options, words[0] == "compare");
+  } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3)) &&
+                                absl::SimpleAtoi(words[1], &part) &&
+                                absl::SimpleAtoi(words[2], &count) && part >= 1 && part <= count) {
+    return EnumerateCommand(part, count, words.size() > 3 ? words[3] : "");
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");

@@ -11,6 +11,7 @@ namespace repotxn::scenario {
 namespace {
 
 constexpr int kSymbolicHopsMax = 4;
+constexpr const char* kBlobsRow = "any:blobs";
 
 bool IsSymbolic(const std::string& value) { return value.starts_with("refs/"); }
 
@@ -166,6 +167,15 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return WriteObject(c);
     case kResolve:
       return Resolve(c);
+    case kWriteBlob:
+      view_.Put(kBlobsRow, "written");
+      ChainOf(view_, c[0]);
+      for (const char* row : {":pushed", ":rewritten"}) view_.Put(c[0] + row, c.Stamp());
+      return "ok";
+    case kSetSharing:
+    case kIsSharing:
+      return ApplySharingCall(c);
+    case kReadObject:
     case kHasObject: {
       const bool was_found = c.call.result == "ok yes";
       // The promise is that it exists after the commit, which a later call may see to.
@@ -183,9 +193,8 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kReadRef:
       return "ok " + OrDash(view_.Read(c[0] + ":ref:" + c[1]));
     case kListRefs:
-      view_.ReadUnder(c[0] + ":ref:" + OrEmpty(c[1]));
-      return ListResult(
-          WithPrefixes(view_.PeekUnder(c[0] + ":ref:"), {c[1] == "-" ? "refs/" : c[1]}));
+    case kSelectRefs:
+      return ListRefs(c);
     case kSetRef:
       return SetRef(c, OrEmpty(c[2]), std::nullopt);
     case kSwapRef:
@@ -366,7 +375,7 @@ std::string ModelTransaction::Unlink(const std::string& member, const std::strin
   if (std::erase(pools, pool) == 0) return "not-found";
   if (HasWritten(member + ":pools")) return "refused";
   ReadUses(member);
-  for (const std::string& object : PossibleObjects(view_, UseObjects(member))) {
+  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member))) {
     const std::string key = absl::StrCat(member, ":object:", object);
     if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
   }
@@ -380,7 +389,7 @@ std::string ModelTransaction::Unlink(const std::string& member, const std::strin
 std::string ModelTransaction::Fork(const Context& c) {
   if (IsCreatedHere(c[0])) return "refused";
   const std::string format = c.call.verb == Verb::kForkAs ? c[3] : ReadFormat(view_, c[0]);
-  UseObjects(c[0]);
+  ChainOf(view_, c[0]);
   if (!IsPathFree(view_, c[2])) return "already-exists";
   std::optional<std::string> pool = NetworkPoolOf(c[0]);
   if (!pool && (c.call.verb == Verb::kForkNetwork || DepthBelow(view_, c[0]) == kChainLinksMax)) {
@@ -393,6 +402,7 @@ std::string ModelTransaction::Fork(const Context& c) {
   view_.Read(c[0] + ":file:config");  // for hideRefs, which no scenario sets
   for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
                                                        {"HEAD", "refs/heads/", "refs/tags/"}))) {
+    UseObject(c[0], value);
     if (name != "HEAD" || IsSymbolic(value)) view_.Put(c[1] + ":ref:" + name, value);
   }
   return result;
@@ -414,9 +424,19 @@ std::string ModelTransaction::Pool(const Context& c) {
   return result;
 }
 
-Names ModelTransaction::UseObjects(const std::string& repository) {
+Names ModelTransaction::UseObject(const std::string& repository, const std::string& object) {
   Names chain = ChainOf(view_, repository);
-  for (const std::string& each : chain) view_.Read(each + ":pruned");
+  Names reached;
+  AddReachable(object, &reached);
+  for (const std::string& each : chain) {
+    for (const std::string& needed : reached) view_.Read(absl::StrCat(each, kRemovedRows, needed));
+  }
+  return chain;
+}
+
+Names ModelTransaction::UseAllObjects(const std::string& repository) {
+  Names chain = ChainOf(view_, repository);
+  for (const std::string& each : chain) view_.ReadUnder(each + kRemovedRows);
   return chain;
 }
 
@@ -438,7 +458,7 @@ bool ModelTransaction::IsSettled(const std::string& repository, const std::strin
 
 bool ModelTransaction::Sees(const std::string& repository, const std::string& object, bool observed,
                             ObjectCheck check) {
-  const Names chain = UseObjects(repository);
+  const Names chain = UseObject(repository, object);
   if (check != ObjectCheck::kExact || has_foreign_pack_) return observed;
   if (!absl::c_all_of(chain, [&](const std::string& each) { return IsSettled(each, object); }))
     return observed;
@@ -453,7 +473,7 @@ std::string ModelTransaction::Push(const Context& c) {
   // Git also finds what a prune or an unlink has dropped, until the packs are deleted. The commit
   // checks again.
   bool is_foreign = c.call.verb == Verb::kAddPack || writes_ > 0;
-  for (const std::string& each : UseObjects(c[0]))
+  for (const std::string& each : ChainOf(view_, c[0]))
     is_foreign |= !view_.Peek(each + ":pruned").empty() || !view_.Peek(each + ":rewritten").empty();
   if (is_thin && !Sees(c[0], parent, c.call.result != "missing-object",
                        is_foreign ? ObjectCheck::kAny : c.check))
@@ -472,7 +492,7 @@ std::string ModelTransaction::Push(const Context& c) {
 
 std::string ModelTransaction::WriteObject(const Context& c) {
   const std::string& parent = FindSample(c[1])->parent;
-  UseObjects(c[0]);
+  ChainOf(view_, c[0]);
   if (!parent.empty() && !Sees(c[0], parent, c.call.result != "missing-object", c.check))
     return "missing-object";
   const std::string key = c[0] + ":object:" + c[1];
@@ -483,10 +503,10 @@ std::string ModelTransaction::WriteObject(const Context& c) {
 }
 
 std::string ModelTransaction::Resolve(const Context& c) {
-  UseObjects(c[0]);
   std::string value = c[1];
   for (int hops = 0; hops <= kSymbolicHopsMax; ++hops) {
     value = view_.Read(absl::StrCat(c[0], ":ref:", value));
+    UseObject(c[0], value);
     if (!IsSymbolic(value)) return value.empty() ? "not-found" : "ok " + value;
   }
   return "refused";
@@ -494,7 +514,7 @@ std::string ModelTransaction::Resolve(const Context& c) {
 
 std::string ModelTransaction::Maintain(const Context& c) {
   if (IsCreatedHere(c[0])) return "refused";
-  UseObjects(c[0]);
+  UseAllObjects(c[0]);
   view_.Read(c[0] + ":rewritten");
   view_.Read(c[0] + ":indexed");
   // A renewal rewrites a cruft pack if its own pack has the same objects.
@@ -521,7 +541,12 @@ std::string ModelTransaction::Maintain(const Context& c) {
 
 void ModelTransaction::Repack(const Context& c) {
   has_repacked_ = true;
-  Names borrowers = ReadUses(c[0]);
+  // Refs and pushes are not read: they abort a prune only by using an object that it removes.
+  Names borrowers = UsersOf(view_, c[0]);
+  for (const std::string& user : borrowers) {
+    for (const char* row : {":repository", ":rewritten", ":indexed", ":renewed"})
+      view_.Read(user + row);
+  }
   borrowers.erase(c[0]);
   Names pools = ChainOf(view_, c[0]);
   pools.erase(c[0]);
@@ -530,6 +555,8 @@ void ModelTransaction::Repack(const Context& c) {
   Names used = RequiredObjects(view_, borrowers);
   for (const std::string& object : PossibleObjects(view_, borrowers)) AddReachable(object, &used);
   for (const auto& ref : view_.PeekUnder(c[0] + ":ref:")) AddReachable(ref.second, &used);
+  Names kept;
+  for (const auto& ref : RowsUnder(view_.base(), c[0] + ":ref:")) AddReachable(ref.second, &kept);
   // The grace period of an object starts at a repack, so none has ended an hour after the first.
   const std::string first_row = c[0] + ":first-repack";
   absl::Duration first = c.call.begun.clock;
@@ -539,9 +566,12 @@ void ModelTransaction::Repack(const Context& c) {
                           (c[1] == "expire" && c.call.begun.clock > first + kGracePeriod);
   const Names logged = c[1] == "history" ? LoggedObjects(view_, c[0], borrowers) : Names();
   Rows unused;
+  // The model does not follow the blobs of write-blob from one repository to another.
+  if (may_remove && !view_.Peek(kBlobsRow).empty()) view_.Erase(c[0] + kRemovedRows + "blob");
   for (const auto& [object, stamp] : view_.PeekUnder(c[0] + ":object:")) {
     const std::string key = c[0] + ":object:" + object;
     if ((may_remove && !logged.contains(object)) || !pools.empty()) view_.Put(key, kOptionalObject);
+    if (may_remove && !kept.contains(object)) view_.Erase(absl::StrCat(c[0], kRemovedRows, object));
     if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
   }
   if (c[1] == "prune") {
@@ -557,6 +587,15 @@ void ModelTransaction::Repack(const Context& c) {
   }
   view_.Put(c[0] + ":rewritten", c.Stamp());
   view_.Put(c[0] + ":pruned", c.Stamp());
+}
+
+std::string ModelTransaction::ListRefs(const Context& c) {
+  view_.ReadUnder(c[0] + ":ref:" + OrEmpty(c[1]));
+  Rows refs = WithPrefixes(view_.PeekUnder(c[0] + ":ref:"), {c[1] == "-" ? "refs/" : c[1]});
+  for (auto& [name, value] : refs) {
+    if (c.call.verb == Verb::kSelectRefs && IsSymbolic(value)) value = "-";
+  }
+  return ListResult(refs);
 }
 
 // With `expected`, a symbolic ref is written itself; without, it is followed.
@@ -591,7 +630,7 @@ void ModelTransaction::WriteRef(const std::string& repository, const std::string
   const std::string old = view_.PeekBase(key);
   // If the old value is in a cruft pack, the commit adds a pack with that object.
   if (CurrentSettings().has_grace && FindSample(old) != nullptr &&
-      absl::c_any_of(UseObjects(repository), [this](const std::string& each) {
+      absl::c_any_of(UseObject(repository, old), [this](const std::string& each) {
         return !view_.Peek(each + ":pruned").empty();
       })) {
     view_.Put(repository + ":renewed", "maybe");

@@ -4,7 +4,8 @@
 // rows of history.h it keeps stamps that record the last call to change something of a repository:
 // "pushed" (a pack was added), "rewritten" (one was removed or added again),
 // "merged", "pruned", "indexed" and "renewed" (a grace period may have started again).
-// The rows "logged:OBJECT" name the objects that a ref has been set to.
+// The rows "logged:OBJECT" name the objects that a ref has been set to. A prune writes
+// "removed:OBJECT" for each object that it may remove, and whoever relies on that object reads it.
 #ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
 #define REPOTXN_FUZZ_SCENARIO_MODEL_H_
 
@@ -101,6 +102,7 @@ class ModelTransaction {
   bool FeedsPool(const std::string& member, const std::string& pool);
   void GiveUpPacks(const Context& c, const std::string& member);
   void HandOn(const Context& c, const std::string& pool);
+  std::string ApplySharingCall(const Context& c);
   std::string SharePacks(const Context& c);
 
   // These are in store/model_host_calls.cc.
@@ -113,7 +115,9 @@ class ModelTransaction {
   bool Sees(const std::string& repository, const std::string& object, bool observed,
             ObjectCheck check);
   bool IsSettled(const std::string& repository, const std::string& object) const;
-  Names UseObjects(const std::string& repository);
+  // These two return the repository's chain. The second is for calls that work on whole packs.
+  Names UseObject(const std::string& repository, const std::string& object);
+  Names UseAllObjects(const std::string& repository);
   Names ReadUses(const std::string& repository);
   std::string Push(const Context& c);
   std::string WriteObject(const Context& c);
@@ -121,6 +125,7 @@ class ModelTransaction {
   std::string Maintain(const Context& c);
   void Repack(const Context& c);
 
+  std::string ListRefs(const Context& c);
   std::string SetRef(const Context& c, const std::string& value,
                      const std::optional<std::string>& expected);
   // Writes a ref; an empty value removes it.

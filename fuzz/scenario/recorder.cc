@@ -25,11 +25,18 @@ void Recorder::Conclude(const absl::Status& status, Call* call) {
   if (const auto conflict = locks::ConflictDetailOf(status)) {
     const bool has_winner = !conflict->conflicting_transaction.IsZero();
     call->lost_to_use = conflict->rule == locks::ConflictRule::kObjectUsed;
+    call->lost_to_prune = conflict->rule == locks::ConflictRule::kObjectRemoved;
+    const std::string key = names_.Abbreviate(conflict->key);
+    if (key.starts_with("ref ") && (conflict->rule == locks::ConflictRule::kRefAbove ||
+                                    conflict->rule == locks::ConflictRule::kRefBelow))
+      call->blocked_ref =
+          absl::StrCat(key.substr(4, key.find('/') - 4), ":ref:", key.substr(key.find('/') + 1));
     if (has_winner) call->winner = conflict->conflicting_transaction.ToHex();
     if (has_winner || conflict->rule == locks::ConflictRule::kTooOld)
       call->conflict_lsn = conflict->conflicting_lsn.value();
   }
-  call->follows_fault = faults_.count() > 0;
+  // A store that is closing cannot look up the winner of a race any more.
+  call->follows_fault = faults_.count() > 0 || (faults_.is_closing() && absl::IsAborted(status));
   call->ended = Tick();
   Explain(status);
 }

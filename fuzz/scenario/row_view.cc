@@ -67,16 +67,17 @@ void RowView::Ensure(const std::string& key, const std::string& value) {
   writes_.try_emplace(key, RowWrite{value, true}).first->second.value = value;
 }
 
+bool RowView::HasRead(const std::string& key, bool is_ensure) const {
+  if (reads_.contains(key) || (!is_ensure && parent_reads_.contains(key))) return true;
+  return absl::c_any_of(ranges_, [&key](const Range& range) {
+    return key >= range.first && key < range.end &&
+           (!range.has_only_children || key.find('/', range.first.size()) == std::string::npos);
+  });
+}
+
 bool RowView::Overlaps(const RowWrites& writes) const {
-  for (const auto& [key, write] : writes) {
-    if (reads_.contains(key) || (!write.is_ensure && parent_reads_.contains(key))) return true;
-    for (const Range& range : ranges_) {
-      if (key < range.first || key >= range.end) continue;
-      if (!range.has_only_children || key.find('/', range.first.size()) == std::string::npos)
-        return true;
-    }
-  }
-  return false;
+  return absl::c_any_of(
+      writes, [this](const auto& write) { return HasRead(write.first, write.second.is_ensure); });
 }
 
 bool RowView::OverlapsCoarsely(const RowWrites& writes) const {

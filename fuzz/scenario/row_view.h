@@ -45,6 +45,8 @@ class RowView {
 
   const Rows& base() const { return *base_; }
   const RowWrites& writes() const { return writes_; }
+  // Whether a write of this row touches something that was read here.
+  bool HasRead(const std::string& key, bool is_ensure) const;
   // Whether another transaction's writes touch something that was read here.
   bool Overlaps(const RowWrites& writes) const;
   // The same after locks were escalated: they touch a repository, or a kind of row outside of

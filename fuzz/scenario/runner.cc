@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <functional>
 #include <iostream>
 
 #include "absl/algorithm/container.h"
@@ -14,6 +15,7 @@
 #include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/rest_check.h"
+#include "fuzz/scenario/run_body.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
@@ -83,6 +85,8 @@ class Runner {
       line_ = step.line;
       if (InfoOf(step.verb).kind == VerbKind::kDriver) {
         Drive(step);
+      } else if (step.verb == Verb::kRun || bodies_.contains(step.slot)) {
+        StartInBody(step);
       } else {
         Start(step);
       }
@@ -104,7 +108,7 @@ class Runner {
   bool Open() {
     txn::Environment environment{faults().Attach(&disk_.files(), has_faults_), &recorder_,
                                  &random_};
-    environment.open_metadata = [this] { return disk_.metadata().Open(); };
+    environment.open_metadata = [this] { return faults().Attach(disk_.metadata().Open()); };
     txn::StoreOptions options = ScenarioOptions();
     if (CurrentSettings().has_bucket) options.bucket.bucket = disk_.bucket().Connect(&faults());
     options.bucket.claims_at_start = ++starts_ % 3 == 0;
@@ -182,14 +186,36 @@ class Runner {
     const bool was_idle = scheduler_.is_idle();
     if (!scheduler_.Start(LaneOf(step), step.pause,
                           [this, &step] { Conclude(step, session_->Perform(step)); })) {
-      result_.paused_lines.insert(step.line);
-      recorder_.Print(step, "(paused)");
+      NotePaused(step);
     } else if (step.verb == Verb::kMaterialize && was_idle && !faults().is_disturbed()) {
       ObserveDisk(store_->committed_lsn().value());
     } else if (step.verb == Verb::kExpunge && was_idle) {
       CheckExpunge(step);
     }
     session_->readers().CheckPacks(line_);
+  }
+
+  void StartInBody(const Step& step) {
+    const auto [body, is_new] = bodies_.try_emplace(step.slot, &scheduler_, &step,
+                                                    std::bind_front(&Runner::Conclude, this));
+    if (is_new) {
+      scheduler_.StartOnThread(step.slot, step.pause, [this, &step] {
+        session_->PerformBody(step, &bodies_.at(step.slot));
+        bodies_.extract(step.slot).mapped().SkipRest();
+      });
+    } else {
+      body->second.Give(&step);
+      scheduler_.ResumeLane(step.slot, step.pause);
+      // Run() may wait before a retry, which only a pause should show.
+      if (step.pause.count == 0 && !result_.results.contains(step.line))
+        scheduler_.ResumeLane(step.slot, {});
+    }
+    if (!result_.results.contains(step.line)) NotePaused(step);
+  }
+
+  void NotePaused(const Step& step) {
+    result_.paused_lines.insert(step.line);
+    recorder_.Print(step, "(paused)");
   }
 
   // Nothing else has run during the step.
@@ -209,6 +235,8 @@ class Runner {
   void Conclude(const Step& step, const std::string& result) {
     recorder_.Print(step, result);
     result_.results[step.line] = result;
+    if (InfoOf(step.verb).kind != VerbKind::kDriver)
+      result_.points[step.line] = Scheduler::TakePassedPoints();
     if (result == kSkipped) ++result_.skipped_steps;
     if (step.expected.empty() || step.expected == result) return;
     recorder_.Report({absl::StrCat("unexpected result \"", result, "\""), step.line,
@@ -305,8 +333,10 @@ class Runner {
 
   void Finish() {
     if (!ObserveApi()) return Abandon();
-    Scrub();
-    ComeToRest();
+    if (CurrentSettings().checks_rest) {
+      Scrub();
+      ComeToRest();
+    }
     Close();
     const uint64_t lsn = recorder_.history().last_lsn;
     if (ObserveDisk(lsn) && disk_.has_git())
@@ -413,6 +443,7 @@ class Runner {
   Disk disk_;
   std::unique_ptr<txn::Store> store_;
   std::optional<Session> session_;
+  std::map<int, RunBody> bodies_;  // By slot.
   std::optional<Finding> violation_;
   int line_ = 0;
   int starts_ = 0;

@@ -18,6 +18,13 @@ struct RunResult {
   std::set<int> paused_lines;  // of the steps that did pause or block
   int skipped_steps = 0;
   std::map<int, std::string> results;  // of the steps, by line
+  std::map<int, PointCounts> points;   // The points that each step has passed, by line.
+
+  bool HasReachedPause(const Step& step) const {
+    const auto passed = points.find(step.line);
+    return step.pause.count > 0 && passed != points.end() &&
+           passed->second.at(step.pause.point) >= step.pause.count;
+  }
 };
 
 // Prints each step with its locks and result to `trace`, if given. One run at a time per process.

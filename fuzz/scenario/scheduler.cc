@@ -50,7 +50,7 @@ Scheduler::~Scheduler() {
   self_ = nullptr;
 }
 
-bool Scheduler::Start(int lane, const Pause& pause, std::function<void()> work) {
+void Scheduler::FinishLane(int lane) {
   blocks_ = locks_ = 0;
   while (lane != 0) {
     const auto earlier =
@@ -58,10 +58,18 @@ bool Scheduler::Start(int lane, const Pause& pause, std::function<void()> work) 
     if (earlier == tasks_.end() || Continue(&*earlier, {})) break;
     Block();
   }
-  if (pause.count == 0) {
-    work();
-    return true;
-  }
+}
+
+bool Scheduler::Start(int lane, const Pause& pause, std::function<void()> work) {
+  if (pause.count > 0) return StartOnThread(lane, pause, std::move(work));
+  FinishLane(lane);
+  driver_.passed = {};
+  work();
+  return true;
+}
+
+bool Scheduler::StartOnThread(int lane, const Pause& pause, std::function<void()> work) {
+  FinishLane(lane);
   Task* const task = &tasks_.emplace_back();
   task->lane = lane;
   task->thread = std::thread([this, task, work = std::move(work)] {
@@ -76,6 +84,13 @@ bool Scheduler::Start(int lane, const Pause& pause, std::function<void()> work) 
 
 void Scheduler::Resume(const Pause& pause) {
   if (!tasks_.empty()) Continue(&tasks_.front(), pause);
+}
+
+void Scheduler::ResumeLane(int lane, const Pause& pause) {
+  blocks_ = locks_ = 0;
+  const auto task = absl::c_find_if(tasks_, [lane](const Task& each) { return each.lane == lane; });
+  REPOTXN_DCHECK(task != tasks_.end());
+  Continue(&*task, pause);
 }
 
 void Scheduler::FinishAll() {
@@ -124,11 +139,16 @@ bool Scheduler::IsHeld(const storage::Mutex* mutex) const {
 }
 
 void Scheduler::BeforeLock(const storage::Mutex* mutex, storage::MutexRank rank) {
-  if (self_ == nullptr || tasks_.empty()) return;
-  if (++locks_ > kLocksUntilLivelock) internal::CheckFailed("no busy wait", __FILE__, __LINE__);
+  if (self_ == nullptr) return;
   // Unscheduled threads take leaf mutexes too, so no task pauses while it holds one.
   const bool can_pause =
       self_->held.empty() || self_->held.back().rank < storage::MutexRank::kMetadata;
+  if (can_pause) {
+    self_->passed.Add(PausePoint::kAny);
+    self_->passed.Add(PointOf(rank));
+  }
+  if (tasks_.empty()) return;
+  if (++locks_ > kLocksUntilLivelock) internal::CheckFailed("no busy wait", __FILE__, __LINE__);
   Pause& pause = self_->pause;
   if (pause.count > 0 && can_pause &&
       (pause.point == PausePoint::kAny || pause.point == PointOf(rank)) && --pause.count == 0)
@@ -137,7 +157,7 @@ void Scheduler::BeforeLock(const storage::Mutex* mutex, storage::MutexRank rank)
 }
 
 void Scheduler::AfterLock(const storage::Mutex* mutex, storage::MutexRank rank) {
-  if (self_ != nullptr && !tasks_.empty()) self_->held.push_back({mutex, rank});
+  if (self_ != nullptr) self_->held.push_back({mutex, rank});
 }
 
 void Scheduler::AfterUnlock(const storage::Mutex* mutex) {

@@ -26,11 +26,15 @@ class Scheduler final : private storage::SchedulingHook {
   // While it lives, the calling task's mutex acquisitions do not count towards its pause.
   class NoPause {
    public:
-    NoPause() : saved_(std::exchange(self_->pause, {})) {}
-    ~NoPause() { self_->pause = saved_; }
+    NoPause() : saved_(std::exchange(self_->pause, {})), passed_(self_->passed) {}
+    ~NoPause() {
+      self_->pause = saved_;
+      self_->passed = passed_;
+    }
 
    private:
     const Pause saved_;
+    const PointCounts passed_;
   };
 
   Scheduler();
@@ -39,6 +43,14 @@ class Scheduler final : private storage::SchedulingHook {
   // Runs `work` until it ends, reaches `pause` or blocks. An earlier task of the same nonzero
   // `lane` is finished first. Returns whether it has ended.
   bool Start(int lane, const Pause& pause, std::function<void()> work);
+  // The same for work that may call Yield().
+  bool StartOnThread(int lane, const Pause& pause, std::function<void()> work);
+  // Continues the unfinished task of `lane`.
+  void ResumeLane(int lane, const Pause& pause);
+  // Called by a task, which then waits as at a pause.
+  void Yield() { Block(); }
+  // The points that the calling task has passed since it last asked.
+  static PointCounts TakePassedPoints() { return std::exchange(self_->passed, {}); }
   // Continues the oldest unfinished task, if any.
   void Resume(const Pause& pause);
   void FinishAll();
@@ -52,6 +64,7 @@ class Scheduler final : private storage::SchedulingHook {
   struct Task {
     int lane = 0;
     Pause pause;
+    PointCounts passed;
     bool is_done = false;
     std::vector<Held> held;
     std::thread thread;
@@ -63,6 +76,7 @@ class Scheduler final : private storage::SchedulingHook {
   void AfterUnlock(const storage::Mutex* mutex) override;
   bool Wait(storage::Mutex* mutex, storage::MutexRank rank) override;
 
+  void FinishLane(int lane);
   bool IsHeld(const storage::Mutex* mutex) const;
   // Lets another thread run because this one cannot continue.
   void Block();

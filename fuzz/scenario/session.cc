@@ -10,7 +10,7 @@
 
 namespace repotxn::scenario {
 
-std::string Session::Perform(const Step& step) {
+std::optional<Call> Session::CallOf(const Step& step) {
   const VerbInfo& info = InfoOf(step.verb);
   Call call;
   call.verb = step.verb;
@@ -22,23 +22,27 @@ std::string Session::Perform(const Step& step) {
     const auto name = recorder_.names().Resolve(step.arguments[i]);
     if (!name) {
       recorder_.Explain("no step has created " + step.arguments[i]);
-      return kSkipped;
+      return std::nullopt;
     }
-    static constexpr Verb kOfPool[] = {Verb::kMerge, Verb::kRepack, Verb::kWriteIndexes};
-    if (IsNetwork(*name) && std::ranges::count(kOfPool, step.verb) == 0 &&
-        !(step.verb == Verb::kUnlink && i == 1)) {
+    if (IsNetwork(*name) && !TakesNetworkPool(step.verb, i)) {
       recorder_.Explain("the pool of a network is only housekept or unlinked from");
-      return kSkipped;
+      return std::nullopt;
     }
     call.arguments[i] = *name;
   }
   if (TakesFormat(step.verb) && step.arguments.back() == kReftable) {
     const absl::Status usable = ScenarioGit::CheckReftableIsUsable();
     recorder_.Explain(usable);
-    if (!usable.ok()) return kSkipped;
+    if (!usable.ok()) return std::nullopt;
   }
-  if (step.slot != 0) return PerformInSlot(step.slot, call);
-  return info.is_call() ? PerformAlone(call) : PerformOnStore(call);
+  return call;
+}
+
+std::string Session::Perform(const Step& step) {
+  const std::optional<Call> call = CallOf(step);
+  if (!call) return kSkipped;
+  if (step.slot != 0) return PerformInSlot(step.slot, *call);
+  return InfoOf(step.verb).is_call() ? PerformAlone(*call) : PerformOnStore(*call);
 }
 
 std::string Session::PerformInSlot(int number, const Call& call) {
@@ -50,8 +54,7 @@ std::string Session::PerformInSlot(int number, const Call& call) {
     if (EndsTransaction(result)) slots_.extract(number);
     return result;
   }
-  const bool is_end =
-      call.verb == Verb::kCommit || call.verb == Verb::kCommitAsync || call.verb == Verb::kAbort;
+  const bool is_end = IsCommit(call.verb) || call.verb == Verb::kAbort;
   if (is_end == (slot.txn == nullptr)) {
     recorder_.Explain(is_end ? "no transaction is open" : "a transaction is open already");
     return kSkipped;
@@ -127,32 +130,71 @@ std::string Session::Stage(Slot& slot, const Call& call) {
   return recorder_.WordFor(staged);
 }
 
-std::string Session::PerformAlone(const Call& call) {
-  std::string result;
-  TransactionRecord* attempt = nullptr;
-  const txn::CommitResult committed = store_.Run({}, [&](txn::Transaction& txn) {
+std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt attempt) {
+  TransactionRecord* record = nullptr;
+  bool commits = true;
+  const txn::CommitResult result = store_.Run({}, [&](txn::Transaction& txn) {
     // An attempt that only stood back for others leaves the conflict of an earlier one in place.
     const auto conflict = locks::ConflictDetailOf(txn.previous_conflict());
-    if (conflict && attempt != nullptr &&
-        conflict->snapshot_lsn.value() == attempt->first_snapshot) {
+    std::string verdict;
+    if (conflict && record != nullptr && conflict->snapshot_lsn.value() == record->first_snapshot) {
       txn::CommitResult lost;
       lost.status = txn.previous_conflict();
-      RecordCommit(recorder_, attempt, lost, call);
-      CheckConflictIsReported(lost.status, txn.id(), call.line);
+      verdict = RecordCommit(recorder_, record, lost, commit);
+      CheckConflictIsReported(lost.status, txn.id(), commit.line);
     }
     Slot slot = NewSlot();
-    attempt = slot.record = RecordBegin(txn, call.begun);
-    result = RecordCall(slot, txn, call);
-    return EndsTransaction(result) ? absl::UnavailableError("the call has failed")
-                                   : absl::OkStatus();
+    record = slot.record = RecordBegin(txn, commit.begun);
+    commits = attempt(slot, txn, verdict);
+    return commits ? absl::OkStatus() : absl::UnavailableError("the body has given up");
   });
-  if (EndsTransaction(result)) return result;
-  if (attempt == nullptr) {
-    recorder_.Require(committed.status, "begin", call.line);
-    return recorder_.WordFor(committed.status);
-  }
-  const std::string verdict = RecordCommit(recorder_, attempt, committed, call);
-  return committed.committed() ? result : verdict;
+  if (!commits) return std::nullopt;
+  if (record != nullptr) return RecordCommit(recorder_, record, result, commit);
+  recorder_.Require(result.status, "begin", commit.line);
+  return recorder_.WordFor(result.status);
+}
+
+std::string Session::PerformAlone(const Call& call) {
+  std::string result;
+  const auto verdict = RunAttempts(call, [&](Slot& slot, txn::Transaction& txn, const auto&) {
+    result = RecordCall(slot, txn, call);
+    return !EndsTransaction(result);
+  });
+  return !verdict || verdict == "committed" ? result : *verdict;
+}
+
+void Session::PerformBody(const Step& run, RunBody* body) {
+  if (slots_.contains(run.slot)) return recorder_.Explain("a transaction is open already");
+  Call commit = CallOf(run).value();
+  std::vector<const Step*> done;
+  bool has_begun = false;
+  std::string result;
+  const auto attempt = [&](Slot& slot, txn::Transaction& txn, const std::string& lost) {
+    const auto perform = [&](const Step& step) {
+      const auto call = InfoOf(step.verb).is_call() ? CallOf(step) : std::nullopt;
+      result = call ? RecordCall(slot, txn, *call) : kSkipped;
+      return !EndsTransaction(result);
+    };
+    if (!std::exchange(has_begun, true)) body->Conclude("ok");
+    for (const Step* step : done) {
+      if (!perform(*step)) return false;
+      recorder_.Explain(absl::StrCat("line ", step->line, " again: ", result));
+    }
+    if (!lost.empty()) body->ConcludeCommit(lost);
+    while (const Step* const step = body->Await()) {
+      commit.line = step->line;
+      if (IsCommit(step->verb)) break;
+      result = "ok";
+      if (step->verb == Verb::kAbort || !perform(*step)) return false;
+      done.push_back(step);
+      body->Conclude(result);
+    }
+    commit.begun = recorder_.Tick();
+    return true;
+  };
+  const std::optional<std::string> verdict = RunAttempts(commit, attempt);
+  if (verdict && has_begun) return body->ConcludeCommit(*verdict);
+  body->Conclude(verdict.value_or(result));
 }
 
 void Session::CheckConflictIsReported(const absl::Status& status, const TransactionId& id,

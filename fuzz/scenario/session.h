@@ -9,8 +9,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "fuzz/scenario/client.h"
 #include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run_body.h"
 #include "fuzz/scenario/store/consumer.h"
 #include "fuzz/scenario/store/readers.h"
 
@@ -36,6 +38,8 @@ class Session {
 
   // Returns the result of the step. Steps of one slot must not overlap.
   std::string Perform(const Step& step);
+  // Calls Store::Run() for the step `run`, and performs the steps of `body` in it.
+  void PerformBody(const Step& run, RunBody* body);
 
   // Whether a backup, a scrub or a verification is under way.
   bool is_reading_whole_store() const { return whole_reads_ > 0; }
@@ -59,11 +63,19 @@ class Session {
   };
 
   Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names(), &recorder_.faults())}; }
+  // Resolves the letters of the step. Returns nothing if it has to be skipped.
+  std::optional<Call> CallOf(const Step& step);
   std::string PerformInSlot(int number, const Call& call);
   // Requires that an abort of the transaction `id` is a conflict that is described, counted and
   // listed.
   void CheckConflictIsReported(const absl::Status& status, const TransactionId& id, int line);
   std::string PerformAlone(const Call& call);
+  // Makes the calls of one attempt, and returns whether to commit. `lost` is the result of the
+  // previous attempt if that ended in a conflict.
+  using Attempt = absl::FunctionRef<bool(Slot&, txn::Transaction&, const std::string& lost)>;
+  // Records each attempt as a transaction that ends with `commit`, which `attempt` may change.
+  // Returns the result of the last commit, or nothing if `attempt` gave up.
+  std::optional<std::string> RunAttempts(const Call& commit, Attempt attempt);
   std::string PerformOnStore(const Call& call);
   std::string PerformOnBucket(const Call& call);
   std::string ReadWholeStore(const Call& call);

@@ -10,9 +10,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/search/mutator.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "storage/status_macros.h"
 #include "tests/capi/c_support.h"
@@ -346,7 +346,7 @@ TEST(CInterfaceScenarioTest, StoredScenariosGiveTheSameResults) {
 TEST(CInterfaceScenarioTest, GeneratedScenariosGiveTheSameResults) {
   InitializeProcess();
   for (int seed = 0; seed < 50; seed += testing::SampleStride()) {
-    ExpectSameResults(Expressible(Generate(static_cast<uint64_t>(seed), false)));
+    ExpectSameResults(Expressible(NewScenario(static_cast<uint64_t>(seed), false)));
   }
 }
 

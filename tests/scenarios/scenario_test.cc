@@ -15,6 +15,7 @@
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/search/mutator.h"
 #include "fuzz/scenario/store/store_generator.h"
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
@@ -271,7 +272,9 @@ TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
   std::set<Verb> verbs;
   Scenario scenario;
   for (uint64_t seed = 0; seed < 3000; ++seed) {
-    const std::string text = Format(Mutate(scenario, seed, seed % 2 == 0));
+    const std::string text =
+        Format(seed % 10 < 2 ? CrossOver(NewScenario(seed, seed % 2 == 0), scenario, seed)
+                             : Mutate(scenario, seed, seed % 2 == 0));
     const auto parsed = Parse(text);
     ASSERT_TRUE(parsed.ok()) << parsed.status() << "\n" << text;
     scenario = *parsed;
@@ -282,17 +285,6 @@ TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
   for (const VerbInfo& info : AllVerbs()) {
     EXPECT_TRUE(verbs.contains(info.verb)) << info.name;
     EXPECT_TRUE(absl::StrContains(manual, absl::StrCat("`", info.name))) << info.name;
-  }
-}
-
-// The mutator tries its calls on the model, which needs a name for each new pool.
-TEST_F(ConflictScenarioTest, MutatesScenariosThatFoundNetworks) {
-  std::string steps;
-  for (int i = 0; i < 4; ++i) steps += "create A a\njoin-network A\njoin-network A\n";
-  const Scenario scenario = Parse(steps).value();
-  for (uint64_t seed = 0; seed < 3000; ++seed) {
-    const std::string text = Format(Mutate(scenario, seed, /*with_git=*/false));
-    ASSERT_TRUE(Parse(text).ok()) << text;
   }
 }
 

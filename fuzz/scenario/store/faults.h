@@ -1,4 +1,5 @@
-// Makes calls to the file system and the bucket fail, and knows which errors that explains.
+// Makes calls to the file system and the bucket fail, and reads of the metadata store. Knows which
+// errors that explains.
 #ifndef REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
 #define REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
 
@@ -8,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "fuzz/scenario/language.h"
+#include "storage/kv/metadata_store.h"
 #include "tests/support/fault_file_system.h"
 
 namespace repotxn::scenario {
@@ -17,12 +19,15 @@ class Faults {
   // The file system for the next store. The last store must be gone, and its faults end with it.
   // Without `can_fail` this is `base` itself, which is faster and has fewer pause points.
   storage::FileSystem* Attach(storage::FileSystem* base, bool can_fail);
+  // The metadata store for the same store.
+  std::unique_ptr<storage::MetadataStore> Attach(std::unique_ptr<storage::MetadataStore> base);
 
   // `step` is `fail`, `fail-from` or `outage`.
   void Add(const Step& step);
   void Clear();
   // The result of a call to the bucket, before or after it has taken effect.
   absl::Status OnBucketCall(bool is_reply);
+  absl::Status OnMetadataRead();
   // A step has begun to close the store.
   void NoteClosing() { is_closing_ = true; }
   // The store has got over all faults so far.
@@ -45,6 +50,13 @@ class Faults {
   bool MayStopTheStore() const;
 
  private:
+  struct ReadFault {
+    int64_t reads_left = INT64_MAX;  // The last of them fails.
+    bool is_sticky = false;
+  };
+
+  ReadFault read_fault_, read_fault_for_recovery_;
+  int64_t failed_reads_ = 0;
   std::unique_ptr<testing::FaultFileSystem> files_;
   std::vector<testing::FaultRule> for_recovery_;
   int64_t recovered_from_ = 0;

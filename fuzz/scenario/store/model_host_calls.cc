@@ -18,12 +18,13 @@ std::string CommitOfSample(const std::string& name) {
 std::string ModelTransaction::ApplyHostCall(const Context& c) {
   switch (c.call.verb) {
     case Verb::kGitRefs: {
-      UseObjects(c[0]);
+      ChainOf(view_, c[0]);
       view_.Read(c[0] + ":file:config");
       Rows refs = c.Take(view_.PeekUnder(c[0] + ":ref:"));
       std::erase_if(refs, [](const auto& ref) {
         return ref.first == "HEAD" || FindSample(ref.second) == nullptr;
       });
+      for (const auto& ref : refs) UseObject(c[0], ref.second);
       return ListResult(refs);
     }
     case Verb::kGitSetRef: {
@@ -63,7 +64,7 @@ std::string ModelTransaction::Combine(const Context& c) {
 }
 
 std::string ModelTransaction::CopyCommits(const Context& c) {
-  UseObjects(c[0]);
+  UseObject(c[0], c[2]);
   if (!IsLive(c[1])) return "not-found";
   view_.Read(c[1] + ":file:config");
   if (!Sees(c[1], c[2], c.call.result != "not-found", c.check)) return "not-found";

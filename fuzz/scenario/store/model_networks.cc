@@ -16,7 +16,7 @@ std::optional<std::string> ModelTransaction::NetworkPoolOf(const std::string& re
 std::optional<std::string> ModelTransaction::Join(const Context& c, const std::string& repository) {
   if (auto pool = NetworkPoolOf(repository)) return pool;
   if (IsCreatedHere(repository) || HasWritten(repository + ":pools")) return std::nullopt;
-  const Names chain = UseObjects(repository);
+  const Names chain = UseAllObjects(repository);
   const bool is_root = chain.size() == 1;
   const bool relinks = DepthAbove(view_, repository) == kChainLinksMax || !is_root;
   if (relinks) ReadUses(repository);
@@ -61,9 +61,9 @@ void ModelTransaction::MakeRoomBelow(const Context& c, const std::string& source
 
 void ModelTransaction::Relink(const Context& c, const std::string& member,
                               const std::string& target) {
-  Names former = UseObjects(member);
+  Names former = UseAllObjects(member);
   former.erase(member);
-  for (const std::string& kept : UseObjects(target)) former.erase(kept);
+  for (const std::string& kept : UseAllObjects(target)) former.erase(kept);
   if (!IsCreatedHere(target) && !former.empty()) {
     LinkObjects(c, former, member);
     view_.Put(member + ":rewritten", c.Stamp());
@@ -114,16 +114,28 @@ void ModelTransaction::HandOn(const Context& c, const std::string& pool) {
   Names from = ChainOf(committed, c[0]);
   from.erase(pool);
   view_.AddReadsOf(committed);
-  for (const std::string& each : from) view_.Read(each + ":pruned");
+  for (const std::string& each : from) view_.ReadUnder(each + kRemovedRows);
+  UseAllObjects(c[0]);
   const bool feeds = FeedsPool(c[0], pool);
   LinkObjects(c, from, feeds ? pool : c[1]);
   if (feeds) view_.Put(pool + ":pushed", c.Stamp());
 }
 
+std::string ModelTransaction::ApplySharingCall(const Context& c) {
+  const std::string row = absl::StrCat(c[0], ":file:", kSharingFile);
+  const std::string mark = view_.Read(row);
+  const bool is_on = !mark.empty() && mark != kDirectoryRow;
+  if (c.call.verb == Verb::kIsSharing) return is_on ? "ok on" : "ok off";
+  if (is_on == (c[1] == "on")) return "ok";
+  if (mark == kDirectoryRow) return "refused";
+  is_on ? view_.Erase(row) : view_.Put(row, "on");
+  return "ok";
+}
+
 std::string ModelTransaction::SharePacks(const Context& c) {
   const std::optional<std::string> pool = NetworkPoolOf(c[0]);
   if (!pool || IsCreatedHere(c[0]) || !FeedsPool(c[0], *pool)) return "ok unchanged";
-  UseObjects(c[0]);
+  UseAllObjects(c[0]);
   for (const char* row : {":rewritten", ":indexed", ":renewed"}) view_.Read(c[0] + row);
   // Whether it has packs is not modelled.
   if (c.call.result == "ok unchanged") return c.call.result;

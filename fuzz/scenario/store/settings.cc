@@ -18,6 +18,7 @@ ScopedSettings::ScopedSettings(const Scenario& scenario) {
       .is_shallow = HasOption(scenario, "shallow"),
       .has_bucket = HasOption(scenario, "bucket") || HasOption(scenario, "small-cache"),
       .has_small_cache = HasOption(scenario, "small-cache"),
+      .checks_rest = !HasOption(scenario, "no-rest"),
       .format = HasOption(scenario, "sha256") ? ObjectFormat::kSha256 : ObjectFormat::kSha1};
   if (current_settings.escalates_early) early_escalation_.emplace("locks.escalate_early");
 }

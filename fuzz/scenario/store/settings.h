@@ -19,6 +19,7 @@ struct Settings {
   bool is_shallow = false;
   bool has_bucket = false;
   bool has_small_cache = false;
+  bool checks_rest = true;
   ObjectFormat format = ObjectFormat::kSha1;
 };
 

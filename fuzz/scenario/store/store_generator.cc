@@ -29,11 +29,12 @@ class StepInserter {
       at = Anywhere();
     if (OneIn(3) && AddFaultToDirectoryWork()) return;
     const std::string calls = OneIn(3) ? "any" : Sample(Argument::kCalls);
-    const size_t nth = 1 + Below(size_t{1} << Below(calls == "any" || calls == "recovery" ? 8 : 5));
+    const bool is_in_recovery = calls.starts_with("recovery");
+    const size_t nth = 1 + Below(size_t{1} << Below(calls == "any" || is_in_recovery ? 8 : 5));
     const bool stays = OneIn(3);
     Insert(at,
            {0, stays ? kFailFrom : kFail, {calls, absl::StrCat(nth), Sample(Argument::kError)}});
-    if (calls == "recovery") {
+    if (is_in_recovery) {
       Insert(After(at), OneIn(4) ? Step{0, kReopen} : Crash());
     } else if (at + 1 == steps_.size() || OneIn(3)) {
       if (OneIn(3)) Insert(++at, {0, kClock, {"2h"}});
@@ -226,11 +227,7 @@ class StepInserter {
       Insert(0, {0, kOption, {OneIn(4) ? "small-cache" : "bucket"}});
   }
 
-  Scenario Finish() {
-    int line = 0;
-    for (Step& step : steps_) step.line = ++line;
-    return std::move(steps_);
-  }
+  Scenario Finish() { return Numbered(std::move(steps_)); }
 
  private:
   static bool IsBusy(const Step& step) {

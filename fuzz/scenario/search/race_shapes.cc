@@ -1,0 +1,231 @@
+#include "fuzz/scenario/search/race_shapes.h"
+
+#include <algorithm>
+#include <random>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "fuzz/scenario/search/relation.h"
+
+namespace repotxn::scenario {
+namespace {
+
+constexpr RaceShape kFixedShapes[] = {
+    {"plain", "SETUP; T1 CALL; RIVAL; T1 commit"},
+    {"late rival", "SETUP; T1 CALL; T1 commit @partition; RIVAL"},
+    {"repeated call", "SETUP; CALL; RIVAL; CALL; materialize; THIRD; CALL"},
+    {"two calls", "SETUP; T1 RIVAL; T1 CALL; THIRD; T1 commit"},
+    {"late call", "SETUP; T1 begin; RIVAL; T1 CALL; T1 commit"},
+    {"late call", "SETUP; T1 begin; RIVAL; materialize; evict; T1 CALL; T1 commit"},
+    {"late call", "SETUP; THIRD; T1 begin; RIVAL; THIRD; background; T1 CALL; T1 commit"},
+    {"unpublished rival", "SETUP; T2 RIVAL; T2 commit-async; T1 CALL; T1 commit"},
+    {"earlier rival", "T3 begin; SETUP; RIVAL; T1 CALL; THIRD; T1 commit"},
+    // T3 keeps older writes in the history, which then leave it from under the rival's.
+    {"background", "T3 begin; SETUP; T1 CALL; RIVAL; T3 abort; checkpoint; evict; T1 commit"},
+    {"background", "SETUP; T3 begin; THIRD; T1 CALL; RIVAL; T3 abort; background; T1 commit"},
+    {"extend", "SETUP; T1 CALL; RIVAL; T1 extend; T1 CALL; T1 commit"},
+    {"two calls", "SETUP; T1 THIRD; T1 CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 CALL; T1 THIRD; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 TWIN; T1 CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 CALL; T1 TWIN; RIVAL; T1 commit"},
+    {"two rivals", "SETUP; T1 CALL; RIVAL; UNDO; T1 commit"},
+    {"two rivals", "SETUP; T1 CALL; RIVAL; THIRD; T1 commit"},
+    {"two rivals", "SETUP; T1 CALL; T2 RIVAL; T2 THIRD; T2 commit; T1 commit"},
+    {"widened", "option escalate; SETUP; T1 CALL; T2 WIDE-RIVAL; T2 commit; T1 commit"},
+    {"widened", "option escalate; SETUP; T1 WIDE-CALL; RIVAL; T1 commit"},
+    // The key makes sure that the first attempt loses.
+    {"retry",
+     "SETUP; T1 run; T1 get-key partition r; T1 CALL; RIVAL; put-key partition r x; T1 commit;"
+     "T2 THIRD; T2 commit; T1 commit"},
+    {"restart", "SETUP; reopen; T1 begin; RIVAL; materialize; T1 CALL; T1 commit; crash lose"},
+    {"restart", "SETUP; checkpoint; RIVAL; CALL; THIRD; materialize; crash keep; CALL"},
+    {"restart", "SETUP; T1 CALL; RIVAL; T1 commit; crash 1; CALL; crash lose"},
+    {"reftable", "SETUP; migrate A reftable; materialize; T1 CALL; RIVAL; background; T1 commit"},
+};
+
+constexpr RaceShape kPausedShapes[] = {
+    {"pause", "SETUP; CALL @any; RIVAL; background"},
+    {"pause", "SETUP; RIVAL; CALL @any; THIRD; checkpoint; crash lose"},
+};
+
+bool Collide(const Move& one, const Move& other) {
+  return one.prediction.view.Overlaps(other.prediction.view.writes()) ||
+         other.prediction.view.Overlaps(one.prediction.view.writes());
+}
+
+class RaceWriter {
+ public:
+  explicit RaceWriter(const SmallRace& race) : race_(race), random_(race.seed) {}
+
+  Scenario Write() {
+    // With Git the last checks cost little beside the rest, and they delete the pruned packs.
+    if (!race_.needs_git()) steps_.push_back({0, Verb::kOption, {"no-rest"}});
+    for (const absl::string_view line : absl::StrSplit(race_.shape->steps, ';'))
+      AddLine(absl::StripAsciiWhitespace(line));
+    return Numbered(std::move(steps_));
+  }
+
+ private:
+  void AddLine(absl::string_view line) {
+    absl::string_view word = line;
+    const int slot = absl::ConsumePrefix(&word, "T1 ")   ? 1
+                     : absl::ConsumePrefix(&word, "T2 ") ? 2
+                                                         : 0;
+    const bool is_wide = absl::ConsumePrefix(&word, "WIDE-");
+    const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
+    if (word == "SETUP") {
+      steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
+    } else if (const Move* const move = MoveFor(word)) {
+      AddMove(*move, slot, pause);
+      if (is_wide) Widen(steps_.back());
+    } else {
+      steps_.push_back(Parse(line).value().front());
+      if (line == "T1 commit" && !race_.call->info().is_call())
+        steps_.push_back({0, Verb::kResume});
+    }
+  }
+
+  const Move* MoveFor(absl::string_view word) {
+    if (word == "CALL") return race_.call;
+    if (word == "RIVAL") return race_.rival;
+    if (word == "THIRD") return &DrawThird();
+    if (word == "TWIN") return &DrawTwin();
+    return word == "UNDO" ? &FindUndo() : nullptr;
+  }
+
+  void AddMove(const Move& move, int slot, Pause pause) {
+    const bool needs_slot = slot == 0 && move.steps.size() > 1;
+    if (!move.info().is_call()) {
+      // The store's own transaction stops before its conflict check instead.
+      if (std::exchange(slot, 0) == 1) pause = {PausePoint::kPartition, 1};
+    } else if (slot == 1 && !std::exchange(has_write_, true)) {
+      // A transaction without a write is never validated.
+      steps_.push_back({slot, Verb::kPutKey, {"partition", "w", "x"}});
+    }
+    const std::string letter(1, next_letter_++);
+    for (Step step : move.steps) {
+      step.slot = needs_slot ? kTransactionSlots : slot;
+      for (size_t i = 0; i < step.arguments.size(); ++i) {
+        const Argument argument = InfoOf(step.verb).arguments[i];
+        std::string& word = step.arguments[i];
+        if (argument == Argument::kNewRepository) word = letter;
+        // A lost update shows only if the two values differ.
+        if ((argument == Argument::kPath && word == kFreshPath) || argument == Argument::kContent)
+          word = absl::AsciiStrToLower(letter);
+      }
+      steps_.push_back(std::move(step));
+    }
+    if (needs_slot) steps_.push_back({kTransactionSlots, Verb::kCommit});
+    steps_.back().pause = pause;
+  }
+
+  // Adds steps on unused items, in one directory or in several, which widens by more levels.
+  void Widen(Step step) {
+    using enum Verb;
+    if (step.slot == 0) return;
+    const bool reads = InfoOf(step.verb).kind == VerbKind::kRead;
+    const std::vector<std::string> letters = LettersOf(step);
+    const std::string letter = letters.empty() ? "A" : letters.front();
+    const std::string top = random_() % 2 == 0 ? "w/" : "",
+                      bottom = random_() % 3 == 0 ? "/w/w" : "";
+    for (int i = 0; i < 4; ++i) {
+      const std::string name = absl::StrCat(top, "w", i, bottom);
+      Step more{step.slot, reads ? kReadRef : kSetRef, {letter, "refs/heads/" + name, "c1"}};
+      if (SubjectOf(step.verb) == Subject::kFiles)
+        more = {step.slot, reads ? kReadFile : kPutFile, {letter, "w/" + name, "x"}};
+      if (SubjectOf(step.verb) == Subject::kKeys)
+        more = {step.slot, reads ? kGetKey : kPutKey, {step.arguments[0], name, "x"}};
+      if (SubjectOf(step.verb) == Subject::kPaths) more = {step.slot, kOpen, {"w/" + name}};
+      more.arguments.resize(InfoOf(more.verb).arguments.size());
+      steps_.push_back(std::move(more));
+    }
+  }
+
+  // A write that fails on the fixture counts too, because it may undo one of the other two.
+  const Move& DrawThird() {
+    const std::vector<Move>& moves = race_.fixture->moves;
+    const Move& near =
+        random_() % 2 == 0 || !race_.call->info().is_call() ? *race_.rival : *race_.call;
+    const Subject subject = SubjectOf(near.modelled.verb);
+    for (int draws = 0; draws < 400; ++draws) {
+      const Move& move = moves[random_() % moves.size()];
+      if (move.info().kind == VerbKind::kWrite && (race_.needs_git() || !move.info().needs_git) &&
+          (race_.needs_git() || subject == Subject::kNone ||
+           SubjectOf(move.modelled.verb) == subject) &&
+          Collide(move, near) && (move.prediction.is_ok() || random_() % 3 == 0))
+        return move;
+    }
+    return *race_.rival;
+  }
+
+  const Move& DrawTwin() {
+    const std::vector<std::string>& own = race_.call->modelled.arguments;
+    if (own.empty()) return *race_.call;
+    const size_t changed = random_() % std::min<size_t>(own.size(), 2);
+    std::vector<const Move*> twins;
+    for (const Move& move : race_.fixture->moves) {
+      if (move.info().verb != race_.call->info().verb || &move == race_.call) continue;
+      std::vector<std::string> words = move.modelled.arguments;
+      words[changed] = own[changed];
+      if (words == own) twins.push_back(&move);
+    }
+    return twins.empty() ? *race_.call : *twins[random_() % twins.size()];
+  }
+
+  const Move& FindUndo() {
+    const RowView& written = race_.rival->prediction.view;
+    const Rows after = written.Result();
+    for (const Move& move : race_.fixture->moves) {
+      if (move.info().kind != VerbKind::kWrite || (move.info().needs_git && !race_.needs_git()))
+        continue;
+      const RowView undone = Predict(move.modelled, &after).view;
+      for (const auto& [row, write] : written.writes()) {
+        if (undone.writes().contains(row) && written.Peek(row) != written.PeekBase(row) &&
+            undone.Peek(row) == written.PeekBase(row))
+          return move;
+      }
+    }
+    return DrawThird();
+  }
+
+  const SmallRace& race_;
+  std::mt19937_64 random_;
+  Scenario steps_;
+  char next_letter_ = 'P';
+  bool has_write_ = false;
+};
+
+}  // namespace
+
+absl::Span<const RaceShape> FixedShapes() { return kFixedShapes; }
+absl::Span<const RaceShape> PausedShapes() { return kPausedShapes; }
+
+Scenario ScenarioOf(const SmallRace& race) { return RaceWriter(race).Write(); }
+
+SmallRace DrawSmallRace(uint64_t seed, bool with_git) {
+  std::mt19937_64 random(seed);
+  const auto pick = [&random](const auto& from) { return &from[random() % from.size()]; };
+  SmallRace race{.shape = pick(random() % 6 == 0 ? PausedShapes() : FixedShapes()), .seed = seed};
+  // Runs with Git are slow, so most of them go to the races of a prune.
+  const bool is_about_prune = with_git && random() % 3 != 0;
+  const bool must_collide = is_about_prune || random() % 5 != 0;
+  while (true) {
+    race.fixture = &FixtureAt(random() % FixtureCount());
+    race.call = pick(race.fixture->moves);
+    race.rival = pick(race.fixture->moves);
+    if (race.needs_git() != with_git || !race.rival->can_be_rival()) continue;
+    if (!must_collide) return race;
+    std::set<std::string> types = SharedRowTypes(*race.call, *race.rival);
+    types.merge(SharedRowTypes(*race.rival, *race.call));
+    for (const std::string& type : types) {
+      if (is_about_prune ? type == "removed" : race.fixture->row_types.contains(type)) return race;
+    }
+  }
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,42 @@
+// The orders in which a call and its rival can meet, and the scenario for each.
+#ifndef REPOTXN_FUZZ_SCENARIO_SEARCH_RACE_SHAPES_H_
+#define REPOTXN_FUZZ_SCENARIO_SEARCH_RACE_SHAPES_H_
+
+#include <cstdint>
+
+#include "absl/types/span.h"
+#include "fuzz/scenario/search/fixtures.h"
+
+namespace repotxn::scenario {
+
+struct RaceShape {
+  const char* name;
+  // Steps, separated by ";". SETUP, CALL, RIVAL and THIRD stand for those of the race, and WIDE-
+  // adds enough similar steps to widen their locks. TWIN is the call with one argument changed, and
+  // UNDO takes the rival's write back.
+  const char* steps;
+};
+
+// The first is the plain race: the rival commits between the call and its commit. In the second
+// it commits just before the conflict check, when the commit has looked at its objects.
+absl::Span<const RaceShape> FixedShapes();
+// These have one pause at `any`, which is meant to be moved.
+absl::Span<const RaceShape> PausedShapes();
+
+struct SmallRace {
+  const Fixture* fixture = nullptr;
+  const Move* call = nullptr;
+  const Move* rival = nullptr;
+  const RaceShape* shape = nullptr;
+  uint64_t seed = 0;  // Chooses the third step, among the writes that meet one of the two.
+
+  bool needs_git() const { return call->info().needs_git || rival->info().needs_git; }
+};
+Scenario ScenarioOf(const SmallRace& race);
+
+// A race whose steps mostly collide. It needs Git exactly if `with_git` is set.
+SmallRace DrawSmallRace(uint64_t seed, bool with_git);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_SEARCH_RACE_SHAPES_H_
