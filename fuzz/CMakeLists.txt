@@ -5,10 +5,15 @@ file(GLOB_RECURSE targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.c
 add_subdirectory(scenario)
 
 if(REPOTXN_FUZZ)
+  # Fuzzing services name their engine in this variable, as a flag or as a library.
+  separate_arguments(engine UNIX_COMMAND "$ENV{LIB_FUZZING_ENGINE}")
+  if(NOT engine)
+    set(engine -fsanitize=fuzzer)
+  endif()
   foreach(source ${targets})
     get_filename_component(name ${source} NAME_WE)
     add_executable(${name} ${source})
-    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+    target_link_libraries(${name} PRIVATE ${engine})
     if(name MATCHES "scenario")
       target_link_libraries(${name} PRIVATE repotxn_scenario repotxn_flags)
       target_link_options(${name} PRIVATE -Wl,--wrap=__sanitizer_weak_hook_memcmp)
@@ -21,6 +26,21 @@ if(REPOTXN_FUZZ)
     repotxn_use_pch(${name} repotxn_pch)
   endforeach()
 else()
+  # A short run of libFuzzer needs no build of its own, because the races guide it without coverage.
+  add_custom_target(fuzzer_smoke)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT REPOTXN_SANITIZE)
+    add_executable(conflict_scenario_fuzz EXCLUDE_FROM_ALL conflict_scenario_fuzz.cc)
+    target_compile_options(conflict_scenario_fuzz PRIVATE -fsanitize=fuzzer)
+    target_link_libraries(conflict_scenario_fuzz PRIVATE repotxn_scenario repotxn_flags -fsanitize=fuzzer)
+    repotxn_use_test_runtime(conflict_scenario_fuzz)
+    add_dependencies(fuzzer_smoke conflict_scenario_fuzz)
+    add_test(NAME Fuzz.SeededScenarioRunPasses COMMAND conflict_scenario_fuzz -seed=1 -runs=400)
+    add_test(NAME Fuzz.SeededScenarioRunFindsAPlantedBug COMMAND conflict_scenario_fuzz -seed=1 -runs=2000)
+    set_tests_properties(Fuzz.SeededScenarioRunFindsAPlantedBug PROPERTIES
+      ENVIRONMENT REPOTXN_PLANT=derive.ref_write PASS_REGULAR_EXPRESSION "FINDING ")
+    set_tests_properties(Fuzz.SeededScenarioRunPasses Fuzz.SeededScenarioRunFindsAPlantedBug PROPERTIES
+      LABELS slow TIMEOUT 600)
+  endif()
   # Conflict scenarios have their own replay program.
   list(FILTER targets EXCLUDE REGEX "/conflict_scenario[^/]*$")
   set(formats "")

@@ -76,6 +76,8 @@ add_dependencies(scenarios_tests repotxn-scenario)
 repotxn_test(S3.SeaweedFsKeepsTheContract storage/s3/with_seaweedfs $<TARGET_FILE:storage_tests> LABELS storage unit)
 repotxn_test(Scenario.ProgramRunsAndMinimizes scenarios/program_test $<TARGET_FILE:repotxn-scenario>
   LABELS scenarios unit)
+repotxn_test(Scenario.APartOfTheSmallRacesPasses scenarios/small_races $<TARGET_FILE:repotxn-scenario>
+  LABELS scenarios slow TIMEOUT 900)
 
 if(REPOTXN_SANITIZE)
   repotxn_test_files(storage/os/replaced_syscall.cc)
