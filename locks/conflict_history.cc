@@ -164,6 +164,18 @@ TransactionId ConflictHistory::ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<vo
   return records_.TransactionAt(lsn);
 }
 
+wal::Lsn ConflictHistory::ForEachWriteIn(wal::Lsn after, wal::Lsn last, size_t keys_max,
+                                         absl::FunctionRef<void(wal::Lsn, const WrittenKey&)> visit) const {
+  size_t keys = 0;
+  records_.ForEachAfter(after, [&](wal::Lsn lsn, const WrittenKey& key) {
+    if (lsn > last) return false;
+    if (++keys == keys_max) last = lsn;
+    visit(lsn, key);
+    return true;
+  });
+  return last;
+}
+
 wal::Lsn ConflictHistory::NewestWrite(const LockKey& key) const {
   const Hashes hashes =
       HashesOf(key.kind, key.id, absl::string_view(key.bytes.data(), key.bytes.size()));

@@ -78,6 +78,12 @@ class ConflictHistory {
   // Shows `visit` the first thousand keys that the entry `lsn` wrote, and returns its transaction. That is zero if the entry is
   // not in the history. The cost grows neither with the history nor with the entry.
   TransactionId ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const;
+  // Shows `visit` the keys of the entries after `after` and up to `last`, in order. It stops at the end of the entry that brings
+  // their number to `keys_max`, and returns the LSN after which to go on.
+  wal::Lsn ForEachWriteIn(wal::Lsn after, wal::Lsn last, size_t keys_max,
+                          absl::FunctionRef<void(wal::Lsn, const WrittenKey&)> visit) const;
+  // Zero if the entry is not in the history.
+  TransactionId TransactionAt(wal::Lsn lsn) const { return records_.TransactionAt(lsn); }
 
   // Newest write of exactly this key that is still in the history (kEntry, kRef, kObjects, kKey, kPathEntry, kLink,
   // kRequest), else Lsn::Zero().

@@ -60,6 +60,8 @@ struct Conflict {
   std::string winner_actor;
   wal::Lsn winner_lsn;
   std::string message = {};  // The text of the rule, then what the error of the loser adds to it.
+  // One of the two had so many locks that they were widened, so there may have been no overlap.
+  bool is_widened = false;
 };
 
 struct ContendedKey {

@@ -204,6 +204,7 @@ std::vector<Conflict> ActivityMonitor::RecentConflicts(int limit) {
     if (entry.key.kind == locks::KeyKind::kObjects) conflict.key.name = entry.object;
     conflict.winner = entry.result.conflicting_transaction;
     conflict.winner_actor = entry.winner_actor.text();
+    conflict.is_widened = entry.is_winner_widened || entry.is_loser_widened;
     conflict.winner_lsn = entry.result.conflicting_lsn;
   }
   return conflicts;

@@ -71,8 +71,7 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
   const auto run = [&](PendingCommit* pending) {
     if (auto ended = Reserve(changes, pending, &cleanup)) {
       result = *std::move(ended);
-      result.status =
-          validator_->Report(std::move(result.status), changes, /*holds_snapshot=*/true);
+      result.status = validator_->ReportRefusedCommit(std::move(result.status), changes);
       return true;
     }
     if (!pipeline_->committer()->Await(pending, &result)) return false;
@@ -102,8 +101,7 @@ std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(StagedChanges* 
   Cleanup cleanup;
   if (auto ended = Reserve(changes, commit.get(), &cleanup)) {
     *result = *std::move(ended);
-    result->status =
-        validator_->Report(std::move(result->status), changes, /*holds_snapshot=*/true);
+    result->status = validator_->ReportRefusedCommit(std::move(result->status), changes);
     return nullptr;
   }
   PrepareToDetach(changes, std::move(cleanup), commit.get());

@@ -283,6 +283,7 @@ absl::Status TransactionManager::RecordRequest(absl::string_view request_id, boo
   if (recorded) return absl::AbortedError("request id was recorded concurrently");
   changes->request_id = std::string(request_id.data(), request_id.size());
   changes->fences_request = is_fence;
+  transaction->SetActor("repotxn", "");
   absl::Status status = transaction->Commit().status;
   if (const auto conflict = locks::ConflictDetailOf(status))
     pipeline_->AwaitWinner(conflict->conflicting_lsn, changes->limit);
@@ -302,7 +303,6 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
 }
 
 absl::Status TransactionManager::ReportError(Transaction& transaction, const absl::Status& error) {
-  if (!absl::IsAborted(error)) return error;
   return transaction.Call([&error](const ActiveCall&) { return error; });
 }
 

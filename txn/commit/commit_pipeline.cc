@@ -257,6 +257,14 @@ void CommitPipeline::AwaitWinner(wal::Lsn lsn, const storage::WaitLimit& limit) 
   state_->publisher()->AwaitCommitted(lsn, limit);
 }
 
+std::optional<wal::DecodedEntry> CommitPipeline::FindEntry(wal::Lsn lsn) {
+  if (root_->is_closed() || lsn > state_->committed_lsn()) return std::nullopt;
+  const auto cursor = replicator_->Follow(lsn);
+  if (!cursor.ok()) return std::nullopt;
+  absl::StatusOr<wal::DecodedEntry> entry = (*cursor)->Next();
+  return entry.ok() ? std::optional(*std::move(entry)) : std::nullopt;
+}
+
 void CommitPipeline::AwaitPackMerge(const EntryEffects& effects, const storage::WaitLimit& limit) {
   // Who removes packs makes them fewer; and without a thread that merges there is nothing to wait
   // for.

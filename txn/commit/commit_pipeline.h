@@ -7,6 +7,7 @@
 #include <atomic>
 #include <limits>
 #include <memory>
+#include <optional>
 
 #include "absl/status/statusor.h"
 #include "locks/derivation.h"
@@ -70,6 +71,9 @@ class CommitPipeline {
   // Refuses commits until Resume().
   void Suspend(const absl::Status& why) { queue_->Suspend(why); }
   void Resume(const wal::LogTail& tail) { queue_->Resume(tail); }
+  // Reads a committed entry from the log. Returns nothing if it has been truncated or cannot be
+  // read.
+  std::optional<wal::DecodedEntry> FindEntry(wal::Lsn lsn);
   // Refuses commits until the store is reopened.
   void Poison(const absl::Status& why) { committer_->Poison(why); }
   absl::Status poison() const { return queue_->poison(); }

@@ -62,7 +62,11 @@ struct FailedCheck {
   const locks::LockKey& key() const { return part->footprint.locks()[result.lock_index].key; }
   absl::Status ToStatus() const {
     const absl::Status aborted = locks::ToStatus(result, part->footprint);
-    return has_key() ? WithLostRace(aborted, {result.rule, key()}) : aborted;
+    if (!has_key()) return aborted;
+    using enum locks::KeyKind;
+    const locks::KeyKind kind = key().kind;
+    const bool is_range = kind == kRefPrefix || kind == kKeyRange || kind == kSubtree || kind == kPathSubtree;
+    return WithLostRace(aborted, {.rule = result.rule, .key = key(), .is_widened = is_range && part->footprint.escalated()});
   }
 };
 

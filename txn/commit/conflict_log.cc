@@ -65,7 +65,8 @@ bool ConflictLog::AddOnce(Entry* conflict) {
   for (size_t age = 0; age < ring_.size(); ++age) {
     Entry& entry = ring_[(added_ - 1 - age) % kLoggedConflictsMax];
     if (entry.loser != conflict->loser || entry.result.snapshot_lsn != result.snapshot_lsn ||
-        entry.result.conflicting_lsn != result.conflicting_lsn) {
+        entry.checked_lsn.value_or(entry.result.conflicting_lsn) !=
+            conflict->checked_lsn.value_or(result.conflicting_lsn)) {
       continue;
     }
     conflict->time = entry.time;

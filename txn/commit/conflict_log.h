@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -39,6 +40,11 @@ class ConflictLog {
     locks::Effect effect = locks::Effect::kNone;
     std::string object = {};  // In hex, if the race was about one object.
     std::map<RepositoryId, std::string> old_paths = {};  // At the loser's snapshot.
+    // The entry that the conflict check has named, if the winner is another.
+    std::optional<wal::Lsn> checked_lsn = {};
+    bool is_write_unknown = false;   // Nothing is known to have written `written`.
+    bool is_winner_widened = false;  // `written` stands for many other writes.
+    bool is_loser_widened = false;
   };
   struct KeyCount {
     int64_t conflicts = 0;

@@ -1,5 +1,6 @@
-// Completes an abort that a concurrent commit has caused (txn/format/lost_race.h): finds the
-// winner, adds the ConflictDetail, counts and lists the conflict, and words it.
+// Completes an error that a concurrent commit has caused (txn/format/lost_race.h): finds the
+// winner, counts and lists the conflict, and words it. Only an abort gets a ConflictDetail, because
+// callers take that for the advice to retry.
 //
 // Thread-safe. The caller holds no mutex. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_COMMIT_CONFLICT_REPORTER_H_
@@ -43,6 +44,9 @@ class ConflictReporter {
 
  private:
   std::optional<RepositoryRow> FindRow(const RepositoryId& id, wal::Lsn at);
+  // The same, but it also sees entries that are still being synced.
+  std::optional<RepositoryRow> FindReservedRow(const RepositoryId& id, wal::Lsn at);
+  bool WasMovedAt(const RepositoryId& id, wal::Lsn lsn);
   void FindWinner(const LostRace& race, const Loser& loser, ConflictLog::Entry* conflict);
   void ReadWinnerFromLog(ConflictLog::Entry* conflict);
 

@@ -126,16 +126,27 @@ std::string DescribeLoss(const ConflictLog::Entry& conflict, RepositoryNamer nam
   std::string text = key;
   if (conflict.key.kind == locks::KeyKind::kObjects && !conflict.object.empty()) {
     text = absl::StrCat("object ", conflict.object, " in ", name_of(conflict.key.id));
-  } else if (written == key && conflict.key.kind != locks::KeyKind::kObjects) {
+  } else if (written == key && !conflict.is_winner_widened &&
+             conflict.key.kind != locks::KeyKind::kObjects) {
     written = "it";
   }
   const TransactionId& winner = conflict.result.conflicting_transaction;
+  const uint64_t lsn = conflict.result.conflicting_lsn.value();
+  if (conflict.is_loser_widened)
+    absl::StrAppend(&text, " (the locks of this transaction were widened)");
+  if (conflict.is_write_unknown && winner.IsZero())
+    return absl::StrCat(text, "; the store cannot tell which transaction won, at or before LSN ",
+                        lsn);
   absl::StrAppend(&text, "; ", winner.IsZero() ? "a transaction" : "transaction " + winner.ToHex());
   if (!conflict.winner_actor.empty())
     absl::StrAppend(&text, " by ", QuotedName(conflict.winner_actor.text()));
+  if (conflict.is_write_unknown)
+    return absl::StrCat(text, " won at LSN ", lsn, ", but the store cannot tell with which write");
+  if (conflict.is_winner_widened)
+    return absl::StrCat(text, " changed so much at LSN ", lsn, " that its lock was widened to ",
+                        written);
   return absl::StrCat(text, " ", WinnerVerb(conflict), " ", written,
-                      winner.IsZero() ? " at or before LSN " : " at LSN ",
-                      conflict.result.conflicting_lsn.value());
+                      winner.IsZero() ? " at or before LSN " : " at LSN ", lsn);
 }
 
 }  // namespace repotxn::txn

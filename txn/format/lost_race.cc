@@ -15,7 +15,7 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr size_t kRaceFields = 2;
+constexpr size_t kRaceFields = 4;
 constexpr size_t kRaceKeyFields = 5;
 
 void AddRaceKey(const locks::LockKey& key, std::vector<storage::StatusField>* fields) {
@@ -39,13 +39,15 @@ locks::LockKey RaceKey(absl::Span<const storage::StatusField> fields) {
 
 }  // namespace
 
-absl::Status WithLostRace(absl::Status aborted, const LostRace& race) {
-  REPOTXN_DCHECK(absl::IsAborted(aborted));
+absl::Status WithLostRace(absl::Status error, const LostRace& race) {
+  REPOTXN_DCHECK(!error.ok());
   std::vector<storage::StatusField> fields = {{"rule", absl::StrCat(static_cast<int>(race.rule))},
-                                              {"winner", race.winner.ToString()}};
+                                              {"winner", race.winner.ToString()},
+                                              {"unknown", race.is_winner_unknown ? "1" : "0"},
+                                              {"widened", race.is_widened ? "1" : "0"}};
   AddRaceKey(race.key, &fields);
   if (race.written != race.key) AddRaceKey(race.written, &fields);
-  return storage::WithFields(std::move(aborted), kLostRacePayload, fields);
+  return storage::WithFields(std::move(error), kLostRacePayload, fields);
 }
 
 std::optional<LostRace> TakeLostRace(absl::Status* status) {
@@ -53,8 +55,12 @@ std::optional<LostRace> TakeLostRace(absl::Status* status) {
   if (fields.size() < kRaceFields + kRaceKeyFields) return std::nullopt;
   status->ErasePayload(kLostRacePayload);
   const auto keys = absl::MakeConstSpan(fields).subspan(kRaceFields);
-  return LostRace{static_cast<locks::ConflictRule>(RaceNumber(fields[0])), RaceKey(keys),
-                  RaceKey(keys.last(kRaceKeyFields)), wal::Lsn(RaceNumber(fields[1]))};
+  return LostRace{static_cast<locks::ConflictRule>(RaceNumber(fields[0])),
+                  RaceKey(keys),
+                  RaceKey(keys.last(kRaceKeyFields)),
+                  wal::Lsn(RaceNumber(fields[1])),
+                  RaceNumber(fields[2]) != 0,
+                  RaceNumber(fields[3]) != 0};
 }
 
 absl::Status LostToPurge(absl::string_view message, const RepositoryId& id) {

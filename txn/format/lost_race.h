@@ -1,4 +1,4 @@
-// Marks an abort as the doing of a concurrent commit.
+// Marks an error as the doing of a concurrent commit.
 //
 // The code that notices a race only records what it knows. If the status then leaves a call of a
 // transaction, txn/commit/conflict_reporter.h takes the mark off, finds the winner and counts the
@@ -24,10 +24,12 @@ struct LostRace {
   locks::LockKey key;  // What the loser relied on. A client may be told.
   // What the winner wrote, or a range that holds it. It can lie in another repository.
   locks::LockKey written = key;
-  wal::Lsn winner = {};  // Zero stands for the newest commit that wrote `written`.
+  wal::Lsn winner = {};            // Zero stands for the newest commit that wrote `written`.
+  bool is_winner_unknown = false;  // That newest commit may be a bystander.
+  bool is_widened = false;  // The loser had so many locks that `key` may stand for some of them.
 };
 
-absl::Status WithLostRace(absl::Status aborted, const LostRace& race);
+absl::Status WithLostRace(absl::Status error, const LostRace& race);
 // Removes the mark from `status`. Returns nothing if it has none.
 std::optional<LostRace> TakeLostRace(absl::Status* status);
 

@@ -117,6 +117,13 @@ absl::Status CheckRestoredObjectsExist(Transaction& transaction, const Repositor
     if (is_new) {
       REPOTXN_ASSIGN_OR_RETURN(known->second, transaction.ObjectExists(id, known->first));
     }
+    if (is_new && !known->second) {
+      // Absence is only a hint, but an update reports a race for the object. This one cannot
+      // succeed.
+      absl::Status updated = transaction.UpdateRef(
+          id, {change.name, change.new_value, change.new_value, /*no_deref=*/true});
+      if (absl::IsAborted(updated)) return updated;
+    }
     if (!known->second) lost.push_back(change.name.view());
   }
   if (lost.empty()) return absl::OkStatus();

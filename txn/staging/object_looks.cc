@@ -316,6 +316,7 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));
   const locks::LockKey link = locks::LockKey::Entry(id, "objects/info/alternates");
   absl::string_view in_pack;  // The pack that is being read, if any.
+  bool is_in_history = false;
   const auto check = [&](const ObjectId& oid) -> absl::Status {
     if (!removal->objects.contains(oid)) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.Contains(oid));
@@ -323,7 +324,9 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
     REPOTXN_PROBE("txn.removal_met_a_use");
     const absl::Status used =
         objects::WithDetail(absl::AbortedError("an object that would be removed is referenced again"), "oid", oid.ToHex());
-    if (const auto ref = watched.live->FindRefSetTo(oid, changes_->first_snapshot_lsn)) {
+    // A ref that has left the object again matters only to the ref history.
+    const wal::Lsn since = changes_->first_snapshot_lsn;
+    if (const auto ref = is_in_history ? watched.live->FindRefSetTo(oid, since) : watched.live->FindRefKeptAt(oid, since, at)) {
       return LostToUse(used, *removal, locks::LockKey::Ref(id, ref->first), ref->second);
     }
     if (!in_pack.empty() && !watched.live->HadPackAt(in_pack, changes_->first_snapshot_lsn).value_or(false)) {
@@ -331,8 +334,10 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
     }
     // The use is an old one. Either the repository has begun to borrow, or it has given up its own copy.
     if (is_new) return LostToUse(used, *removal, link);
-    return LostToUse(used, *removal,
-                     has_packed_anew ? locks::LockKey::Children(id, objects::kPackDirectory) : locks::LockKey::BorrowedObjects(id));
+    if (has_packed_anew) {
+      return LostToUse(used, *removal, locks::LockKey::Children(id, objects::kPackDirectory), watched.live->objects_given_up());
+    }
+    return WithLostRace(used, {.rule = locks::ConflictRule::kObjectUsed, .key = locks::LockKey::Objects(removal->id), .is_winner_unknown = true});
   };
   // Only one that was adopted has any, and it gets no more.
   if (is_new) REPOTXN_RETURN_IF_ERROR(CheckLooseLinks(fs, *watched.live, check));
@@ -357,6 +362,7 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
     if (removal->history_roots && !REPOTXN_PLANT("check.prune_history")) {
       const wal::Lsn after = is_new || has_packed_anew ? wal::Lsn::Zero() : watched.refs_seen;
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots, removal->history_roots({id}, after));
+      is_in_history = true;
       for (const ObjectId& root : roots) REPOTXN_RETURN_IF_ERROR(check(root));
     }
   }

@@ -7,13 +7,31 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "objects/error_detail.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
+#include "txn/commit/lost_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/manifest_builder.h"
+#include "txn/staging/staged_objects.h"
+#include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
+namespace {
+
+// A pack may have been indexed before the transaction began.
+wal::Lsn FirstLookAtObjects(const StagedChanges& changes) {
+  wal::Lsn first = changes.first_snapshot_lsn;
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.objects != nullptr && !repository.objects->links_from().empty())
+      first = std::min(first, repository.objects->links_checked());
+  }
+  return first;
+}
+
+}  // namespace
 
 absl::Status TransactionValidator::DryRunChanges(const StagedChanges& changes) {
   if (ChangesNothing(changes)) return absl::OkStatus();
@@ -45,13 +63,68 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
 
 absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
                                           bool holds_snapshot) {
-  if (!absl::IsAborted(error)) return error;
+  const bool is_lost = holds_snapshot && MarkLostObject(*changes, &error);
+  if (absl::IsAborted(error)) return Record(std::move(error), changes, holds_snapshot);
+  if (!is_lost) return error;
+  // If all that the transaction has seen still holds, it would get the same error after the winner.
+  // Otherwise it may never have asked for the object then.
+  const bool has_seen_objects = absl::c_any_of(changes->repositories, [](const auto& each) {
+    return !each.second.needed_objects.empty() || each.second.refs.has_new_objects();
+  });
+  if (has_seen_objects || absl::IsAborted(Validate(*changes))) {
+    const std::optional<LostRace> race = TakeLostRace(&error);
+    const absl::Status aborted = absl::AbortedError(locks::ConflictRuleText(race->rule));
+    error = WithLostRace(objects::WithDetail(aborted, "oid", ObjectNamedBy(error)->ToHex()), *race);
+  }
+  return Record(std::move(error), changes, holds_snapshot);
+}
+
+absl::Status TransactionValidator::ReportRefusedCommit(absl::Status error, StagedChanges* changes) {
+  if (!MarkLostObject(*changes, &error) && !absl::IsAborted(error)) return error;
+  return Record(std::move(error), changes, /*holds_snapshot=*/true);
+}
+
+bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::Status* error) {
+  const std::optional<ObjectId> oid = ObjectNamedBy(*error);
+  // An error with text for the host has been here before, on its way out of an inner call.
+  if (!oid || changes.has_ended || changes.access == Access::kReadOnly ||
+      storage::HasHostText(*error))
+    return false;
+  LostObjects lost(state_, pipeline_, changes.snapshot_lsn);
+  const auto user = [&](const RepositoryId& id) {
+    return LostObjects::User{id, LendersOf(*state_, changes, id)};
+  };
+  std::optional<LostRace> race = TakeLostRace(error);
+  if (race && race->rule == locks::ConflictRule::kObjectRemoved) {
+    // Whoever noticed the loss knew only the last prune.
+    const auto prune = lost.FindPrune(user(race->key.id), *oid, FirstLookAtObjects(changes));
+    race =
+        prune.value_or(LostRace{.rule = race->rule, .key = race->key, .is_winner_unknown = true});
+  }
+  if (absl::IsFailedPrecondition(*error) || absl::IsNotFound(*error)) {
+    for (const auto& [id, repository] : changes.repositories) {
+      if (!race && repository.live != nullptr)
+        race = lost.Find(user(id), *oid, FirstLookAtObjects(changes));
+    }
+    if (race && objects::ErrorDetail(*error, "oid").empty())
+      *error = objects::WithDetail(*error, "oid", oid->ToHex());
+  }
+  if (race) *error = WithLostRace(*error, *race);
+  return race.has_value();
+}
+
+absl::Status TransactionValidator::Record(absl::Status error, StagedChanges* changes,
+                                          bool holds_snapshot) {
   ConflictReporter reporter(state_, pipeline_);
   ConflictReporter::Loser loser{changes->id, changes->record->actor(), changes->first_snapshot_lsn};
-  if (holds_snapshot && !changes->has_ended) loser.snapshot = changes->snapshot_lsn;
+  if (holds_snapshot && !changes->has_ended) {
+    loser.snapshot = changes->snapshot_lsn;
+    if (ObjectNamedBy(error)) loser.first_snapshot = FirstLookAtObjects(*changes);
+  }
   std::optional<ConflictLog::Entry> conflict = reporter.Record(loser, &error);
   if (!conflict) return error;
-  if (!changes->has_retry) return reporter.Explain(error, *std::move(conflict));
+  if (!changes->has_retry || !absl::IsAborted(error))
+    return reporter.Explain(error, *std::move(conflict));
   if (changes->memo == nullptr) changes->memo = std::make_shared<RunMemo>();
   changes->memo->unexplained = std::move(conflict);
   return error;

@@ -30,8 +30,12 @@ class TransactionValidator {
   // Sets the snapshot and the locks of `commit` without writing any payload.
   absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
   // Returns `error` as the caller of a transaction gets it. If a concurrent commit has caused it,
-  // that is recorded, and explained unless Store::Run() is going to retry.
+  // that is recorded, and explained unless Store::Run() is going to retry. An error that only
+  // the race explains becomes an abort.
   absl::Status Report(absl::Status error, StagedChanges* changes, bool holds_snapshot);
+  // The same for a commit, whose error keeps its code.
+  absl::Status ReportRefusedCommit(absl::Status error, StagedChanges* changes);
+  CommitPipeline* pipeline() const { return pipeline_; }
   // Makes `snapshot` that of the transaction.
   void MoveSnapshot(StagedChanges* changes, const ScopedSnapshot& snapshot);
 
@@ -48,6 +52,10 @@ class TransactionValidator {
   }
 
  private:
+  // Marks `error` with the commit that has taken away the object that it names, if there is one.
+  bool MarkLostObject(const StagedChanges& changes, absl::Status* error);
+  absl::Status Record(absl::Status error, StagedChanges* changes, bool holds_snapshot);
+
   StoreRoot* const root_;
   CommittedState* const state_;
   CommitPipeline* const pipeline_;

@@ -4,10 +4,12 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "objects/error_detail.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
+#include "txn/commit/lost_objects.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/staging/link_graph.h"
@@ -99,6 +101,18 @@ absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& commi
       left.insert(left.end(), staged->alternates->begin(), staged->alternates->end());
   }
   return std::vector(seen.begin(), seen.end());
+}
+
+std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
+                                 const RepositoryId& id) {
+  const auto visible = WithVisiblePools(committed, changes, {id}).value_or(std::vector{id});
+  std::set<RepositoryId> lenders(visible.begin(), visible.end());
+  for (const StagedObjects* const staging : StagingDirectories(changes.Find(id))) {
+    const std::vector<RepositoryId>& from = staging->links_from();
+    // A pack may have been staged for another repository.
+    if (absl::c_linear_search(from, id)) lenders.insert(from.begin(), from.end());
+  }
+  return lenders;
 }
 
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
@@ -234,9 +248,11 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
     const auto state = committed.FindState(each);
     if (state != nullptr &&
         state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from)) {
-      return LostToPrune(
-          absl::AbortedError("objects were removed after the snapshot of the transaction"),
-          committed, changes, id);
+      absl::Status aborted =
+          absl::AbortedError("objects were removed after the snapshot of the transaction");
+      if (const auto oid = ObjectNamedBy(status))
+        aborted = objects::WithDetail(aborted, "oid", oid->ToHex());
+      return LostToPrune(std::move(aborted), committed, changes, id);
     }
   }
   return status;

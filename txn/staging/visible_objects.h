@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -62,6 +63,11 @@ absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedCha
 // Marks `aborted` as lost to the newest prune of the repository `id` or of one of its pools.
 absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,
                          const RepositoryId& id);
+
+// The repository, and those in which the transaction or its packs may have looked for its objects.
+// Declares no read, and leaves out what cannot be read.
+std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
+                                 const RepositoryId& id);
 
 }  // namespace repotxn::txn
 

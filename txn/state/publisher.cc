@@ -20,6 +20,20 @@ void Publisher::Register(PendingCommit* commit) {
   SlotOf(commit->ticket.lsn().value()).store(commit, std::memory_order_release);
 }
 
+std::optional<std::string> Publisher::FindPendingRow(absl::string_view key, wal::Lsn last) {
+  const storage::MutexLock lock(&mutex_);
+  // After a failure, the slots point to commits that are gone.
+  if (is_failed_ || is_log_failed_) return std::nullopt;
+  for (uint64_t lsn = last.value(); lsn > position_.lsn.value(); --lsn) {
+    const PendingCommit* const commit = SlotOf(lsn).load(std::memory_order_acquire);
+    if (commit == nullptr) continue;
+    for (const auto& [written, value] : commit->effects.keys) {
+      if (absl::string_view(written) == key) return value;
+    }
+  }
+  return std::nullopt;
+}
+
 void Publisher::OnDurable(wal::Lsn lsn) {
   durable_lsn_.store(lsn.value(), std::memory_order_release);
   const storage::MutexLock lock(&mutex_);

@@ -113,6 +113,9 @@ class Publisher {
 
   // Makes a reserved entry known. In the critical section: one store, nothing else.
   void Register(PendingCommit* commit);
+  // What the newest entry up to `last` that is reserved, but not published yet, writes to the row `key`. For messages alone,
+  // because that entry may still fail.
+  std::optional<std::string> FindPendingRow(absl::string_view key, wal::Lsn last) ABSL_LOCKS_EXCLUDED(mutex_);
   // Everything up to `lsn` is durable. Publishes what can be.
   void OnDurable(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
   // Tells that the directory work of a durable entry is done, and waits until it is published. False: Fail() came

@@ -193,6 +193,11 @@ class RepositoryState : public PackCounts {
   std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid, wal::Lsn after) const ABSL_LOCKS_EXCLUDED(mutex_) {
     return Lock(&versions_)->FindRefSetTo(oid, after);
   }
+  // The same for a ref that still has that value at `at`.
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefKeptAt(const ObjectId& oid, wal::Lsn after, wal::Lsn at) const
+      ABSL_LOCKS_EXCLUDED(mutex_) {
+    return Lock(&versions_)->FindRefKeptAt(oid, after, at);
+  }
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
 
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.

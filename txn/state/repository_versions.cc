@@ -51,6 +51,22 @@ std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefSetTo
   return std::nullopt;
 }
 
+std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefKeptAt(
+    const ObjectId& oid, wal::Lsn after, wal::Lsn at) const {
+  for (const auto& [name, chain] : refs_.chains()) {
+    // A packing writes the same value again, so the first version of the last run has set it.
+    std::optional<wal::Lsn> set_at;
+    for (const auto& version : chain) {
+      if (version.lsn > at) break;
+      const refs::RefValue& value = version.state.value;
+      set_at = value.is_object() && value.oid() == oid ? std::optional(set_at.value_or(version.lsn))
+                                                       : std::nullopt;
+    }
+    if (set_at && *set_at > after) return std::pair(name, *set_at);
+  }
+  return std::nullopt;
+}
+
 absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
   const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
   if (young == young_packs_.end() || young->second.lsn <= at) return true;

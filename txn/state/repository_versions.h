@@ -60,6 +60,9 @@ class RepositoryVersions {
   // in memory, so it is only for explaining a conflict.
   std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid,
                                                                wal::Lsn after) const;
+  // The same for a ref that still has that value at `at`.
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefKeptAt(const ObjectId& oid, wal::Lsn after,
+                                                                wal::Lsn at) const;
   const VersionTable<FileState>& files() const { return files_; }
   // Null until the refs are read.
   const std::shared_ptr<const refs::RefImage>& disk() const { return disk_; }

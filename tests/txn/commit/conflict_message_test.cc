@@ -10,6 +10,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
+#include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
@@ -228,6 +229,98 @@ TEST(ConflictMessageTest, SeveralCallsThatMeetOneConflictCountItOnce) {
   EXPECT_EQ(loser->Extend(), first);
   EXPECT_EQ(loser->Commit().status, first);
   EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+}
+
+TEST(ConflictMessageTest, RunRetriesWhenATipThatItHasReadIsPruned) {
+  RaceScene scene;
+  scene.Win([&](auto& t) { return scene.Tag(t, scene.app, "tip", scene.garbage); });
+  const txn::CommitResult result = scene.Win([&](txn::Transaction& t) {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue tip, t.ReadRef(scene.app, Ref("refs/tags/tip")));
+    if (tip.oid() == scene.garbage) {
+      scene.Win([&](auto& rival) { return scene.Tag(rival, scene.app, "tip", scene.kept); });
+      scene.Win([&](auto& rival) { return RaceMoves().at("prune")(scene, rival); }, "pruner");
+    }
+    return scene.Tag(t, scene.app, "copy", tip.oid());
+  });
+  EXPECT_EQ(result.attempts, 2);
+  EXPECT_THAT(scene.store().activity()->RecentConflicts(9),
+              ::testing::ElementsAre(::testing::Field(&txn::Conflict::winner_actor, "pruner")));
+}
+
+TEST(ConflictMessageTest, AnErrorThatARetryWouldRepeatKeepsItsCodeAndIsCounted) {
+  RaceScene scene;
+  ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+  scene.Win([&](auto& t) { return RaceMoves().at("prune")(scene, t); });
+  EXPECT_TRUE(absl::IsFailedPrecondition(scene.Tag(*loser, scene.app, "never", MakeCommit(1).oid)));
+  EXPECT_EQ(scene.store().Metrics().conflicts, 0);
+  const absl::Status lost = scene.Tag(*loser, scene.app, "late", scene.garbage);
+  EXPECT_TRUE(absl::IsFailedPrecondition(lost)) << lost;
+  EXPECT_FALSE(locks::ConflictDetailOf(lost));
+  EXPECT_THAT(std::string(lost.message()),
+              ::testing::HasSubstr("by 'ann' pruned objects in team/app"));
+  EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+}
+
+TEST(ConflictMessageTest, TheRefInTheWayIsFoundBehindManyThatHaveGone) {
+  RaceScene scene;
+  const auto set_many = [&](const ObjectId& oid) {
+    for (int batch = 0; batch < 3; ++batch) {
+      scene.Win(
+          [&](txn::Transaction& t) {
+            for (int i = 0; i < 400; ++i)
+              REPOTXN_RETURN_IF_ERROR(scene.Tag(t, scene.app, absl::StrCat("a/", batch, i), oid));
+            return absl::OkStatus();
+          },
+          "bystander");
+    }
+  };
+  ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+  ASSERT_OK(scene.Tag(*loser, scene.app, "a", scene.kept));
+  set_many(scene.kept);
+  const txn::CommitResult won =
+      scene.Win([&](auto& t) { return scene.Tag(t, scene.app, "a/b", scene.kept); });
+  set_many(ObjectId::Zero(scene.kept.format()));
+  const absl::Status lost = loser->DryRun();
+  EXPECT_THAT(std::string(lost.message()),
+              ::testing::HasSubstr("by 'ann' created ref 'refs/tags/a/b'"));
+  EXPECT_EQ(locks::ConflictDetailOf(lost).value().conflicting_transaction, won.transaction_id);
+  EXPECT_EQ(loser->Commit().status, lost);
+  EXPECT_EQ(scene.store().Metrics().conflicts, 1);
+}
+
+TEST(ConflictMessageTest, AWidenedLockIsNotTakenForAWrite) {
+  const PlantedBug small_bound("locks.escalate_early");
+  for (const bool is_winner_wide : {true, false}) {
+    RaceScene scene;
+    const auto tag = [&](txn::Transaction& t, bool is_wide) {
+      for (int i = 0; i < (is_wide ? 5 : 1); ++i)
+        REPOTXN_RETURN_IF_ERROR(
+            scene.Tag(t, scene.app, absl::StrCat(is_wide ? "many" : "one", i), scene.kept));
+      return absl::OkStatus();
+    };
+    ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+    ASSERT_OK(tag(*loser, !is_winner_wide));
+    scene.Win([&](auto& t) { return tag(t, is_winner_wide); });
+    EXPECT_THAT(
+        std::string(loser->Commit().status.message()),
+        ::testing::HasSubstr(
+            is_winner_wide ? "that its lock was widened to ref prefix 'refs/tags/' in team/app"
+                           : "(the locks of this transaction were widened)"));
+    EXPECT_TRUE(scene.store().activity()->RecentConflicts(1).at(0).is_widened);
+  }
+}
+
+TEST(ConflictMessageTest, ARepositoryIsNamedWhileItsCreationIsBeingSynced) {
+  RaceScene scene;
+  ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+  ASSERT_OK(loser->DeleteRepository(scene.pool));
+  ASSERT_OK_AND_ASSIGN(const auto winner, scene.store().Begin({}));
+  ASSERT_OK(winner->ForkRepository(scene.pool, Path("team/young"), {}));
+  // Without background threads, nobody writes this entry yet.
+  winner->CommitAsync(nullptr);
+  EXPECT_THAT(std::string(loser->Commit().status.message()),
+              ::testing::HasSubstr("the link from team/young to team/pool"));
+  EXPECT_EQ(scene.store().committed_lsn(), loser->snapshot_lsn());
 }
 
 TEST(ConflictMessageTest, RunWordsOnlyTheConflictThatItReturns) {

@@ -1,0 +1,91 @@
+#include "txn/commit/lost_objects.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "objects/error_detail.h"
+#include "objects/format/git_path.h"
+#include "objects/format/pack_index.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+
+std::optional<ObjectId> ObjectNamedBy(const absl::Status& error) {
+  for (const char* const detail : {"oid", "tip"}) {
+    const std::string hex = objects::ErrorDetail(error, detail);
+    if (hex.empty()) continue;
+    if (const auto oid = ObjectId::FromHex(hex); oid.ok()) return *oid;
+  }
+  return std::nullopt;
+}
+
+std::optional<LostRace> LostObjects::Find(const User& repository, const ObjectId& oid,
+                                          wal::Lsn since) {
+  std::optional<LostRace> race = FindPrune(repository, oid, since);
+  if (!race) race = FindUnlink(repository, oid);
+  return race && !Sees(repository.id, oid).value_or(true) ? race : std::nullopt;
+}
+
+std::optional<LostRace> LostObjects::FindPrune(const User& repository, const ObjectId& oid,
+                                               wal::Lsn since) {
+  LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
+  for (const RepositoryId& lender : repository.lenders) {
+    const auto live = state_.FindState(lender);
+    const wal::Lsn last_prune = live != nullptr ? live->objects_removed() : wal::Lsn::Zero();
+    if (last_prune <= since) continue;
+    // A merge also removes packs, so the prune is the entry that removed the last one with the
+    // object.
+    wal::Lsn removal;
+    for (const CondemnedFiles::Pack& pack : state_.condemned().RemovedUpTo(last_prune)) {
+      if (pack.id != lender || pack.lsn <= std::max(since, removal)) continue;
+      const auto index = objects::PackIndex::Open(
+          *state_.file_system(), layout::PackFile(lender, pack.name, objects::PathKind::kPackIndex),
+          oid.format());
+      if (index.ok() && (*index)->Find(oid).value_or(std::nullopt)) removal = pack.lsn;
+    }
+    // Only a snapshot keeps those packs, and a push has none while its hooks run.
+    if (removal != last_prune && WasPrunedAt(last_prune, oid)) removal = last_prune;
+    if (removal <= race.winner) continue;
+    race.winner = removal;
+    race.written = locks::LockKey::Objects(lender);
+  }
+  return race.winner > since ? std::optional(race) : std::nullopt;
+}
+
+std::optional<LostRace> LostObjects::FindUnlink(const User& repository, const ObjectId& oid) {
+  constexpr const char* kAlternates = "objects/info/alternates";
+  if (state_.unlinks() == 0) return std::nullopt;
+  absl::Status failure;
+  const std::vector<RepositoryId> chain = state_.ChainOf(repository.id, snapshot_, &failure);
+  for (const RepositoryId& lender : repository.lenders) {
+    if (!failure.ok() || lender == repository.id || !Sees(lender, oid).value_or(false)) continue;
+    locks::DeclaredReads links;
+    for (const RepositoryId& member : chain) links.files.push_back({member, kAlternates});
+    absl::Status changed = pipeline_.CheckReadsSince(links, snapshot_);
+    if (std::optional<LostRace> race = TakeLostRace(&changed)) return race;
+    // The link went between the indexing of a pack and the snapshot.
+    if (std::ranges::count(chain, lender) == 0)
+      return LostRace{locks::ConflictRule::kEntryWritten,
+                      locks::LockKey::Entry(repository.id, kAlternates)};
+  }
+  return std::nullopt;
+}
+
+absl::StatusOr<bool> LostObjects::Sees(const RepositoryId& id, const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto live, state_.StateOf(id, snapshot_));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
+  return lookup->Exists(oid);
+}
+
+bool LostObjects::WasPrunedAt(wal::Lsn lsn, const ObjectId& oid) {
+  const std::optional<wal::DecodedEntry> entry = pipeline_.FindEntry(lsn);
+  return entry &&
+         std::ranges::any_of(
+             entry->manifest.note.objects_removed, [&](const wal::ObjectsRemoved& removed) {
+               return std::ranges::count(removed.oids, std::string(oid.bytes())) > 0;
+             });
+}
+
+}  // namespace repotxn::txn
