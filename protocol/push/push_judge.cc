@@ -166,6 +166,7 @@ std::string PushJudge::RivalOf(const txn::Transaction& txn, const RepositoryId& 
 void PushJudge::RefuseMismatch(txn::Transaction& txn, const RepositoryId& id,
                                const PushCommand& command, const RefValue& found,
                                RefReport* ref) const {
+  ref->lost_ref = ref->target.empty() ? command.name : ref->target;
   const std::string by = RivalOf(txn, id, command, found);
   const std::string is = found.is_absent() ? "absent" : absl::StrCat("at ", found.ToString());
   const std::string wanted =
@@ -248,6 +249,8 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
       // A command that cannot hold is the client's matter; anything else ends the push.
       if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status) && !objects::IsTagChainTooLong(status)) return status;
       ref.refusal = RefusalOf(status, command.name, &ref.detail);
+      if (const auto blocked = refs::DirectoryFileDetail(status)) ref.lost_ref = blocked->blocked_by;
+      ref.has_lost_tip = objects::TipFaultOf(status) == objects::TipFaultKind::kMissing && !storage::HasHostText(status);
     }
   }
   return absl::OkStatus();

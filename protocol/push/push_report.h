@@ -68,6 +68,9 @@ struct RefReport {
   std::optional<size_t> alias_of = {};
   // It is refused, and the server has not kept its objects.
   bool is_left_out = false;
+  // What it was refused for, if a concurrent commit may be the cause and the store has not noticed that.
+  std::string lost_ref = {};
+  bool has_lost_tip = false;
 
   bool ok() const { return refusal.empty(); }
   // Whether the server writes a ref for it.

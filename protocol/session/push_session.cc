@@ -13,6 +13,7 @@
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
+#include "txn/refused_request.h"
 #include "txn/shallow_push.h"
 #include "txn/staged_pack.h"
 
@@ -51,6 +52,7 @@ absl::Status PushSession::Prepare() {
   begin.access = txn::Access::kReadOnly;
   begin.deadline = context_.client->deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, context_.store->Begin(begin));
+  began_at_ = txn->snapshot_lsn();
   absl::StatusOr<RepositoryId> id = txn->OpenRepository(context_.client->path);
   if (id.ok()) objects_.repository = *id;
   if (advertised_ && advertised_ != objects_.repository &&
@@ -214,14 +216,16 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
     REPOTXN_RETURN_IF_ERROR(tracked_->Check());
     return pack(buffer);
   };
-  if (const absl::Status status = Receive(abortable); !status.ok()) {
-    RefuseAll(status);
-    result->status.Update(status);
+  const absl::Status received = Receive(abortable);
+  if (!received.ok()) {
+    RefuseAll(received);
+    result->status.Update(received);
   }
   const bool has_commands = Narrow(&settled_);
   attempt_ = settled_;
   tracked_->SetStage("waiting");
   if (has_commands) Commit(result);
+  ReportLostRace(received);
   result->status.Update(over_quota_);
   if (const absl::Status aborted = tracked_->Check(); !aborted.ok()) {
     // A hook that was killed has not declined the push.
@@ -300,6 +304,7 @@ absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
 absl::Status PushSession::Body(txn::Transaction& txn) {
   attempt_ = settled_;
   has_nothing_left_ = false;
+  has_lost_attempt_ = !txn.previous_conflict().ok();
   txn.SetActor(context_.client->actor, context_.client->origin);
   if (request_.capabilities.push_options) txn.SetPushOptions(request_.options);
 
@@ -339,6 +344,19 @@ absl::StatusOr<PushPolicy> PushSession::ReadCurrentPolicy(txn::Transaction& txn)
     return absl::FailedPreconditionError("the hooks changed during the push, push again");
   }
   return policy;
+}
+
+void PushSession::ReportLostRace(const absl::Status& received) {
+  // The store has counted an attempt that aborted.
+  if (has_lost_attempt_ || std::ranges::all_of(attempt_.refs, &RefReport::ok)) return;
+  txn::RefusedRequest refused{transaction_id_, context_.client->actor, objects_.repository.value_or(repository_), began_at_};
+  if (const auto base = ObjectId::FromHex(objects::ErrorDetail(received, "oid")); base.ok()) refused.objects.push_back(*base);
+  for (size_t i = 0; i < request_.commands.size(); ++i) {
+    const RefReport& ref = attempt_.refs[i];
+    if (!ref.lost_ref.empty()) refused.refs.push_back(ref.lost_ref);
+    if (ref.has_lost_tip) refused.objects.push_back(request_.commands[i].new_value);
+  }
+  IgnoreBecause(txn::ReportIfLostRace(*context_.store, refused), "the client is told of its refusal either way");
 }
 
 void PushSession::ReportOutcome(const txn::CommitResult& result) {

@@ -61,6 +61,8 @@ class PushSession {
   absl::StatusOr<PushPolicy> ReadCurrentPolicy(txn::Transaction& txn) const;
   absl::StatusOr<RepositoryId> OpenOrCreate(txn::Transaction& txn);
   void ReportOutcome(const txn::CommitResult& result);
+  // `received` is the result of step 2.
+  void ReportLostRace(const absl::Status& received);
 
   const PushContext context_;
   const PushRequest& request_;
@@ -70,6 +72,7 @@ class PushSession {
   const TransactionId transaction_id_;
 
   // What step 1 found.
+  wal::Lsn began_at_;
   PushTerms terms_;
   bool may_be_empty_ = true;  // no branch and no HEAD target
   bool runs_hooks_before_ = false;
@@ -85,6 +88,7 @@ class PushSession {
   RepositoryId repository_;
   bool is_created_ = false;
   bool has_nothing_left_ = false;
+  bool has_lost_attempt_ = false;
 };
 
 }  // namespace repotxn::protocol
