@@ -59,6 +59,14 @@ bool UsesRemovedObject(RowView prune, const RowWrites& writes) {
   return false;
 }
 
+// Whether only a race can take from the pack an object that it was indexed against.
+bool OnlyPushes(const TransactionRecord& record) {
+  return absl::c_all_of(record.calls, [](const Call& call) {
+    return InfoOf(call.verb).kind == VerbKind::kRead || call.verb == Verb::kPush ||
+           call.verb == Verb::kSetRef || call.verb == Verb::kPutKey;
+  });
+}
+
 std::string OutcomeText(const Answer& answer) {
   return answer.is_committed ? absl::StrCat("committed at LSN ", answer.lsn) : "not committed";
 }
@@ -262,6 +270,35 @@ ModelTransaction Checker::Replay(const TransactionRecord& record, uint64_t lsn, 
   return model;
 }
 
+void Checker::CheckFailureIsSerial(const TransactionRecord& record, const Call& failed,
+                                   ModelTransaction model) {
+  // These steps look for their objects outside the transaction, or take absence for more than a
+  // hint.
+  if (failed.verb == Verb::kPush || failed.verb == Verb::kGitSetRef || failed.follows_fault ||
+      UnsettledRows(record, failed).empty())
+    return;
+  CallMemo unused;
+  model.set_unsettled({});
+  if (!model.Apply(failed, &unused, ObjectCheck::kExact).starts_with("ok")) return;
+  for (uint64_t lsn = failed.snapshot; lsn < entries_.size(); ++lsn) {
+    ModelTransaction serial = NewModel(record, lsn);
+    for (const Call& call : record.calls) {
+      // What Git and lookups show is not validated, so only other reads have to agree.
+      const bool must_agree =
+          !InfoOf(call.verb).needs_git && call.result != "ok no" && !call.lacks_object;
+      CallMemo memo;
+      if (HadNoEffect(call)) continue;
+      const bool agrees =
+          serial.Apply(call, &memo, &call == &failed ? ObjectCheck::kExact : ObjectCheck::kAny) ==
+          call.result;
+      if (&call == &failed && agrees) return;
+      if (&call == &failed || (must_agree && !agrees)) break;
+    }
+  }
+  Report("error of a race", failed.line,
+         absl::StrCat("it returned \"", failed.result, "\" instead of aborting"));
+}
+
 void Checker::CheckTransaction(const TransactionRecord& record) {
   uint64_t snapshot = record.first_snapshot;
   ModelTransaction model = NewModel(record, snapshot);
@@ -306,6 +343,7 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
       note_abort(attempt.view(), call);
       continue;
     }
+    if (!call.result.starts_with("ok")) CheckFailureIsSerial(record, call, model);
     model.set_unsettled(UnsettledRows(record, call));
     const std::string result = model.Apply(call, &memo, ObjectCheck::kExact);
     if (result != call.result)
@@ -337,6 +375,9 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
     }
   } else if (commit.result == "aborted") {
     note_abort(model.view(), commit);
+  } else if (commit.lacks_object && !commit.is_listed && !commit.follows_fault &&
+             OnlyPushes(record) && !UnsettledRows(record, commit).empty()) {
+    Report("unreported conflict", commit.line, "its pack has lost an object that it had");
   } else if (commit.result != "duplicate" && commit.result != "fenced" &&
              (commit.result != "read-only" || !model.MayBeDenied()) &&
              (commit.result != "refused" || !model.MayBeRefused())) {
@@ -361,6 +402,7 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
   }
   if (!abort.call->blocked_ref.empty() && !CurrentSettings().escalates_early)
     CheckBlocked(*abort.call);
+  bool is_coarse = false;
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
@@ -369,21 +411,24 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
         abort.call->lost_to_use && named > abort.snapshot && named < entries_.size() &&
         std::ranges::any_of(entry.writes,
                             [](const auto& row) { return row.first.ends_with(":pools"); });
+    if (named != 0 && lsn != named && !may_link_winner) continue;
     if (abort.call->lost_to_use && UsesRemovedObject(abort.view, entry.writes)) return;
-    // Of several prunes the store names the last, which need not be the one that took the object.
-    const bool may_be_prune = abort.call->lost_to_prune && lsn < named;
-    if (named != 0 && lsn != named && !may_be_prune && !may_link_winner) continue;
     RowWrites writes = entry.writes;
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
-    if (abort.view.Overlaps(writes) ||
-        (CurrentSettings().escalates_early && OverlapsAfterEscalation(abort.view, writes)))
-      return;
+    if (abort.view.Overlaps(writes)) return;
+    is_coarse |= CurrentSettings().escalates_early && OverlapsAfterEscalation(abort.view, writes);
     for (const Acceptance& accepted : history.acceptances) {
       if (entry.is_internal && lsn > accepted.after_lsn && lsn <= accepted.until_lsn &&
           abort.view.Overlaps({{accepted.repository + ":repository", {}}}))
         return;
     }
+  }
+  if (is_coarse) {
+    if (abort.call->is_unwidened && !abort.call->follows_fault && named != 0)
+      Report("wrong cause", abort.call->line,
+             "only a widened lock explains it, and it does not say so");
+    return;
   }
   Report("abort without overlap", abort.call->line,
          named == 0 ? "no concurrent commit wrote anything that it used"
@@ -395,6 +440,10 @@ void Checker::CheckBlocked(const Call& call) {
     return row.first.starts_with(call.blocked_ref + "/") ||
            call.blocked_ref.starts_with(row.first + "/");
   };
+  const auto blocks = [&](const auto& write) { return write.second.value && is_in_way(write); };
+  if (call.conflict_lsn != 0 && std::ranges::none_of(entries_.at(call.conflict_lsn).writes, blocks))
+    return Report("wrong winner", call.line,
+                  absl::StrCat("LSN ", call.conflict_lsn, " put no ref in its way"));
   // The check has seen at least every commit that had ended before the call.
   for (uint64_t lsn = entries_.size() - 1; lsn > 0; --lsn) {
     if (std::ranges::any_of(RowsAt(lsn), is_in_way)) return;

@@ -64,6 +64,10 @@ class Checker {
   // Runs the first memos->size() calls again at `lsn`.
   ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                           std::vector<CallMemo>* memos);
+  // A call that would succeed at its snapshot may fail only if the calls so far give the same
+  // results in some serial order.
+  void CheckFailureIsSerial(const TransactionRecord& record, const Call& failed,
+                            ModelTransaction model);
   // Marks in the newest entry the repositories that calls have purged, or may have.
   void ApplyPurges(const History& history);
   void CheckPurge(const Purge& purge);

@@ -95,7 +95,9 @@ struct Call {
   uint64_t conflict_lsn = 0;  // the entry that an abort names; 0: none
   std::string winner;         // the transaction that it names, in hex
   bool lost_to_use = false;   // It would have removed an object that the winner uses.
-  bool lost_to_prune = false;
+  bool lacks_object = false;
+  bool is_listed = false;      // RecentConflicts() has its transaction.
+  bool is_unwidened = false;   // It is listed, and not put down to a widened lock.
   std::string blocked_ref;     // The row of a ref that it could not create beside the winner's.
   bool follows_fault = false;  // a file-system call has failed since the store was opened
   Moment begun, ended;

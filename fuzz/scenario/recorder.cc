@@ -25,7 +25,6 @@ void Recorder::Conclude(const absl::Status& status, Call* call) {
   if (const auto conflict = locks::ConflictDetailOf(status)) {
     const bool has_winner = !conflict->conflicting_transaction.IsZero();
     call->lost_to_use = conflict->rule == locks::ConflictRule::kObjectUsed;
-    call->lost_to_prune = conflict->rule == locks::ConflictRule::kObjectRemoved;
     const std::string key = names_.Abbreviate(conflict->key);
     if (key.starts_with("ref ") && (conflict->rule == locks::ConflictRule::kRefAbove ||
                                     conflict->rule == locks::ConflictRule::kRefBelow))

@@ -64,7 +64,7 @@ std::string Session::PerformInSlot(int number, const Call& call) {
   if (call.verb == Verb::kCommit) {
     const txn::CommitResult outcome = slot.txn->Commit();
     result = RecordCommit(recorder_, slot.record, outcome, call);
-    CheckConflictIsReported(outcome.status, slot.txn->id(), call.line);
+    CheckConflictIsReported(outcome.status, slot.txn->id(), &slot.record->commit);
   } else if (call.verb == Verb::kCommitAsync) {
     ++recorder_.history().callbacks_owed;
     // The callback may run when the store closes, after this object is gone.
@@ -141,7 +141,7 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
       txn::CommitResult lost;
       lost.status = txn.previous_conflict();
       verdict = RecordCommit(recorder_, record, lost, commit);
-      CheckConflictIsReported(lost.status, txn.id(), commit.line);
+      CheckConflictIsReported(lost.status, txn.id(), &record->commit);
     }
     Slot slot = NewSlot();
     record = slot.record = RecordBegin(txn, commit.begun);
@@ -149,7 +149,11 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
     return commits ? absl::OkStatus() : absl::UnavailableError("the body has given up");
   });
   if (!commits) return std::nullopt;
-  if (record != nullptr) return RecordCommit(recorder_, record, result, commit);
+  if (record != nullptr) {
+    std::string verdict = RecordCommit(recorder_, record, result, commit);
+    CheckConflictIsReported(result.status, result.transaction_id, &record->commit);
+    return verdict;
+  }
   recorder_.Require(result.status, "begin", commit.line);
   return recorder_.WordFor(result.status);
 }
@@ -198,20 +202,25 @@ void Session::PerformBody(const Step& run, RunBody* body) {
 }
 
 void Session::CheckConflictIsReported(const absl::Status& status, const TransactionId& id,
-                                      int line) {
-  if (!absl::IsAborted(status) || recorder_.WordFor(status) != "aborted") return;
+                                      Call* call) {
+  if (status.ok()) return;
+  const std::string word = recorder_.WordFor(status);
+  call->lacks_object = word == "missing-object";
+  if (word != "aborted" && !call->lacks_object) return;
   const auto detail = locks::ConflictDetailOf(status);
-  // A repository that a fault has set aside aborts transactions too.
-  if (!detail && recorder_.faults().count() > 0) return;
-  if (!detail) return recorder_.Report({"abort without detail", line, status.ToString()});
   const Scheduler::NoPause no_pause;
   const std::vector<txn::Conflict> listed = store_.activity()->RecentConflicts(INT_MAX);
-  const bool is_listed = std::ranges::any_of(listed, [&](const txn::Conflict& conflict) {
-    return conflict.loser == id && conflict.winner_lsn == detail->conflicting_lsn &&
-           conflict.winner == detail->conflicting_transaction;
+  const auto own = std::ranges::find_if(listed, [&](const txn::Conflict& conflict) {
+    return conflict.loser == id &&
+           (!detail || (conflict.winner_lsn == detail->conflicting_lsn &&
+                        conflict.winner == detail->conflicting_transaction));
   });
-  if (!is_listed || store_.Metrics().conflicts < std::ssize(listed))
-    recorder_.Report({"unreported conflict", line, status.ToString()});
+  call->is_listed = own != listed.end() && store_.Metrics().conflicts >= std::ssize(listed);
+  call->is_unwidened = call->is_listed && !own->is_widened;
+  // A repository that a fault has set aside aborts transactions too.
+  if (call->lacks_object || (!detail && recorder_.faults().count() > 0)) return;
+  if (!detail) return recorder_.Report({"abort without detail", call->line, status.ToString()});
+  if (!call->is_listed) recorder_.Report({"unreported conflict", call->line, status.ToString()});
 }
 
 TransactionRecord* Session::RecordBegin(const txn::Transaction& txn, const Moment& begun) {
@@ -235,7 +244,7 @@ std::string Session::RecordCall(Slot& slot, txn::Transaction& txn, Call call) {
   if (call.result == kSkipped) return kSkipped;
   call.snapshot = txn.snapshot_lsn().value();
   recorder_.Conclude(result.status(), &call);
-  CheckConflictIsReported(result.status(), txn.id(), call.line);
+  CheckConflictIsReported(result.status(), txn.id(), &call);
   // An annotation has no result.
   if (call.begun.tick > closed_tick_ && call.result != kFailed && call.verb != Verb::kAnnotate)
     recorder_.Report({"call after close", call.line, "it returned " + call.result});

@@ -12,9 +12,9 @@
 #include "absl/functional/function_ref.h"
 #include "fuzz/scenario/client.h"
 #include "fuzz/scenario/recorder.h"
-#include "fuzz/scenario/run_body.h"
 #include "fuzz/scenario/store/consumer.h"
 #include "fuzz/scenario/store/readers.h"
+#include "fuzz/scenario/store/run_body.h"
 
 namespace repotxn::scenario {
 
@@ -67,8 +67,8 @@ class Session {
   std::optional<Call> CallOf(const Step& step);
   std::string PerformInSlot(int number, const Call& call);
   // Requires that an abort of the transaction `id` is a conflict that is described, counted and
-  // listed.
-  void CheckConflictIsReported(const absl::Status& status, const TransactionId& id, int line);
+  // listed. Notes in `call` what the list says about any error.
+  void CheckConflictIsReported(const absl::Status& status, const TransactionId& id, Call* call);
   std::string PerformAlone(const Call& call);
   // Makes the calls of one attempt, and returns whether to commit. `lost` is the result of the
   // previous attempt if that ended in a conflict.

@@ -23,6 +23,10 @@ constexpr RaceShape kFixedShapes[] = {
     {"late call", "SETUP; T1 begin; RIVAL; T1 CALL; T1 commit"},
     {"late call", "SETUP; T1 begin; RIVAL; materialize; evict; T1 CALL; T1 commit"},
     {"late call", "SETUP; THIRD; T1 begin; RIVAL; THIRD; background; T1 CALL; T1 commit"},
+    // What the call would have found is gone, and so is the reason why T1 looks for it.
+    {"late call",
+     "SETUP; T1 read-ref A refs/heads/main; set-ref A refs/heads/main -; RIVAL; T1 CALL; T1 "
+     "commit"},
     {"unpublished rival", "SETUP; T2 RIVAL; T2 commit-async; T1 CALL; T1 commit"},
     {"earlier rival", "T3 begin; SETUP; RIVAL; T1 CALL; THIRD; T1 commit"},
     // T3 keeps older writes in the history, which then leave it from under the rival's.
@@ -33,6 +37,7 @@ constexpr RaceShape kFixedShapes[] = {
     {"two calls", "SETUP; T1 CALL; T1 THIRD; RIVAL; T1 commit"},
     {"two calls", "SETUP; T1 TWIN; T1 CALL; RIVAL; T1 commit"},
     {"two calls", "SETUP; T1 CALL; T1 TWIN; RIVAL; T1 commit"},
+    {"two rivals", "SETUP; T1 CALL; THIRD; RIVAL; UNDO; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; RIVAL; UNDO; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; RIVAL; THIRD; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; T2 RIVAL; T2 THIRD; T2 commit; T1 commit"},

@@ -1,8 +1,8 @@
 // The steps of a transaction that is a body of Store::Run(), between `run` and its last `commit`.
 //
 // The body is a task of the scheduler, which waits until the scenario gives it the next step.
-#ifndef REPOTXN_FUZZ_SCENARIO_RUN_BODY_H_
-#define REPOTXN_FUZZ_SCENARIO_RUN_BODY_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_STORE_RUN_BODY_H_
+#define REPOTXN_FUZZ_SCENARIO_STORE_RUN_BODY_H_
 
 #include <deque>
 #include <functional>
@@ -51,4 +51,4 @@ class RunBody {
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_RUN_BODY_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_STORE_RUN_BODY_H_
