@@ -45,11 +45,15 @@ struct Call {
   // For a commit or merge, which is a push: as in protocol::Request.
   std::any context = {};
   std::vector<std::string> hidden_refs = {};
+
+  bool is_by_operator() const { return right == Right::kAdmin && prefix.is_whole_store(); }
 };
 
 struct Reply {
   int status = 200;  // an HTTP status
   Json body = Json::object();
+  // It stays outside the body, so that only ForOperator() can reveal it.
+  std::string operator_message = {};
 
   bool ok() const { return status >= 200 && status < 300; }
 };

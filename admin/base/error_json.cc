@@ -77,7 +77,20 @@ Json ErrorToJson(const absl::Status& status) {
 }
 
 Reply ErrorReply(const absl::Status& status) {
-  return {HttpStatusOf(status), Json{{"error", ErrorToJson(status)}}};
+  return {HttpStatusOf(status), Json{{"error", ErrorToJson(status)}}, OperatorMessage(status)};
+}
+
+std::string OperatorMessage(const absl::Status& status) {
+  // Scripts compare the message of a conflict, and the list of conflicts has the rest.
+  if (!storage::HasHostText(status) || absl::IsAborted(status)) return "";
+  return storage::CleanLine(status.message());
+}
+
+Reply ForOperator(Reply reply) {
+  if (!reply.operator_message.empty() && reply.body.contains("error")) {
+    reply.body["error"]["message"] = reply.operator_message;
+  }
+  return reply;
 }
 
 }  // namespace repotxn::admin

@@ -26,6 +26,10 @@ std::map<std::string, std::string> DetailOf(const absl::Status& status);
 Json ErrorToJson(const absl::Status& status);
 // The whole answer. `status` is not OK.
 Reply ErrorReply(const absl::Status& status);
+// The message with the paths of other repositories, or empty if an operator gets the client's.
+std::string OperatorMessage(const absl::Status& status);
+// Puts Reply::operator_message into the body, for a caller who may see every repository.
+Reply ForOperator(Reply reply);
 
 }  // namespace repotxn::admin
 

@@ -187,6 +187,7 @@ Reply AdminApi::Handle(const RouteMatch& match, const Call& call, const BackupHo
   };
   Reply reply = rule->traits.on_repeat ? RunWithRequestId(*store_, call, *rule->traits.on_repeat, run) : run();
   if (!call.prefix.is_whole_store()) LimitReplyToPrefix(reply.body);
+  if (call.is_by_operator()) return ForOperator(std::move(reply));
   return reply;
 }
 

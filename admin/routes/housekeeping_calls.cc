@@ -137,6 +137,7 @@ void AddResults(const std::vector<txn::TaskResult>& results, const std::string& 
     // Whatever stood in the way is of the state, and the call is to be repeated when that has changed.
     reply.status = is_failure && status != 409 ? status : 409;
     reply.body["error"] = ErrorToJson(result.status);
+    reply.operator_message = OperatorMessage(result.status);
   }
 }
 

@@ -70,7 +70,8 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
   if (converted.ok() || absl::IsNotFound(converted)) return;
   reply.body["warning"] = storage::CleanLine(
       absl::StrCat("the change is committed, but its directory is not ready for Git yet: ",
-                   storage::ClientMessage(converted)));
+                   matched.call.is_by_operator() ? std::string(converted.message())
+                                                 : storage::ClientMessage(converted)));
 }
 
 std::vector<RouteRule> RefFormatRoutes() {

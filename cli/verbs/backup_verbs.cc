@@ -140,7 +140,7 @@ absl::StatusOr<admin::Reply> ServeBackupHere(const VerbContext& context, admin::
   call.progress = context.command().progress;
   call.cancellation = context.command().cancellation;
   absl::StatusOr<admin::Reply> reply = route(store, host, call);
-  return reply.ok() ? *std::move(reply) : admin::ErrorReply(reply.status());
+  return reply.ok() ? *std::move(reply) : admin::ForOperator(admin::ErrorReply(reply.status()));
 }
 
 Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,

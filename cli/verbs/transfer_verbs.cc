@@ -164,7 +164,7 @@ Outcome RunImportVerb(VerbContext& context) {
     context.err() << "repotxn: " << skipped << " of " << reports.size() << " repositories "
                   << (options.dry_run ? "would be" : "were") << " skipped\n";
   }
-  admin::Reply reply = status.ok() ? admin::Reply() : admin::ErrorReply(status);
+  admin::Reply reply = status.ok() ? admin::Reply() : admin::ForOperator(admin::ErrorReply(status));
   if (absl::IsUnknown(status)) reply.body["outcome"] = "unknown";
   reply.body["ok"] = status.ok() && skipped == 0;
   reply.body["dry_run"] = options.dry_run;
@@ -197,7 +197,8 @@ Outcome RunExportVerb(VerbContext& context) {
                        "members, which take along the objects that they need\n";
     }
   }
-  return written.ok() ? context.Show(reply) : context.Show(admin::ErrorReply(written));
+  return written.ok() ? context.Show(reply)
+                      : context.Show(admin::ForOperator(admin::ErrorReply(written)));
 }
 
 }  // namespace

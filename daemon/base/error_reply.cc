@@ -44,7 +44,7 @@ void ReplyTextError(const absl::Status& status, ResponseWriter& out) {
   const int http_status = storage::IsOutOfSpace(status) ? 503 : HttpStatusOf(status);
   std::string text = storage::CleanLine(storage::ClientMessage(status));
   for (const auto& [key, value] : DetailOf(status)) absl::StrAppend(&text, ", ", key, " ", value);
-  out.notes().detail = text;
+  out.notes().detail = storage::HasHostText(status) ? storage::CleanLine(status.message()) : text;
   out.Reply(http_status, "text/plain", text + "\n", RetryHeaders(http_status));
 }
 

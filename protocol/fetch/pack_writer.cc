@@ -11,6 +11,7 @@
 #include "protocol/fetch/fetch_relay.h"
 #include "protocol/wire/pkt_line.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -53,7 +54,7 @@ class PackOutput final : public FetchOutput {
     if (!is_finished_ && (position_ == 0 || framed_read_ == framed_.size())) {
       framed_.erase(0, std::exchange(framed_read_, 0));
       if (const absl::Status status = FrameNextPiece(); !status.ok()) {
-        failure_ = absl::UnknownError(absl::StrCat("cannot read a pack: ", status.message()));
+        failure_ = storage::Rewrapped(absl::StatusCode::kUnknown, "cannot read a pack: ", status);
         if (position_ == 0) return failure_;
         Frame(Band::kFatal, "aborting: a pack on the server is damaged or unreadable");
         is_finished_ = true;

@@ -150,8 +150,8 @@ void PushHooks::AskUpdate(absl::Span<const std::string> programs, size_t index,
 absl::StatusOr<txn::HookWrites> PushHooks::Collect(PushReport* report) {
   absl::StatusOr<txn::HookWrites> writes = workspace_->directory().Collect(context_.transaction_id);
   if (!writes.ok()) {
-    return absl::Status(writes.status().code(), absl::StrCat("cannot keep what the hooks wrote: ",
-                                                             writes.status().message()));
+    return storage::Rewrapped(writes.status().code(),
+                              "cannot keep what the hooks wrote: ", writes.status());
   }
   has_written_ = !writes->empty();
   const ObjectFormat format = context_.request->capabilities.object_format;

@@ -115,7 +115,7 @@ class PushGuards::Pending final : public PendingPush {
   void Refuse(const PushedRef& ref, absl::string_view why) override {
     const absl::StatusOr<size_t> index = IndexOf(ref);
     // A policy that names the wrong ref must not let the intended one through.
-    if (!index.ok()) return report_.RefuseAll(index.status().message());
+    if (!index.ok()) return report_.RefuseAll(storage::ClientMessage(index.status()));
     RefReport& refused = report_.refs[*index];
     refused.refusal = CleanLine(absl::StripTrailingAsciiWhitespace(why));
     // What proc-receive wrote for one command cannot be told from the rest.

@@ -10,6 +10,7 @@
 #include "objects/error_detail.h"
 #include "objects/format/pack_file.h"
 #include "refs/ref_name.h"
+#include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
@@ -116,7 +117,7 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
 absl::Status PushSession::FailUnpack(const absl::Status& status) {
   const std::string oid = objects::ErrorDetail(status, "oid");
   const bool is_missing = absl::IsFailedPrecondition(status);
-  settled_.unpack_error = absl::StrCat(status.message(), oid.empty() ? "" : " ", oid);
+  settled_.unpack_error = absl::StrCat(storage::ClientMessage(status), oid.empty() ? "" : " ", oid);
   settled_.RefuseAll(is_missing ? reason::kMissingObjects : reason::kUnpackerError);
   guards_.PrintPackErrors(status);
   return status;
@@ -229,7 +230,7 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
   result->status.Update(over_quota_);
   if (const absl::Status aborted = tracked_->Check(); !aborted.ok()) {
     // A hook that was killed has not declined the push.
-    for (RefReport& ref : attempt_.refs) ref.refusal = CleanLine(aborted.message());
+    for (RefReport& ref : attempt_.refs) ref.refusal = CleanLine(storage::ClientMessage(aborted));
   }
   if (result->committed() && is_created_) {
     out.Progress(absl::StrCat("Created repository ", context_.client->path.text(), "\n"));

@@ -9,6 +9,7 @@
 #include "protocol/wire/pkt_line.h"
 #include "services/bucket_cache.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/client_message.h"
 
 namespace repotxn::protocol {
 
@@ -46,7 +47,8 @@ absl::StatusOr<std::shared_ptr<const void>> AwaitPacks(txn::Store& store, const 
       store.cache()->Hold(request.path, request.deadline, {gone.get_token(), std::ref(report)});
   if (absl::IsNotFound(hold.status())) return nullptr;
   if (total > 0 && hold.ok()) show(total, ", done.\n");
-  if (total > 0 && !hold.ok()) send(Band::kFatal, storage::CleanLine(hold.status().message()));
+  if (total > 0 && !hold.ok())
+    send(Band::kFatal, storage::CleanLine(storage::ClientMessage(hold.status())));
   return hold;
 }
 

@@ -6,6 +6,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/client_message.h"
 #include "storage/base/request_slot.h"
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
@@ -29,15 +30,19 @@ PackHold DownloadQueue::Adopt(absl::Span<const RepositoryId> held) {
 
 absl::Status DownloadQueue::Explain(const RepositoryId& id, const absl::Status& cause) {
   if (closing_.stop_requested()) return MarkEvicted(absl::UnavailableError("store is closing"));
-  const std::string name = records_->NameOf(id);
-  if (absl::IsDataLoss(cause))
-    return MarkEvicted(absl::DataLossError(
-        absl::StrCat("repository ", name, " is damaged: ", cause.message(),
-                     ", and no disk has it; put the object back, or accept the loss with `verify "
-                     "--accept-objects` and restore the repository from a backup")));
-  return MarkEvicted(absl::UnavailableError(
-      absl::StrCat("the packs of ", name,
-                   " are in the bucket and cannot be downloaded now: ", cause.message())));
+  const auto naming = [&](absl::string_view name) {
+    if (absl::IsDataLoss(cause))
+      return absl::DataLossError(
+          absl::StrCat("repository ", name, " is damaged: ", cause.message(),
+                       ", and no disk has it; put the object back, or accept the loss with `verify "
+                       "--accept-objects` and restore the repository from a backup"));
+    return absl::UnavailableError(
+        absl::StrCat("the packs of ", name,
+                     " are in the bucket and cannot be downloaded now: ", cause.message()));
+  };
+  // This may be a lender or a fork of the repository that the client has asked for.
+  return MarkEvicted(
+      storage::WithHostMessage(naming(id.ToHex()), naming(records_->NameOf(id)).message()));
 }
 
 absl::StatusOr<PackHold> DownloadQueue::Hold(absl::Span<const RepositoryId> ids,

@@ -21,6 +21,8 @@
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
 #include "services/scan/scan_copy.h"
+#include "storage/base/client_message.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
@@ -108,11 +110,14 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(Receive(stream));
     const absl::Status status = ImportReceived();
     if (IsFaultOfImportedRepository(status) && !has_tried_commit_) {
+      // The report goes to the client as it is, so the host reads the rest in its log.
+      if (storage::HasHostText(status))
+        storage::LogWarning(absl::StrCat("cannot import ", path_.text(), ": ", status.message()));
       const std::string said = objects::ErrorDetail(status, "stderr");
       report_.verdict = ImportVerdict::kRefused;
       report_.refusals.push_back(
           {"", absl::StrCat(
-                   status.message(), said.empty() ? "" : ": ", said,
+                   storage::ClientMessage(status), said.empty() ? "" : ": ", said,
                    options_.is_restore
                        ? ""
                        : "; correct the source (`git fsck` shows damage) and import it again")});
@@ -558,8 +563,8 @@ class StoreImports::Job {
       return absl::OkStatus();
     }
     if (result.outcome == CommitOutcome::kUnknown) {
-      return absl::UnknownError(
-          absl::StrCat("the outcome of the import is unknown: ", result.status.message()));
+      return storage::Rewrapped(absl::StatusCode::kUnknown,
+                                "the outcome of the import is unknown: ", result.status);
     }
     if (report_.is_update && is_staged && !objects::ErrorDetail(result.status, "oid").empty()) {
       // A sender answers this refusal by sending all objects.

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
+#include "storage/base/client_message.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
@@ -94,7 +95,13 @@ absl::StatusOr<ConvertedForks> ConvertForksToNetwork(
     if (!result.committed()) {
       const std::string message =
           absl::StrCat(next.path, " cannot join the network: ", result.status.message());
-      return storage::WithPayloadsOf(absl::Status(result.status.code(), message), result.status);
+      absl::Status refusal = storage::WithHostMessage(result.status, message);
+      // The caller has named only one repository of the tree.
+      storage::SetPayloadText(
+          refusal, storage::kClientMessagePayload,
+          absl::StrCat(next.path == path.text() ? next.path : "a related repository",
+                       " cannot join the network: ", storage::ClientMessage(result.status)));
+      return refusal;
     }
     if (i == 0) converted.pool = pool;
     if (!is_gone) ++converted.repositories;

@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "storage/base/client_message.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/state/committed_state.h"
@@ -39,9 +40,14 @@ absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState
       if (pack != damage.end()) {
         const absl::Status blocked =
             BlockedError(id, *pack, committed.inventories()->options().is_replica);
-        return MarkUnusable(Unusable::kReadsBlocked, absl::DataLossError(absl::StrCat(
-                                                         "objects are borrowed from ", info.path,
-                                                         ", and that ", blocked.message())));
+        const auto naming = [&](absl::string_view lender) {
+          return absl::StrCat("objects are borrowed from ", lender, ", and that ",
+                              blocked.message());
+        };
+        return MarkUnusable(
+            Unusable::kReadsBlocked,
+            storage::WithHostMessage(absl::DataLossError(naming("another repository")),
+                                     naming(info.path)));
       }
     }
     REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(committed, **pool, at));

@@ -6,11 +6,13 @@
 #include <utility>
 #include <vector>
 
+#include "admin/base/error_json.h"
 #include "admin/routes/commit_reply.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
+#include "storage/base/client_message.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::admin {
@@ -162,6 +164,12 @@ TEST(JsonFieldsTest, StopsAtTheFieldLimit) {
   for (int i = 1; i < 256; ++i) text += ",\"" + std::to_string(i) + "\":0";
   EXPECT_OK(JsonFields::Parse(text + "}").status());
   EXPECT_THAT(JsonFields::Parse(text + ",\"more\":0}"), StatusIs(kInvalid));
+}
+
+TEST(ErrorReplyTest, OnlyAnOperatorGetsTheTextForTheHost) {
+  const Reply reply = ErrorReply(storage::WithHostText(absl::DataLossError("damaged"), ": secret"));
+  EXPECT_EQ(reply.body.dump().find("secret"), std::string::npos);
+  EXPECT_EQ(ForOperator(reply).body["error"]["message"], "damaged: secret");
 }
 
 }  // namespace

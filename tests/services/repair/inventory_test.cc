@@ -2,6 +2,7 @@
 #include "txn/format/inventory.h"
 
 #include "services/backup.h"
+#include "storage/base/client_message.h"
 #include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
@@ -275,6 +276,20 @@ class FirstInventoryTest : public ::testing::TestWithParam<ObjectFormat> {
   RepositoryId id_;
   std::string oldest_;
 };
+
+TEST_P(FirstInventoryTest, ADamagedLenderIsNamedToTheHostAlone) {
+  ASSERT_OK(store_.store().EstablishInventories());
+  ASSERT_OK(store_.Do(
+      [&](txn::Transaction& txn) { return txn.ForkRepository(id_, Path("fork"), {}).status(); }));
+  LoseOldestPack();
+  const absl::Status blocked = store_.store().ReadSnapshot(Path("fork")).status();
+  for (const absl::Status& status :
+       {blocked, storage::Rewrapped(blocked.code(), "so: ", blocked)}) {
+    EXPECT_THAT(std::string(status.message()), ::testing::HasSubstr("borrowed from r,"));
+    EXPECT_THAT(storage::ClientMessage(status),
+                ::testing::HasSubstr("borrowed from another repository,"));
+  }
+}
 
 TEST_P(FirstInventoryTest, ForksCountAsDamagedUntilAnAcceptedLossIsMadeGood) {
   ASSERT_OK(store_.store().EstablishInventories());
