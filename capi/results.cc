@@ -64,8 +64,10 @@ repotxn_outcome ToC(const txn::CommitResult& result) {
 }
 
 repotxn_error* OutOfMemory() noexcept {
-  static repotxn_error error = {
-      REPOTXN_RESOURCE_EXHAUSTED, {kOutOfMemory, sizeof(kOutOfMemory) - 1}, nullptr};
+  static repotxn_error error = {REPOTXN_RESOURCE_EXHAUSTED,
+                                {kOutOfMemory, sizeof(kOutOfMemory) - 1},
+                                nullptr,
+                                {kOutOfMemory, sizeof(kOutOfMemory) - 1}};
   return &error;
 }
 
@@ -80,12 +82,15 @@ repotxn_error* NewError(const absl::Status& status) noexcept try {
     absl::StrAppend(&message, " (", std::string(payload), ")");
   });
   Output out;
-  repotxn_error error = {static_cast<int32_t>(status.code()), out.Bytes(message), nullptr};
+  repotxn_error error = {static_cast<int32_t>(status.code()), out.Bytes(message), nullptr, {}};
   if (const auto conflict = locks::ConflictDetailOf(status)) {
     error.conflict = out.Copy(repotxn_conflict{
         out.Bytes(conflict->rule_text()), out.Bytes(conflict->key), conflict->snapshot_lsn.value(),
         conflict->conflicting_lsn.value(), ToC(conflict->conflicting_transaction)});
   }
+  // The payloads of these errors may concern another repository too.
+  const bool tells_more = storage::HasHostText(status) || error.conflict != nullptr;
+  error.client_message = tells_more ? out.Bytes(storage::ClientMessage(status)) : error.message;
   repotxn_error* const result = out.Release(error);
   MemoryOf(result)->status = status;
   return result;

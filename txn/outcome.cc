@@ -1,5 +1,7 @@
 #include "txn/outcome.h"
 
+#include "storage/base/client_message.h"
+
 namespace repotxn::txn {
 
 const char* CommitOutcomeName(CommitOutcome outcome) {
@@ -11,5 +13,7 @@ const char* CommitOutcomeName(CommitOutcome outcome) {
   }
   return "unknown";
 }
+
+std::string MessageForClient(const absl::Status& status) { return storage::ClientMessage(status); }
 
 }  // namespace repotxn::txn

@@ -38,6 +38,11 @@ struct CommitResult {
   bool committed() const { return outcome == CommitOutcome::kCommitted; }
 };
 
+// The message of an error for the user of a request. Unlike status.message(), it leaves out the paths
+// of other repositories, such as lenders and forks, and the actors of other transactions. Pass the
+// status as the library returned it, since a copy of its message alone cannot be told apart. Thread-safe.
+std::string MessageForClient(const absl::Status& status);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_OUTCOME_H_

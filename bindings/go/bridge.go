@@ -116,7 +116,7 @@ func (b *bridge) report(err error, fallback Code) *C.repotxn_error {
 	b.mutex.Lock()
 	b.err, b.code = err, code
 	b.mutex.Unlock()
-	return cError(code, clientMessage(err))
+	return cError(code, ClientMessage(err))
 }
 
 // explain returns the callback's own error in place of the library's copy of it.

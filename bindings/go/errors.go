@@ -68,6 +68,9 @@ type Error struct {
 	Conflict    *Conflict // Nil unless the error is a conflict.
 	Transaction ID        // Set in the error of a commit.
 	unknown     bool
+
+	// The library's two messages, if they differ.
+	forHost, forClient string
 }
 
 // A Conflict tells why a transaction lost against a concurrent one.
@@ -93,6 +96,9 @@ func (e *Error) Is(target error) bool {
 func takeError(failure *C.repotxn_error) error {
 	return take(failure, func(e C.repotxn_error) error {
 		err := &Error{Code: Code(e.code), Message: goString(e.message)}
+		if text := goString(e.client_message); text != err.Message {
+			err.forHost, err.forClient = err.Message, text
+		}
 		if c := e.conflict; c != nil {
 			err.Conflict = &Conflict{goString(c.rule), goString(c.key),
 				uint64(c.snapshot_lsn), uint64(c.winner_lsn), goID(c.winner)}
@@ -101,14 +107,31 @@ func takeError(failure *C.repotxn_error) error {
 	})
 }
 
-// clientMessage leaves out the paths and the actor that a conflict names, which a Git or HTTP
-// client may have no right to see.
-func clientMessage(err error) string {
-	var e *Error
-	if errors.As(err, &e) && e.Conflict != nil {
-		return strings.Replace(err.Error(), e.Message, e.Conflict.Rule, 1)
+// ClientMessage returns the text of err for the user of a request, or "" for nil. It leaves out the
+// paths of other repositories and the actors of other transactions, also if err wraps the library's
+// errors with %w.
+func ClientMessage(err error) string {
+	if err == nil {
+		return ""
 	}
-	return err.Error()
+	return withoutHostText(err.Error(), err)
+}
+
+// withoutHostText visits every cause, because errors.As would stop at the first.
+func withoutHostText(text string, err error) string {
+	switch e := err.(type) {
+	case *Error:
+		if e.forHost != "" {
+			return strings.ReplaceAll(text, e.forHost, e.forClient)
+		}
+	case interface{ Unwrap() error }:
+		return withoutHostText(text, e.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, cause := range e.Unwrap() {
+			text = withoutHostText(text, cause)
+		}
+	}
+	return text
 }
 
 func codeOf(err error, fallback Code) Code {

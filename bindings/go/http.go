@@ -253,5 +253,5 @@ func replyError(w http.ResponseWriter, err error, fallback Code) {
 	if code == ErrUnauthenticated {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Git"`)
 	}
-	http.Error(w, clientMessage(err), HTTPStatus(code))
+	http.Error(w, ClientMessage(err), HTTPStatus(code))
 }

@@ -72,7 +72,8 @@ func TestConflictIsRetriedOrDescribed(t *testing.T) {
 		contains(t, lost.Conflict.Key, "hot")
 		contains(t, lost.Message, "hot'")
 		contains(t, lost.Message, "; transaction "+winner.Transaction.String())
-		equal(t, clientMessage(lost), lost.Conflict.Rule)
+		equal(t, ClientMessage(lost), lost.Conflict.Rule)
+		equal(t, ClientMessage(fmt.Errorf("so: %w", lost)), "so: "+lost.Conflict.Rule)
 
 		winner, options.Retries = Outcome{}, 0
 		equal(t, must(store.RunWith(background, options, losesOnce)).Attempts, 2)

@@ -34,6 +34,7 @@ int main(int argc, char** argv) {
   if (!error) error = repotxn_store_close(store);
   repotxn_store_free(store);
   if (error) {
+    // A server would log this, and send error->client_message to its user.
     fprintf(stderr, "%s\n", error->message.data);
     repotxn_free(error);
     return 1;

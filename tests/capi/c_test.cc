@@ -201,6 +201,7 @@ TEST_F(CInterfaceTest, RunRetriesAndLetsNoExceptionOut) {
   ASSERT_TRUE(lost && lost->conflict);
   EXPECT_EQ(lost->conflict->winner_lsn, winner.lsn);
   EXPECT_THAT(lost->message.data, ::testing::ContainsRegex("; transaction [0-9a-f]+ .* at LSN"));
+  EXPECT_STREQ(lost->client_message.data, lost->conflict->rule.data);
 
   const auto fails = [](repotxn_tx*) { return repotxn_error_new(0, Bytes("mine")); };
   EXPECT_EQ(RunBody(store_, fails), absl::UnknownError("mine"));

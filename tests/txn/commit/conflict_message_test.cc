@@ -371,7 +371,7 @@ TEST(ConflictMessageTest, APoolNamesItsBorrowersToTheHostAlone) {
   const std::string released =
       "repository is an alternate of 1 other repositories: unlink them first";
   EXPECT_EQ(refused.message(), released + " (team/fork)");
-  EXPECT_EQ(storage::ClientMessage(refused), released);
+  EXPECT_EQ(txn::MessageForClient(refused), released);
 }
 
 }  // namespace
