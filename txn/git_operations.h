@@ -84,6 +84,7 @@ struct GitRun {
 
 // Runs `git <arguments>` in the repository. Put names that users chose behind `--end-of-options`.
 // The cost does not grow with the packed refs, unless the transaction has deleted one of them.
+// A maintenance command, such as `repack`, logs a warning that names the call to use instead.
 //
 // Errors
 //   kFailedPrecondition  Git failed, and the message has the start of what it printed; the

@@ -12,6 +12,7 @@
 // private copy and may be written in place. objects/ is new and borrows the live and the staged objects through its
 // alternates file, so what a child writes there is the quarantine.
 // Hooks do not run unless Command()'s hooks_path says so.
+// A maintenance command, such as `repack`, logs a warning that names the call to use instead.
 //
 // Reads. What a child reads is not seen. ReadTracking::kCommand: the caller declares what the command is known to
 // depend on, by reading it through the transaction (ReadRef, ListRefs, ReadFile). Refs and files that the child changed

@@ -293,7 +293,11 @@ class WriteSnapshotHandle final : public WriteSnapshot {
   const storage::StorePath& path(const RepositoryId& id) const override { return PathsOf(id).first; }
 
   objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const override {
-    if (!changes_->has_ended && paths_.contains(id)) return directories_->Command(id, std::move(arguments));
+    if (!changes_->has_ended && paths_.contains(id)) {
+      // The embedder may start the command without Run().
+      directories_->WarnOfMaintenance(arguments);
+      return directories_->Command(id, std::move(arguments));
+    }
     // Nothing can run this, since the directory does not exist.
     objects::GitCommand command;
     command.repository = absolute_path(id);
@@ -385,7 +389,12 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const Transactio
   for (FoundChanges& found : all) {
     REPOTXN_RETURN_IF_ERROR(CompareValues(fs, changes->snapshot_lsn, &found, &foreign));
   }
-  if (!foreign.empty()) return ForeignChangesError(foreign);
+  if (!foreign.empty()) {
+    // A script or an alias hides its commands, but such a file usually comes from maintenance.
+    const bool is_object_file = foreign.front().kind == ForeignKind::kObjectFile;
+    return directories->WithAdvice(ForeignChangesError(foreign),
+                                   is_object_file ? "to repack or index objects, call Store::RunHousekeeping()" : "");
+  }
 
   std::vector<StagedRepository> staged_before;
   for (const FoundChanges& found : all) staged_before.push_back(changes->repositories.at(found.part->id));

@@ -38,6 +38,7 @@ class CommandRun {
     REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(aside_));
     REPOTXN_ASSIGN_OR_RETURN(objects::InputSource input, SaveInput());
     REPOTXN_RETURN_IF_ERROR(MakeView());
+    view_->WarnOfMaintenance(arguments);
     objects::GitCommand command = Command(std::move(arguments));
     if (options_.checkout.empty()) {
       command.environment.emplace_back("GIT_INDEX_FILE", absolute_aside_ + "/index");
@@ -53,7 +54,8 @@ class CommandRun {
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                              StreamGit(parts_, command, std::move(input), options_.timeout,
                                        options_.output ? options_.output : collect));
-    if (!options_.allows_failure) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
+    if (!options_.allows_failure)
+      REPOTXN_RETURN_IF_ERROR(view_->WithAdvice(CheckGitSucceeded(command, result)));
     run.exit_code = result.exit_code;
     run.errors = result.errors;
     if (options_.stages_changes && result.exit_code == 0) {

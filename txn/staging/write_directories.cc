@@ -8,10 +8,12 @@
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
+#include "storage/base/status_payload.h"
 #include "storage/log.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/maintenance_advice.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
@@ -215,6 +217,19 @@ objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
   return command;
 }
 
+void WriteDirectories::WarnOfMaintenance(const std::vector<std::string>& arguments) {
+  std::string advice = MaintenanceAdvice(arguments);
+  if (advice.empty() || advice == advice_) return;
+  advice_ = std::move(advice);
+  storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), ": ", advice_));
+}
+
+absl::Status WriteDirectories::WithAdvice(const absl::Status& status, absl::string_view fallback) const {
+  const absl::string_view advice = advice_.empty() ? fallback : absl::string_view(advice_);
+  if (status.ok() || advice.empty()) return status;
+  return storage::WithPayloadsOf({status.code(), absl::StrCat(status.message(), "; ", advice)}, status);
+}
+
 absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitCommand& command,
                                                          std::string input,
                                                          const objects::RunLimits& limits) {
@@ -228,6 +243,7 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
     return absl::InvalidArgumentError("command runs outside of the write snapshot");
   }
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
+  WarnOfMaintenance(command.arguments);
   // A transaction is not idle while its child works.
   state_->registry()->EnterChild(changes_->id);
   const auto leave = absl::MakeCleanup([this] {

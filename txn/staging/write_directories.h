@@ -73,6 +73,11 @@ class WriteDirectories final : public WriteSnapshot {
   absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input,
                                          const objects::RunLimits& limits) override;
 
+  // Logs a warning if the embedder's command is one of Git's for maintenance, unless it repeats the last such command.
+  void WarnOfMaintenance(const std::vector<std::string>& arguments);
+  // Adds the last such warning to an error, or else `fallback`. Other results stay as they are.
+  absl::Status WithAdvice(const absl::Status& status, absl::string_view fallback = "") const;
+
   const std::vector<Part>& parts() const { return parts_; }
   bool is_captured() const { return is_captured_; }
   void set_captured() { is_captured_ = true; }
@@ -107,6 +112,7 @@ class WriteDirectories final : public WriteSnapshot {
   wal::Lsn lsn_;
   bool is_captured_ = false;
   const WriteSnapshot* handle_ = nullptr;
+  std::string advice_;
 };
 
 // Whether the configuration files in a directory may be used by our children; errors of objects::CheckRepositoryConfig.

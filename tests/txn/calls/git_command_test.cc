@@ -371,5 +371,36 @@ TEST_P(GitCommandTest, AnExceptionFromThePackSourceReachesTheCaller) {
   EXPECT_FALSE(staging->has_pack());
 }
 
+TEST_P(GitCommandTest, MaintenanceCommandsSucceedButNameTheCallToUse) {
+  CommitAndBegin();
+  ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
+  std::vector<std::string> warnings;
+  storage::SetLogLevel(storage::LogLevel::kWarning);
+  storage::SetLogSink(
+      [&](storage::LogLevel, absl::string_view line) { warnings.emplace_back(line); });
+  EXPECT_OK(txn::RunGit(*t_, id_, {"commit-graph", "verify"}));
+  EXPECT_OK(txn::RunGit(*t_, id_, {"prune"}));
+  EXPECT_EQ(InSnapshot(*snapshot, {"pack-refs", "--all"}), "");
+  EXPECT_OK(t_->Capture(snapshot));
+  storage::SetLogSink(nullptr);
+  storage::SetLogLevel(storage::LogLevel::kNone);
+
+  EXPECT_THAT(warnings, ElementsAre(HasSubstr("RepackObjects()"), HasSubstr("RunHousekeeping()")));
+}
+
+TEST_P(GitCommandTest, MaintenanceThatCannotBeCapturedNamesTheCallToUse) {
+  CommitAndBegin();
+  const auto expect_advice = [](const absl::Status& status, const std::string& call) {
+    EXPECT_THAT(std::string(status.message()), HasSubstr(call));
+    EXPECT_FALSE(txn::ForeignChangesOf(status).empty());
+  };
+  expect_advice(txn::RunGit(*t_, id_, {"repack", "-adq"}, {.stages_changes = true}).status(),
+                "RepackObjects()");
+  expect_advice(Shell("git repack -adq", {.stages_changes = true}).status(), "RunHousekeeping()");
+  ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
+  InSnapshot(*snapshot, {"repack", "-adq"});
+  expect_advice(t_->Capture(snapshot).status(), "RepackObjects()");
+}
+
 }  // namespace
 }  // namespace repotxn::testing
