@@ -80,7 +80,7 @@ absl::StatusOr<FileHold> HoldIfCached(CommittedState& state, const RepositoryId&
 
 StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
   StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
-  changes->record->SetActor("repotxn", "housekeeping");
+  transaction.SetActor("repotxn", "housekeeping");
   changes->pack_use = PackUse::kUpkeep;
   return changes;
 }

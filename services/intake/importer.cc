@@ -234,6 +234,7 @@ absl::Status RefusalOf(const AdoptionReport& report) {
 }  // namespace
 
 absl::Status Importer::StageGroup(Transaction& txn, const AdoptionGroup& group) {
+  txn.SetActor("repotxn", "adopt");
   std::map<StorePath, RepositoryId> ids;
   for (const Adoptee* adoptee : group) TransactionManager::ChangesOf(txn)->adopted_directories.insert(adoptee->source);
   for (Adoptee* adoptee : group) {
@@ -440,6 +441,7 @@ absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target)
   REPOTXN_ASSIGN_OR_RETURN(const PackHold packs, gate != nullptr ? gate->HoldForRelease(id) : PackHold());
   bool is_deleted = false;
   const CommitResult result = transactions_->Run({}, [&](Transaction& txn) -> absl::Status {
+    txn.SetActor("repotxn", "unadopt");
     REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(*state_, *ref_packer_, *checkpointer_, txn, id, directory));
     return is_deleted ? absl::OkStatus() : StageRelease(*root_->clock(), txn, id, directory);
   });

@@ -87,6 +87,7 @@ absl::StatusOr<ConvertedForks> ConvertForksToNetwork(
     bool is_gone = false;
     RepositoryId pool;
     const CommitResult result = store.Run(options, [&](Transaction& transaction) -> absl::Status {
+      transaction.SetActor("repotxn", "fork network");
       is_gone = i > 0 && absl::IsNotFound(transaction.Describe(next.id).status());
       if (is_gone) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(pool, transaction.JoinNetwork(next.id));
