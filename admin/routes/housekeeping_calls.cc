@@ -47,7 +47,7 @@ void AddCounts(const txn::TaskResult& result, Json& item) {
   }
 }
 
-void AddResult(const txn::TaskResult& result, Json& item) {
+void AddResult(const Call& call, const txn::TaskResult& result, Json& item) {
   item["outcome"] = std::string(txn::TaskOutcomeName(result.outcome()));
   item["started_at"] = TimeText(result.started_at);
   item["seconds"] = absl::ToDoubleSeconds(result.duration);
@@ -55,12 +55,14 @@ void AddResult(const txn::TaskResult& result, Json& item) {
     AddCounts(result, item);
   } else {
     item["error"] = ErrorToJson(result.status);
+    const std::string with_paths = call.is_by_operator() ? OperatorMessage(result.status) : "";
+    if (!with_paths.empty()) item["error"]["message"] = with_paths;
     // A column for people.
     item["message"] = item["error"]["message"];
   }
 }
 
-Json TasksToJson(const txn::RepositoryHousekeeping& repository, absl::Time now) {
+Json TasksToJson(const Call& call, const txn::RepositoryHousekeeping& repository, absl::Time now) {
   Json tasks = Json::array();
   for (const HousekeepingTask task : txn::kAllHousekeeping) {
     const txn::TaskStatus& status = repository.tasks[static_cast<size_t>(task)];
@@ -73,7 +75,7 @@ Json TasksToJson(const txn::RepositoryHousekeeping& repository, absl::Time now) 
       item["needed_since"] = TimeText(status.needed_since);
       item["age_seconds"] = absl::ToInt64Seconds(now - status.needed_since);
     }
-    if (status.last) AddResult(*status.last, item);
+    if (status.last) AddResult(call, *status.last, item);
     tasks.push_back(std::move(item));
   }
   return tasks;
@@ -122,12 +124,13 @@ absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& cal
 
 // Appends the results to `tasks`, each with `path` when it is not empty; the first that is no success becomes the reply's own
 // error, and one that failed wins over one that something stood in the way of.
-void AddResults(const std::vector<txn::TaskResult>& results, const std::string& path, Json& tasks, Reply& reply) {
+void AddResults(const Call& call, const std::vector<txn::TaskResult>& results, const std::string& path,
+                Json& tasks, Reply& reply) {
   for (const txn::TaskResult& result : results) {
     Json item;
     if (!path.empty()) item["path"] = path;
     item["task"] = std::string(txn::HousekeepingTaskName(result.task));
-    AddResult(result, item);
+    AddResult(call, result, item);
     tasks.push_back(std::move(item));
     if (result.is_success()) continue;
     const bool is_failure = result.outcome() == TaskOutcome::kFailed;
@@ -187,7 +190,7 @@ absl::StatusOr<Reply> ShowHousekeeping(const Matched& matched) {
   }
   reply.body["sizes"] = SizesToJson(plan.sizes);
   reply.body["status"] = {{"paused", matched.store.HousekeepingStatus().is_paused},
-                          {"tasks", TasksToJson(status, absl::Now())}};
+                          {"tasks", TasksToJson(matched.call, status, absl::Now())}};
   return reply;
 }
 
@@ -200,7 +203,7 @@ absl::StatusOr<Reply> RunHousekeeping(const Matched& matched) {
   Reply reply;
   reply.body["path"] = path.text();
   Json tasks = Json::array();
-  AddResults(results, "", tasks, reply);
+  AddResults(matched.call, results, "", tasks, reply);
   WarnOfDeletedForks(matched, run, results, reply);
   reply.body["tasks"] = std::move(tasks);
   return reply;
@@ -223,7 +226,7 @@ absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched) {
   reply.body["tasks"] = Json::array();
   for (const txn::RepositoryHousekeeping& repository : overview.repositories) {
     if (!matched.call.prefix.Covers(repository.path)) continue;
-    for (const Json& task : TasksToJson(repository, now)) {
+    for (const Json& task : TasksToJson(matched.call, repository, now)) {
       const bool is_quiet = !task["needed"] && !task["running"] && !task.contains("error");
       if (is_quiet) continue;
       Json item = {{"path", repository.path}};
@@ -260,7 +263,7 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
     };
     run.progress({"inspecting"});
     REPOTXN_ASSIGN_OR_RETURN(const auto results, matched.store.RunHousekeeping(path, run));
-    AddResults(results, path.text(), tasks, reply);
+    AddResults(matched.call, results, path.text(), tasks, reply);
     WarnOfDeletedForks(matched, run, results, reply);
     return absl::OkStatus();
   }));

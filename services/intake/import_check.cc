@@ -13,6 +13,7 @@
 #include "services/adoption_remedy.h"
 #include "services/intake/adoption_survey.h"
 #include "services/intake/import_blockers.h"
+#include "storage/base/client_message.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
@@ -35,7 +36,7 @@ bool IsFaultOfImportedRepository(const absl::Status& status) {
 
 absl::Status AboutImported(absl::string_view name, const absl::Status& status) {
   if (!IsFaultOfImportedRepository(status)) return status;
-  return absl::Status(status.code(), absl::StrCat(name, ": ", status.message()));
+  return storage::Rewrapped(status.code(), absl::StrCat(name, ": "), status);
 }
 
 absl::Status ImportCheck::Load() {
