@@ -4,6 +4,7 @@
 #include <stop_token>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
@@ -13,7 +14,6 @@
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/staging/child_limits.h"
-#include "txn/staging/maintenance_advice.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
@@ -50,6 +50,36 @@ bool HasDifferences(const DirectoryDifference& difference) {
   return !difference.put_files.empty() || !difference.removed_files.empty() || !difference.made_directories.empty() ||
          !difference.removed_directories.empty() || !difference.touched_refs.empty() || difference.packed_refs_touched ||
          !difference.loose_objects.empty() || !difference.packs.empty() || !difference.foreign.empty();
+}
+
+// Names the library's call for `git <arguments>`. It is empty unless that is maintenance.
+std::string MaintenanceAdvice(const std::vector<std::string>& arguments) {
+  static constexpr struct {
+    absl::string_view command;
+    absl::string_view subcommand;  // An empty one matches all.
+    absl::string_view call;
+  } kRows[] = {
+      {"gc", "", "Store::RunHousekeeping"},
+      {"maintenance", "run", "Store::RunHousekeeping"},
+      {"pack-refs", "", "Store::RunHousekeeping"},
+      {"refs", "optimize", "Store::RunHousekeeping"},
+      {"repack", "", "Transaction::RepackObjects"},
+      {"prune", "", "Transaction::RepackObjects"},
+      {"prune-packed", "", "Transaction::MergePacks"},
+      {"multi-pack-index", "repack", "Transaction::MergePacks"},
+      {"multi-pack-index", "expire", "Transaction::MergePacks"},
+      {"multi-pack-index", "write", "Transaction::WriteDerivedIndexes"},
+      {"commit-graph", "write", "Transaction::WriteDerivedIndexes"},
+  };
+  if (arguments.empty()) return "";
+  for (const auto& row : kRows) {
+    if (arguments.front() != row.command) continue;
+    if (!row.subcommand.empty() && !absl::c_linear_search(arguments, row.subcommand)) continue;
+    return absl::StrCat("`git ", row.command,
+                        "` in a snapshot does not maintain the repository: call ", row.call,
+                        "() instead");
+  }
+  return "";
 }
 
 }  // namespace
