@@ -15,6 +15,7 @@
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
 #include "txn/commit/conflict_text.h"
+#include "txn/fork_network.h"
 
 namespace host_with_printers {
 
@@ -363,6 +364,23 @@ TEST(ConflictMessageTest, AWinnerIsNamedAfterThousandsOfOtherCommits) {
   ASSERT_OK(put("ann", "k"));
   for (int i = 0; i < 4100; ++i) ASSERT_OK(put("bystander", "other"));
   EXPECT_THAT(std::string(loser->Extend().message()), ::testing::HasSubstr("by 'ann' changed it"));
+}
+
+TEST(ConflictMessageTest, TheStoresOwnEntriesHaveAnActor) {
+  RaceScene scene;
+  ASSERT_OK(scene.store().CreateConsumer("c", {}));
+  ASSERT_OK(scene.store().RunHousekeeping(Path("team/app"),
+                                          {.all = true, .grace = absl::ZeroDuration()}));
+  ASSERT_OK(txn::ConvertForksToNetwork(scene.store(), Path("team/app")));
+  ASSERT_OK_AND_ASSIGN(const auto entries,
+                       scene.store().NextEntries("c", {.wait = absl::ZeroDuration()}));
+  std::set<std::string> origins;
+  for (const txn::ConsumedEntry& entry : entries) {
+    EXPECT_EQ(entry.actor, "repotxn") << entry.lsn;
+    origins.insert(entry.origin);
+  }
+  EXPECT_TRUE(origins.contains("housekeeping"));
+  EXPECT_TRUE(origins.contains("fork network"));
 }
 
 TEST(ConflictMessageTest, APoolNamesItsBorrowersToTheHostAlone) {
