@@ -11,6 +11,7 @@
 #include "objects/format/pack_file.h"
 #include "refs/ref_name.h"
 #include "storage/base/client_message.h"
+#include "storage/log.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
@@ -357,7 +358,10 @@ void PushSession::ReportLostRace(const absl::Status& received) {
     if (!ref.lost_ref.empty()) refused.refs.push_back(ref.lost_ref);
     if (ref.has_lost_tip) refused.objects.push_back(request_.commands[i].new_value);
   }
-  IgnoreBecause(txn::ReportIfLostRace(*context_.store, refused), "the client is told of its refusal either way");
+  const absl::Status reported = txn::ReportIfLostRace(*context_.store, refused);
+  if (!reported.ok() && !absl::IsNotFound(reported)) {
+    storage::LogWarning(absl::StrCat("cannot tell whether a refused push has lost a race: ", reported.message()));
+  }
 }
 
 void PushSession::ReportOutcome(const txn::CommitResult& result) {
