@@ -131,9 +131,9 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kMigrate:
       return Migrate(view_, c[0], c[1]);
     case kDelete:
-      return Delete(c[0]);
+      return RelyOnContents(c, Delete(c[0]));
     case kMove:
-      return Move(c[0], c[1]);
+      return RelyOnContents(c, Move(c[0], c[1]));
     case kUndelete:
       return Undelete(c);
     case kEnsureGroup:
@@ -336,6 +336,12 @@ std::string ModelTransaction::Move(const std::string& repository, const std::str
   view_.Erase("path:" + from);
   Place(repository, path);
   return "ok";
+}
+
+std::string ModelTransaction::RelyOnContents(const Context& c, const std::string& result) {
+  const std::string row = c[0] + ":repository";
+  if (result != "ok" || view_.Peek(row) == view_.PeekBase(row)) return result;
+  return c.RelyOn(WithPrefixes(RowsUnder(view_.base(), c[0] + ":"), {"file:", "ref:"}), result);
 }
 
 std::string ModelTransaction::Undelete(const Context& c) {

@@ -84,6 +84,9 @@ class ModelTransaction {
                      const std::string& format = kFiles);
   std::string Delete(const std::string& repository);
   std::string Move(const std::string& repository, const std::string& path);
+  // The manual promises that a deletion or a move loses to any change inside the repository,
+  // although a serial order would exist.
+  std::string RelyOnContents(const Context& c, const std::string& result);
   std::string Undelete(const Context& c);
   void Place(const std::string& repository, const std::string& path);
 

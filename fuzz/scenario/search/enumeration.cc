@@ -158,7 +158,8 @@ class RaceLister {
       return;
     }
     // Two kinds of move meet in every shape once on the same item and once on related ones.
-    const bool is_same_item = RelationOf(race.call->modelled, race.rival->modelled) == "=";
+    const bool is_same_item =
+        RelationOf(race.call->modelled, race.rival->modelled).starts_with("=");
     const bool is_first =
         closeness == Closeness::kCentral &&
         classes_.insert(absl::StrCat(race.call->kind, race.rival->kind, is_same_item)).second;

@@ -32,7 +32,10 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        "fork A B b; materialize",
        {"A", "B"},
        Subject::kRefs,
-       {"ref"}},
+       {"ref"},
+       {{kRef,
+         {"refs/heads/main", "refs/heads/a", "refs/heads/a/b", "refs/heads/a/b/c", "refs/heads/a/c",
+          "refs/tags/v", "HEAD"}}}},
       {"few-refs",
        "T4 create A a; T4 write-object A c1; T4 write-object A c2; T4 set-ref A refs/tags/v c1;"
        "T4 set-ref A refs/heads/a-b c1; T4 commit",
@@ -47,6 +50,11 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        {"file", "format"}},
       {"few-files",
        "T4 create A a; T4 put-file A d-x old; T4 commit",
+       {"A"},
+       Subject::kFiles,
+       {"file"}},
+      {"file-on-top",
+       "T4 create A a; T4 put-file A d old; T4 commit",
        {"A"},
        Subject::kFiles,
        {"file"}},
@@ -89,6 +97,14 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        Subject::kObjects,
        {"removed"},
        {{kObject, {"c3"}}, {kRefValue, {"c2", "-"}}}},
+      // B was in use before it had a pool, so the store may have cached that.
+      {"late-link",
+       "create A a; push A c2 full; create B b; push B c4 full; set-ref B refs/heads/main c4; link "
+       "B A",
+       {"A", "B"},
+       Subject::kObjects,
+       {"removed"},
+       {{kObject, {"c2", "c3"}}, {kRefValue, {"c2"}}}},
       // One more link reaches the limit of a chain.
       {"chain",
        "create A a; fork A B b; fork B C c; fork C D d; create E e; create F f",

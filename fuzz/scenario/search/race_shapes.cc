@@ -35,10 +35,16 @@ constexpr RaceShape kFixedShapes[] = {
     {"extend", "SETUP; T1 CALL; RIVAL; T1 extend; T1 CALL; T1 commit"},
     {"two calls", "SETUP; T1 THIRD; T1 CALL; RIVAL; T1 commit"},
     {"two calls", "SETUP; T1 CALL; T1 THIRD; RIVAL; T1 commit"},
-    {"two calls", "SETUP; T1 TWIN; T1 CALL; RIVAL; T1 commit"},
-    {"two calls", "SETUP; T1 CALL; T1 TWIN; RIVAL; T1 commit"},
-    {"two rivals", "SETUP; T1 CALL; THIRD; RIVAL; UNDO; T1 commit"},
-    {"two rivals", "SETUP; T1 CALL; RIVAL; UNDO; T1 commit"},
+    {"two calls", "SETUP; T1 TWIN-CALL; T1 CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 CALL; T1 TWIN-CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 CALL; T1 UNDO-CALL; RIVAL; T1 commit"},
+    {"two calls", "T3 begin; SETUP; T1 ENABLE; T1 CALL; RIVAL; UNDO-RIVAL; T1 commit"},
+    {"earlier rival",
+     "T3 begin; SETUP; TWIN-RIVAL; TWIN-RIVAL; THIRD; THIRD; T1 CALL; RIVAL; T1 commit"},
+    {"new fork", "SETUP; T1 CALL; FORKED-RIVAL; T1 commit"},
+    {"new fork", "SETUP; T1 CALL; T1 commit @partition; FORKED-RIVAL"},
+    {"two rivals", "SETUP; T1 CALL; THIRD; RIVAL; UNDO-RIVAL; T1 commit"},
+    {"two rivals", "SETUP; T1 CALL; RIVAL; UNDO-RIVAL; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; RIVAL; THIRD; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; T2 RIVAL; T2 THIRD; T2 commit; T1 commit"},
     {"widened", "option escalate; SETUP; T1 CALL; T2 WIDE-RIVAL; T2 commit; T1 commit"},
@@ -82,11 +88,12 @@ class RaceWriter {
                      : absl::ConsumePrefix(&word, "T2 ") ? 2
                                                          : 0;
     const bool is_wide = absl::ConsumePrefix(&word, "WIDE-");
+    const bool is_forked = absl::ConsumePrefix(&word, "FORKED-");
     const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
     if (word == "SETUP") {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
     } else if (const Move* const move = MoveFor(word)) {
-      AddMove(*move, slot, pause);
+      AddMove(is_forked ? InNewFork(*move) : *move, slot, pause);
       if (is_wide) Widen(steps_.back());
     } else {
       steps_.push_back(Parse(line).value().front());
@@ -99,8 +106,17 @@ class RaceWriter {
     if (word == "CALL") return race_.call;
     if (word == "RIVAL") return race_.rival;
     if (word == "THIRD") return &DrawThird();
-    if (word == "TWIN") return &DrawTwin();
-    return word == "UNDO" ? &FindUndo() : nullptr;
+    if (absl::ConsumePrefix(&word, "TWIN-")) return &DrawTwin(MoveFor(word));
+    if (absl::ConsumePrefix(&word, "UNDO-")) return &FindUndo(MoveFor(word));
+    return word == "ENABLE" ? &FindEnabler() : nullptr;
+  }
+
+  Move InNewFork(Move move) {
+    const std::vector<std::string> letters = LettersOf(move.modelled);
+    if (letters.empty()) return move;
+    steps_.push_back({0, Verb::kFork, {letters.front(), "K", "k"}});
+    for (Step& step : move.steps) step.arguments.front() = "K";
+    return move;
   }
 
   void AddMove(const Move& move, int slot, Pause pause) {
@@ -168,22 +184,33 @@ class RaceWriter {
     return *race_.rival;
   }
 
-  const Move& DrawTwin() {
-    const std::vector<std::string>& own = race_.call->modelled.arguments;
-    if (own.empty()) return *race_.call;
+  const Move& DrawTwin(const Move* of) {
+    const std::vector<std::string>& own = of->modelled.arguments;
+    if (own.empty()) return *of;
     const size_t changed = random_() % std::min<size_t>(own.size(), 2);
     std::vector<const Move*> twins;
     for (const Move& move : race_.fixture->moves) {
-      if (move.info().verb != race_.call->info().verb || &move == race_.call) continue;
+      if (move.info().verb != of->info().verb || &move == of) continue;
       std::vector<std::string> words = move.modelled.arguments;
       words[changed] = own[changed];
       if (words == own) twins.push_back(&move);
     }
-    return twins.empty() ? *race_.call : *twins[random_() % twins.size()];
+    return twins.empty() ? *of : *twins[random_() % twins.size()];
   }
 
-  const Move& FindUndo() {
-    const RowView& written = race_.rival->prediction.view;
+  const Move& FindEnabler() {
+    if (race_.call->prediction.is_ok()) return DrawThird();
+    for (const Move& move : race_.fixture->moves) {
+      if (!move.prediction.changes() || move.info().needs_git || !Collide(move, *race_.call))
+        continue;
+      const Rows after = move.prediction.view.Result();
+      if (Predict(race_.call->modelled, &after).is_ok()) return move;
+    }
+    return DrawThird();
+  }
+
+  const Move& FindUndo(const Move* of) {
+    const RowView& written = of->prediction.view;
     const Rows after = written.Result();
     for (const Move& move : race_.fixture->moves) {
       if (move.info().kind != VerbKind::kWrite || (move.info().needs_git && !race_.needs_git()))

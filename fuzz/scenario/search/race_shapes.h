@@ -12,8 +12,9 @@ namespace repotxn::scenario {
 struct RaceShape {
   const char* name;
   // Steps, separated by ";". SETUP, CALL, RIVAL and THIRD stand for those of the race, and WIDE-
-  // adds enough similar steps to widen their locks. TWIN is the call with one argument changed, and
-  // UNDO takes the rival's write back.
+  // adds enough similar steps to widen their locks. FORKED- takes the step in a new fork instead.
+  // TWIN- changes one argument, UNDO- takes the write back, and ENABLE is a write after which a
+  // failing call succeeds.
   const char* steps;
 };
 
