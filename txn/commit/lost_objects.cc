@@ -23,22 +23,29 @@ std::optional<ObjectId> ObjectNamedBy(const absl::Status& error) {
 
 std::optional<LostRace> LostObjects::Find(const User& repository, const ObjectId& oid,
                                           wal::Lsn since) {
-  std::optional<LostRace> race = FindPrune(repository, oid, since);
-  if (!race) race = FindUnlink(repository, oid);
+  // If a former lender still has the object, a repack of that lender is a bystander.
+  std::optional<LostRace> race = FindUnlink(repository, oid);
+  if (!race) race = FindPrune(repository, oid, since);
   return race && !Sees(repository.id, oid).value_or(true) ? race : std::nullopt;
 }
 
 std::optional<LostRace> LostObjects::FindPrune(const User& repository, const ObjectId& oid,
                                                wal::Lsn since) {
   LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
+  // A repack that leaves an object to a pool takes it only from a transaction that unlinks that
+  // pool.
+  const bool is_in_pool = Sees(repository.id, oid).value_or(false);
   for (const RepositoryId& lender : repository.lenders) {
     const auto live = state_.FindState(lender);
-    const wal::Lsn last_prune = live != nullptr ? live->objects_removed() : wal::Lsn::Zero();
-    if (last_prune <= since) continue;
+    if (live == nullptr) continue;
+    const wal::Lsn last_prune = live->objects_removed();
+    const wal::Lsn last_loss =
+        is_in_pool ? std::max(last_prune, live->objects_given_up()) : last_prune;
+    if (last_loss <= since) continue;
     // A merge also removes packs, so the prune is the entry that removed the last one with the
     // object.
     wal::Lsn removal;
-    for (const CondemnedFiles::Pack& pack : state_.condemned().RemovedUpTo(last_prune)) {
+    for (const CondemnedFiles::Pack& pack : state_.condemned().RemovedUpTo(last_loss)) {
       if (pack.id != lender || pack.lsn <= std::max(since, removal)) continue;
       const auto index = objects::PackIndex::Open(
           *state_.file_system(), layout::PackFile(lender, pack.name, objects::PathKind::kPackIndex),
@@ -46,7 +53,7 @@ std::optional<LostRace> LostObjects::FindPrune(const User& repository, const Obj
       if (index.ok() && (*index)->Find(oid).value_or(std::nullopt)) removal = pack.lsn;
     }
     // Only a snapshot keeps those packs, and a push has none while its hooks run.
-    if (removal != last_prune && WasPrunedAt(last_prune, oid)) removal = last_prune;
+    if (last_prune > std::max(since, removal) && WasPrunedAt(last_prune, oid)) removal = last_prune;
     if (removal <= race.winner) continue;
     race.winner = removal;
     race.written = locks::LockKey::Objects(lender);

@@ -96,10 +96,13 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
   };
   std::optional<LostRace> race = TakeLostRace(error);
   if (race && race->rule == locks::ConflictRule::kObjectRemoved) {
-    // Whoever noticed the loss knew only the last prune.
-    const auto prune = lost.FindPrune(user(race->key.id), *oid, FirstLookAtObjects(changes));
+    // Whoever noticed the loss knew only the last prune, and nothing of unlinks.
+    const LostObjects::User loser = user(race->key.id);
+    std::optional<LostRace> cause = lost.Find(loser, *oid, FirstLookAtObjects(changes));
+    // The object may be back, or be in a pool that this transaction unlinks.
+    if (!cause) cause = lost.FindPrune(loser, *oid, FirstLookAtObjects(changes));
     race =
-        prune.value_or(LostRace{.rule = race->rule, .key = race->key, .is_winner_unknown = true});
+        cause.value_or(LostRace{.rule = race->rule, .key = race->key, .is_winner_unknown = true});
   }
   if (absl::IsFailedPrecondition(*error) || absl::IsNotFound(*error)) {
     for (const auto& [id, repository] : changes.repositories) {
