@@ -376,7 +376,8 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
   } else if (commit.result == "aborted") {
     note_abort(model.view(), commit);
   } else if (commit.lacks_object && !commit.is_listed && !commit.follows_fault &&
-             OnlyPushes(record) && !UnsettledRows(record, commit).empty()) {
+             OnlyPushes(record) && !model.has_doubtful_base() &&
+             !UnsettledRows(record, commit).empty()) {
     Report("unreported conflict", commit.line, "its pack has lost an object that it had");
   } else if (commit.result != "duplicate" && commit.result != "fenced" &&
              (commit.result != "read-only" || !model.MayBeDenied()) &&

@@ -316,7 +316,8 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kListRefs:
       return Shown(txn.ListRefs(id, OrEmpty(a[1])), ShowListed);
     case kSelectRefs:
-      return Shown(txn.SelectRefs(id, {OrEmpty(a[1])}), ShowSelected);
+      // The prefixes around it match nothing, and show whether only one of a list is locked.
+      return Shown(txn.SelectRefs(id, {"refs/A/", OrEmpty(a[1]), "refs/zz/"}), ShowSelected);
     case kSetRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
     case kSwapRef:

@@ -486,6 +486,7 @@ std::string ModelTransaction::Push(const Context& c) {
     return "missing-object";
   if (!pushed_to_.insert(c[0]).second) return "refused";
   has_thin_pack_ |= is_thin;
+  has_doubtful_base_ |= is_thin && !RequiredObjects(view_, ChainOf(view_, c[0])).contains(parent);
   has_foreign_pack_ |= is_thin && is_foreign;
   // It may be a pack that the repository has already, which a merge must not remove unseen.
   if (!view_.Peek(c[0] + ":object:" + c[1]).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());

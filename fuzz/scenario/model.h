@@ -57,6 +57,8 @@ class ModelTransaction {
   const RowView& view() const { return view_; }
   // Whether the commit may fail with kFailedPrecondition.
   bool MayBeRefused() const;
+  // Whether the base of a thin pack may have been gone at the snapshot, which is no race.
+  bool has_doubtful_base() const { return has_doubtful_base_; }
   // Whether the read-only switch of a repository may, and must, refuse the commit.
   bool MayBeDenied() const;
   bool MustBeDenied() const;
@@ -154,6 +156,7 @@ class ModelTransaction {
   bool has_maintained_ = false;
   bool has_repacked_ = false;
   bool has_thin_pack_ = false;
+  bool has_doubtful_base_ = false;
   bool has_foreign_pack_ = false;  // thin, and possibly checked against another repository
 };
 

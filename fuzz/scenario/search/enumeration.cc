@@ -133,9 +133,7 @@ class RaceLister {
       const std::vector<SmallRace>& closest = by_closeness.rbegin()->second;
       for (const RaceShape& shape :
            PausedShapes().first(InfoOf(verb).needs_git ? 1 : PausedShapes().size())) {
-        SmallRace race = closest[random_() % closest.size()];
-        race.shape = &shape;
-        for (int point = 1; point <= kPointStride; ++point) races_.push_back({race, point});
+        AddPaused(closest[random_() % closest.size()], shape);
       }
     }
     std::ranges::stable_sort(races_, {}, [](const ListedRace& each) {
@@ -152,19 +150,31 @@ class RaceLister {
       pairs_of_verb_[race.call->info().verb][closeness].push_back(race);
     if (closeness == Closeness::kApart) return;
     if (race.needs_git()) {
+      // A prune looks for uses outside the critical section, so each kind of use meets each point.
+      if (race.call->modelled.verb == Verb::kRepack && !race.rival->info().needs_git &&
+          SharedRowTypes(*race.rival, *race.call).contains("removed") &&
+          classes_
+              .insert(absl::StrCat("use ", static_cast<int>(SubjectOf(race.rival->modelled.verb))))
+              .second)
+        AddPaused(race, PausedShapes().front());
       Add(race, others.front());
       for (size_t i = 1 + random_() % kGitShapeStride; i < others.size(); i += kGitShapeStride)
         Add(race, others[i]);
       return;
     }
-    // Two kinds of move meet in every shape once on the same item and once on related ones.
-    const bool is_same_item =
-        RelationOf(race.call->modelled, race.rival->modelled).starts_with("=");
+    // Two kinds of move meet in every shape on the same item, on a child, and on another relative.
+    const std::string items = RelationOf(race.call->modelled, race.rival->modelled).substr(0, 1);
+    const std::string kinship = items == "=" || items == "p" ? items : "";
     const bool is_first =
         closeness == Closeness::kCentral &&
-        classes_.insert(absl::StrCat(race.call->kind, race.rival->kind, is_same_item)).second;
+        classes_.insert(absl::StrCat(race.call->kind, race.rival->kind, kinship)).second;
     for (const RaceShape& shape : is_first ? others : others.subspan(random_() % others.size(), 1))
       Add(race, shape);
+  }
+
+  void AddPaused(SmallRace race, const RaceShape& shape) {
+    race.shape = &shape;
+    for (int point = 1; point <= kPointStride; ++point) races_.push_back({race, point});
   }
 
   void Add(SmallRace race, const RaceShape& shape) {

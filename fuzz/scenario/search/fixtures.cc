@@ -105,6 +105,13 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        Subject::kObjects,
        {"removed"},
        {{kObject, {"c2", "c3"}}, {kRefValue, {"c2"}}}},
+      // C reaches the garbage of A only through B.
+      {"far-link",
+       "create A a; push A c2 full; set-ref A refs/heads/main c1; fork A B b; fork B C c",
+       {"A", "C"},
+       Subject::kObjects,
+       {"removed"},
+       {{kObject, {"c3"}}, {kRefValue, {"c2"}}}},
       // One more link reaches the limit of a chain.
       {"chain",
        "create A a; fork A B b; fork B C c; fork C D d; create E e; create F f",

@@ -41,6 +41,10 @@ constexpr RaceShape kFixedShapes[] = {
     {"two calls", "T3 begin; SETUP; T1 ENABLE; T1 CALL; RIVAL; UNDO-RIVAL; T1 commit"},
     {"earlier rival",
      "T3 begin; SETUP; TWIN-RIVAL; TWIN-RIVAL; THIRD; THIRD; T1 CALL; RIVAL; T1 commit"},
+    // The rival's write lands deep in the history's tree.
+    {"earlier rival",
+     "T3 begin; SETUP; T2 WIDE-THIRD; T2 commit; T2 WIDE-TWIN-RIVAL; T2 commit; TWIN-RIVAL;"
+     "T1 CALL; RIVAL; T1 commit"},
     {"new fork", "SETUP; T1 CALL; FORKED-RIVAL; T1 commit"},
     {"new fork", "SETUP; T1 CALL; T1 commit @partition; FORKED-RIVAL"},
     {"two rivals", "SETUP; T1 CALL; THIRD; RIVAL; UNDO-RIVAL; T1 commit"},
@@ -57,6 +61,7 @@ constexpr RaceShape kFixedShapes[] = {
     {"restart", "SETUP; checkpoint; RIVAL; CALL; THIRD; materialize; crash keep; CALL"},
     {"restart", "SETUP; T1 CALL; RIVAL; T1 commit; crash 1; CALL; crash lose"},
     {"reftable", "SETUP; migrate A reftable; materialize; T1 CALL; RIVAL; background; T1 commit"},
+    {"reftable", "SETUP; RIVAL; UNDO-RIVAL; migrate A reftable; materialize; crash keep; CALL"},
 };
 
 constexpr RaceShape kPausedShapes[] = {

@@ -248,6 +248,25 @@ TEST(ConflictMessageTest, RunRetriesWhenATipThatItHasReadIsPruned) {
               ::testing::ElementsAre(::testing::Field(&txn::Conflict::winner_actor, "pruner")));
 }
 
+TEST(ConflictMessageTest, APruneLosesToEachEntryOfANewTree) {
+  for (const char used : {'a', 'b', 'c'}) {
+    RaceScene scene;
+    ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
+    ASSERT_OK(RaceMoves().at("prune")(scene, *loser));
+    std::string tree;
+    for (const char name : {'a', 'b', 'c'}) {
+      absl::StrAppend(&tree, "100644 ", std::string{name, '\0'},
+                      (name == used ? scene.garbage : scene.kept).bytes());
+    }
+    const txn::CommitResult won = scene.Win([&](txn::Transaction& t) {
+      return t.Objects(scene.app).value()->Write(objects::ObjectType::kTree, tree).status();
+    });
+    const auto detail = locks::ConflictDetailOf(loser->Commit().status);
+    ASSERT_TRUE(detail) << used;
+    EXPECT_EQ(detail->conflicting_transaction, won.transaction_id);
+  }
+}
+
 TEST(ConflictMessageTest, AnErrorThatARetryWouldRepeatKeepsItsCodeAndIsCounted) {
   RaceScene scene;
   ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
