@@ -184,8 +184,9 @@ std::string Session::Rerun(const Call& call) {
     if (earlier.id != id || earlier.commit.result != "committed" ||
         earlier.commit.ended.tick > call.begun.tick)
       continue;
+    // The outcome may be in a row that a fault keeps the store from reading.
     const bool may_be_unknown =
-        recorder_.Monotonic() >= kOutcomeRetention || recorder_.faults().is_closing();
+        recorder_.Monotonic() >= kOutcomeRetention || recorder_.faults().is_disturbed();
     if (result.outcome == txn::CommitOutcome::kNotCommitted ||
         (result.committed() && result.lsn.value() != earlier.lsn) ||
         (result.outcome == txn::CommitOutcome::kUnknown && !may_be_unknown)) {
