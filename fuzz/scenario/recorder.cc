@@ -1,5 +1,6 @@
 #include "fuzz/scenario/recorder.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "locks/verdict.h"
 
@@ -26,6 +27,7 @@ void Recorder::Conclude(const absl::Status& status, Call* call) {
     const bool has_winner = !conflict->conflicting_transaction.IsZero();
     call->lost_to_use = conflict->rule == locks::ConflictRule::kObjectUsed;
     const std::string key = names_.Abbreviate(conflict->key);
+    call->lost_on_pack = absl::StrContains(key, "/objects/pack/pack-");
     if (key.starts_with("ref ") && (conflict->rule == locks::ConflictRule::kRefAbove ||
                                     conflict->rule == locks::ConflictRule::kRefBelow))
       call->blocked_ref =
