@@ -417,10 +417,12 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     RowWrites writes = entry.writes;
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
-    // A call that replaces packs may list one that was pushed after its snapshot, and lose on it.
+    // A repack may list a pack that was pushed after its snapshot, and lose on it.
     for (const auto& [row, write] : entry.writes) {
-      if (abort.call->lost_on_pack && row.ends_with(":pushed"))
-        writes[row.substr(0, row.find(':')) + ":rewritten"] = {};
+      const std::string repository = row.substr(0, row.find(':'));
+      if (abort.call->lost_on_pack && row.ends_with(":pushed") &&
+          abort.view.writes().contains(repository + ":pruned"))
+        writes[repository + ":rewritten"] = {};
     }
     if (abort.view.Overlaps(writes)) return;
     is_coarse |= CurrentSettings().escalates_early && OverlapsAfterEscalation(abort.view, writes);
