@@ -395,7 +395,15 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
   // The history forgets a winner only when the snapshot of the loser moves past it.
   const bool has_moved = std::ranges::any_of(
       abort.record->calls, [&](const Call& call) { return call.snapshot != abort.snapshot; });
-  if (named == 0 && !has_moved && !CurrentSettings().has_tight_memory)
+  // Of several commits with widened locks, the history cannot tell which one made a change.
+  const bool is_ambiguous =
+      CurrentSettings().escalates_early &&
+      std::count_if(
+          entries_.begin() + static_cast<ptrdiff_t>(std::min(abort.snapshot + 1, entries_.size())),
+          entries_.end(), [&](const Entry& entry) {
+            return entry.is_internal || OverlapsAfterEscalation(abort.view, entry.writes);
+          }) > 1;
+  if (named == 0 && !has_moved && !is_ambiguous && !CurrentSettings().has_tight_memory)
     return Report("abort without winner", abort.call->line, "it names no transaction");
   for (const TransactionRecord& other : history.transactions) {
     if (named != 0 && other.lsn != 0 && (other.lsn == named) != (other.id == abort.call->winner))

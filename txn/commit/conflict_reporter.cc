@@ -82,19 +82,34 @@ void ConflictReporter::FindWinner(const LostRace& race, const Loser& loser,
   locks::CheckResult& result = conflict->result;
   const std::shared_ptr<Partition> partition = pipeline_->partitions()->Pin(id);
   const locks::ConflictHistory& history = partition->history;
-  if (result.conflicting_lsn == wal::Lsn::Zero()) {
+  const bool is_guessed = result.conflicting_lsn == wal::Lsn::Zero();
+  if (is_guessed) {
     const storage::MutexLock lock(&partition->mutex);
     const auto found = history.Check(read, std::max(result.snapshot_lsn, history.floor()));
     if (found.verdict != locks::Verdict::kConflict) return;
     result.conflicting_lsn = found.conflicting_lsn;
   }
-  const std::optional<WinningWrite> write = FindWinningWrite(*partition, key, result);
+  const auto is_widened = [this](const WinningWrite& each) {
+    return each.may_be_widened() && !WasMovedAt(each.key.id, each.lsn);
+  };
+  std::optional<WinningWrite> write = FindWinningWrite(*partition, key, result);
+  if (is_guessed && (!write || is_widened(*write))) {
+    // No lock has caused this loss, so the newest entry with a lock there may be a bystander.
+    const std::vector<WinningWrite> possible = FindPossibleWrites(*partition, key, result);
+    if (possible.size() == 1) {
+      write = possible.front();
+      result.conflicting_lsn = write->lsn;
+    } else if (std::ranges::any_of(possible, is_widened)) {
+      result.conflicting_lsn = wal::Lsn::Zero();
+      return;
+    }
+  }
   // Whoever has named the winner has also seen its write.
   conflict->is_write_unknown = !write && race.winner == wal::Lsn::Zero();
   if (write && (race.winner == wal::Lsn::Zero() || !write->may_be_widened())) {
     conflict->written = write->key;
     conflict->effect = write->effect;
-    conflict->is_winner_widened = write->may_be_widened() && !WasMovedAt(write->key.id, write->lsn);
+    conflict->is_winner_widened = is_widened(*write);
     if (write->lsn != result.conflicting_lsn) {
       conflict->checked_lsn = std::exchange(result.conflicting_lsn, write->lsn);
       result.conflicting_transaction = TransactionId();

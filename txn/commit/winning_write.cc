@@ -63,6 +63,14 @@ bool ExplainsLoss(const locks::WrittenKey& write, const locks::LockKey& key,
   }
 }
 
+template <typename Visit>
+void ForEachWriteBetween(Partition& partition, wal::Lsn after, wal::Lsn last, const Visit& visit) {
+  while (after < last) {
+    const storage::MutexLock lock(&partition.mutex);
+    after = partition.history.ForEachWriteIn(after, last, kWritesPerHoldOfMutex, visit);
+  }
+}
+
 }  // namespace
 
 bool WinningWrite::may_be_widened() const {
@@ -86,12 +94,8 @@ std::optional<WinningWrite> FindWinningWrite(Partition& partition, const locks::
       writes.try_emplace(written, WinningWrite{lsn, written, write.effect});
     }
   };
-  for (wal::Lsn after = is_blocked ? lost.snapshot_lsn : lost.conflicting_lsn.Previous();
-       after < lost.conflicting_lsn;) {
-    const storage::MutexLock lock(&partition.mutex);
-    after =
-        partition.history.ForEachWriteIn(after, lost.conflicting_lsn, kWritesPerHoldOfMutex, note);
-  }
+  ForEachWriteBetween(partition, is_blocked ? lost.snapshot_lsn : lost.conflicting_lsn.Previous(),
+                      lost.conflicting_lsn, note);
   if (writes.empty()) return std::nullopt;
   // An exact lock says more than a widened one, and a ref more about a push than its pack.
   return std::ranges::min_element(writes, {},
@@ -100,6 +104,24 @@ std::optional<WinningWrite> FindWinningWrite(Partition& partition, const locks::
                                                      each.first.kind != locks::KeyKind::kRef);
                                   })
       ->second;
+}
+
+std::vector<WinningWrite> FindPossibleWrites(Partition& partition, const locks::LockKey& key,
+                                             const locks::CheckResult& lost) {
+  std::vector<WinningWrite> exact, around;
+  const auto note = [&](wal::Lsn lsn, const locks::WrittenKey& write) {
+    const bool explains = ExplainsLoss(write, key, lost.rule);
+    if (!explains && !ExplainsLoss(write, key, locks::ConflictRule::kAncestorRemoved)) return;
+    const WinningWrite found{
+        lsn, {write.kind, key.partition, write.id, std::string(write.name), ""}, write.effect};
+    if (explains && !found.may_be_widened()) {
+      exact = {found};
+    } else if (around.empty() || around.back().lsn != lsn) {
+      around.push_back(found);
+    }
+  };
+  ForEachWriteBetween(partition, lost.snapshot_lsn, lost.conflicting_lsn, note);
+  return exact.empty() ? around : exact;
 }
 
 }  // namespace repotxn::txn

@@ -6,6 +6,7 @@
 #define REPOTXN_TXN_COMMIT_WINNING_WRITE_H_
 
 #include <optional>
+#include <vector>
 
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
@@ -26,6 +27,12 @@ struct WinningWrite {
 // `lost`. Returns nothing if the history has none. Thread-safe. It holds the partition's mutex for
 // a bounded time at once, so commits go on during a long search.
 std::optional<WinningWrite> FindWinningWrite(Partition& partition, const locks::LockKey& key,
+                                             const locks::CheckResult& lost);
+
+// The same for a key that is known to have changed, so that a lock around it proves nothing.
+// Returns the newest write of the key itself. If the history has none, returns one lock around the
+// key for each entry that has any.
+std::vector<WinningWrite> FindPossibleWrites(Partition& partition, const locks::LockKey& key,
                                              const locks::CheckResult& lost);
 
 }  // namespace repotxn::txn
