@@ -340,7 +340,12 @@ std::string ModelTransaction::Move(const std::string& repository, const std::str
 
 std::string ModelTransaction::RelyOnContents(const Context& c, const std::string& result) {
   const std::string row = c[0] + ":repository";
-  if (result != "ok" || view_.Peek(row) == view_.PeekBase(row)) return result;
+  // A later move may bring it back, and otherwise relies on the same.
+  const bool is_moved_again = absl::c_any_of(record_->calls, [&](const Call& later) {
+    return later.begun.tick > c.call.begun.tick && later.verb == Verb::kMove &&
+           later.result == "ok" && later.arguments[0] == c[0];
+  });
+  if (result != "ok" || is_moved_again || view_.Peek(row) == view_.PeekBase(row)) return result;
   return c.RelyOn(WithPrefixes(RowsUnder(view_.base(), c[0] + ":"), {"file:", "ref:"}), result);
 }
 

@@ -68,8 +68,11 @@ absl::StatusOr<std::vector<NamedPacks>> ListNamedPacks(txn::Store& store, const 
 
 absl::Status CheckPacksExist(const NamedPacks& named, const Disk& disk, bool on_disk) {
   REPOTXN_ASSIGN_OR_RETURN(const StoredPacks packs, StoredPacksOf(disk, named.id));
+  // The directory may also hold files of packs that the state no longer names.
+  int64_t unnamed = std::ssize(named.among) - named.count;
   for (const auto& [name, pack] : packs) {
-    if (named.evicted.contains(name) && pack.copies.empty() && !disk.bucket().facts().was_damaged)
+    if (named.evicted.contains(name) && pack.copies.empty() && !disk.bucket().facts().was_damaged &&
+        --unnamed < 0)
       return absl::DataLossError(absl::StrCat(name, " of ", named.path, " has left the bucket"));
   }
   const int64_t found = absl::c_count_if(packs, [&](const auto& pack) {
