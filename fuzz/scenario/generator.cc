@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "fuzz/scenario/format_generator.h"
+#include "fuzz/scenario/search/dice.h"
 #include "fuzz/scenario/search/prediction.h"
 #include "fuzz/scenario/store/store_generator.h"
 
@@ -68,10 +69,10 @@ std::optional<Rows> EffectOf(const Step& step, const Rows& state) {
   return prediction.changes() ? std::optional(prediction.view.Result()) : std::nullopt;
 }
 
-class Generator {
+class Generator : private Dice {
  public:
   Generator(uint64_t seed, bool with_git)
-      : random_(seed), with_git_(with_git), theme_(Pick(Themes(with_git))) {}
+      : Dice(seed), with_git_(with_git), theme_(Pick(Themes(with_git))) {}
 
   Scenario Generate() {
     AddRepositories();
@@ -85,12 +86,6 @@ class Generator {
   }
 
  private:
-  size_t Below(size_t bound) { return random_() % bound; }
-  bool OneIn(size_t n) { return Below(n) == 0; }
-  template <typename T>
-  T Pick(const std::vector<T>& from) {
-    return from[Below(from.size())];
-  }
   void Append(Step step) { steps_.push_back(std::move(step)); }
 
   Verb PickAny(VerbKind first, VerbKind last) {
@@ -291,7 +286,6 @@ class Generator {
     return Numbered(std::move(steps_));
   }
 
-  std::mt19937_64 random_;
   const bool with_git_;
   Theme theme_;
   Scenario steps_;

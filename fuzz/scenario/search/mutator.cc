@@ -1,13 +1,17 @@
 #include "fuzz/scenario/search/mutator.h"
 
 #include <algorithm>
+#include <optional>
 #include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/generator.h"
+#include "fuzz/scenario/search/dice.h"
+#include "fuzz/scenario/search/prediction.h"
 #include "fuzz/scenario/search/race_shapes.h"
 #include "fuzz/scenario/search/relation.h"
 #include "fuzz/scenario/store/store_generator.h"
@@ -16,16 +20,22 @@ namespace repotxn::scenario {
 namespace {
 
 // Counterexamples are short. In a long scenario, one conflict also hides the lack of another.
-constexpr size_t kMutatedStepsMax = 32;
+constexpr size_t kMutatedStepsMax = 40;
 // PauseGuide moves a pause with this count to any point that the step reaches.
 constexpr int kUnplacedPause = 100'000;
+constexpr int kDrawsMax = 16;
 
-class StepMutator {
+class StepMutator : private Dice {
  public:
   StepMutator(Scenario steps, uint64_t seed, bool with_git)
-      : random_(seed), with_git_(with_git), steps_(std::move(steps)) {}
+      : Dice(seed),
+        with_git_(with_git),
+        steps_max_(std::max(steps.size(), kMutatedStepsMax)),
+        steps_(std::move(steps)) {}
 
   void MutateOnce() {
+    // Most edits at a random place leave the races of a scenario as they were.
+    if (!OneIn(3) && (OneIn(2) ? AddRival() : AddContender())) return;
     const size_t at = LatePosition();
     const Step step = steps_[at];
     switch (Below(16)) {
@@ -75,18 +85,12 @@ class StepMutator {
   }
 
   Scenario Finish() {
-    while (steps_.size() > kMutatedStepsMax) Erase(LatePosition());
+    while (steps_.size() > steps_max_) Erase(LatePosition());
     for (Step& step : steps_) step.expected.clear();
     return Numbered(std::move(steps_));
   }
 
  private:
-  size_t Below(size_t bound) { return random_() % bound; }
-  bool OneIn(size_t n) { return Below(n) == 0; }
-  template <typename T>
-  T Pick(const std::vector<T>& from) {
-    return from[Below(from.size())];
-  }
   // The first steps populate the store, and the others would be skipped without them.
   size_t LatePosition() {
     size_t at = 0;
@@ -110,7 +114,8 @@ class StepMutator {
       for (size_t i = 0; i < from.arguments.size(); ++i) {
         const Argument has = InfoOf(from.verb).arguments[i];
         const bool is_letter = has == Argument::kRepository || has == Argument::kNewRepository;
-        const bool is_target = argument == Argument::kRefValue && has == Argument::kObject;
+        const bool is_target = argument == Argument::kRefValue && has == Argument::kObject &&
+                               from.arguments[i] != "blob";
         if ((has == argument || (is_place && is_letter) || is_target) && !OneIn(4))
           return from.arguments[i];
       }
@@ -171,13 +176,74 @@ class StepMutator {
     }
   }
 
+  // Roughly what the store holds before that step, as if every call before it had committed.
+  Rows StateBefore(size_t at) const {
+    Rows state;
+    for (size_t i = 0; i < at; ++i) {
+      if (InfoOf(steps_[i].verb).kind != VerbKind::kWrite) continue;
+      const Prediction prediction = Predict(steps_[i], &state);
+      if (prediction.changes()) state = prediction.view.Result();
+    }
+    return state;
+  }
+
+  template <typename Fits>
+  std::optional<size_t> LateStepThat(Fits fits) {
+    for (int draws = 0; draws < kDrawsMax; ++draws) {
+      if (const size_t at = LatePosition(); fits(steps_[at])) return at;
+    }
+    return std::nullopt;
+  }
+
+  // Puts a write that has an effect behind a call whose transaction is still open.
+  bool AddRival() {
+    const std::optional<size_t> at = LateStepThat([](const Step& step) {
+      return step.pause.count > 0 || (step.slot != 0 && InfoOf(step.verb).is_call() &&
+                                      !absl::c_linear_search(step.arguments, "partition"));
+    });
+    if (!at) return false;
+    const Rows state = StateBefore(*at);
+    for (int draws = 0; draws < kDrawsMax; ++draws) {
+      const Step rival = CallNear(steps_[*at], 0);
+      if (!Predict(rival, &state).changes()) continue;
+      // The old rival would hide the new one if it aborts the transaction.
+      if (*at + 1 < steps_.size() && steps_[*at + 1].slot == 0 && OneIn(2)) Erase(*at + 1);
+      Insert(*at + 1, rival);
+      return true;
+    }
+    return false;
+  }
+
+  // Puts a transaction with one call around a write, so that the call has a verdict of its own.
+  bool AddContender() {
+    const std::optional<size_t> at = LateStepThat([](const Step& step) {
+      return step.slot == 0 && InfoOf(step.verb).kind == VerbKind::kWrite;
+    });
+    if (!at) return false;
+    int slot = kTransactionSlots;
+    while (slot > 0 && absl::c_any_of(absl::MakeSpan(steps_).subspan(*at),
+                                      [slot](const Step& step) { return step.slot == slot; }))
+      --slot;
+    if (slot == 0) return false;
+    const Step call = CallNear(steps_[*at], slot);
+    Step commit{slot, Verb::kCommit};
+    if (OneIn(4)) commit.pause = {static_cast<PausePoint>(Below(kPausePoints)), kUnplacedPause};
+    const size_t end = commit.pause.count > 0 ? *at : *at + 1 + Below(4);
+    Insert(end, commit);
+    // A call after the write has to see the older snapshot.
+    Insert(OneIn(3) ? std::min(end, steps_.size() - 1) : *at, call);
+    // A transaction without a write is never validated.
+    Insert(*at, {slot, Verb::kPutKey, {"partition", "w", "x"}});
+    return true;
+  }
+
   void AddEpisode() {
     // Most of what these steps can break shows only when the store comes to rest.
     std::erase_if(steps_, [](const Step& step) {
       return step.verb == Verb::kOption && step.arguments[0] == "no-rest";
     });
     if (steps_.empty()) steps_.push_back({0, Verb::kCheck});
-    const uint64_t seed = random_();
+    const uint64_t seed = NewSeed();
     using Plain = Scenario (*)(Scenario, uint64_t);
     using ByGit = Scenario (*)(Scenario, uint64_t, bool);
     if (OneIn(2)) {
@@ -191,8 +257,8 @@ class StepMutator {
     }
   }
 
-  std::mt19937_64 random_;
   const bool with_git_;
+  const size_t steps_max_;
   Scenario steps_;  // Never empty.
 };
 

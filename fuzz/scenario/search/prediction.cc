@@ -12,6 +12,8 @@ Prediction Predict(const Step& step, const Rows* state) {
   call.verb = step.verb;
   call.arguments = step.arguments;
   for (size_t i = 0; i < info.arguments.size(); ++i) {
+    if (step.arguments[i] == kNetworkLetter && !TakesNetworkPool(step.verb, i))
+      return {kSkipped, RowView(state)};
     if (info.arguments[i] == Argument::kRepository)
       call.arguments[i] = ModelName(step.arguments[i]);
     if (info.arguments[i] == Argument::kNewRepository &&
