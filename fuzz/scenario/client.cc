@@ -329,6 +329,12 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Shown(txn.ReadFile(id, a[1]), word);
     case kPutFile: {
       if (a[1] != "config") return Done(txn.PutFile(id, a[1], FileOf(a[2])));
+      if (a[2] != kForeignConfig) {
+        // Reading the format would hide whether PutFile does, so the step tries both.
+        const absl::Status put = txn.PutFile(id, a[1], ConfigOf(a[2], RefFormat::kFiles));
+        if (!absl::IsFailedPrecondition(put) && !absl::IsInvalidArgument(put)) return Done(put);
+        return Done(txn.PutFile(id, a[1], ConfigOf(a[2], RefFormat::kReftable)));
+      }
       const absl::StatusOr<RefFormat> format = txn.ReadRefFormat(id);
       // Unless a fault was the cause, the write fails too, and its error is the result.
       if (!format.ok() && faults_.is_disturbed() && !absl::IsNotFound(format.status()))

@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
+#include "fuzz/scenario/sample_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 
@@ -77,8 +78,11 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRequest:
       return IsWord(word);
     case kRef:
-    case kRefValue:
       return IsFullRef(word);
+    case kRefValue:
+      return IsFullRef(word) || (IsOnlyPushed(word) && word != "blob");
+    case kObject:
+      return IsOnlyPushed(word);
     case kRepackKind:
       return word == "expire" || word == "history";
     case kOptionName:
@@ -192,9 +196,9 @@ const ArgumentInfo& InfoOf(Argument argument) {
        "- or a prefix that starts with refs/",
        {"-", "refs/heads/", "refs/heads/a", "refs/heads/a/", "refs/tags/"}},
       {"TARGET",
-       "c1, c2, c3, c4, tag, a full ref name, or - for absent",
+       "c1 to c6, tag, a full ref name, or - for absent",
        {"c1", "-", "c2", "c3", "c4", "tag", "refs/heads/a", "refs/heads/main"}},
-      {"OBJECT", nullptr, {"c1", "c2", "c3", "c4", "tag"}},
+      {"OBJECT", "c1 to c6, tag or blob", {"c1", "c2", "c3", "c4", "tag"}},
       {"full|thin", nullptr, {"full", "thin"}},
       {"all|geometric", nullptr, {"all", "geometric"}},
       {"prune|keep|expire|history", "prune, keep, expire or history", {"prune", "keep"}},

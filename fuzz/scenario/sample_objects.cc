@@ -10,11 +10,16 @@
 namespace repotxn::scenario {
 namespace {
 
+std::string FileEntry(absl::string_view name, const ObjectId& blob) {
+  return absl::StrCat("100644 ", name, std::string(1, '\0'), blob.bytes());
+}
+
 std::vector<SampleObject> MakeSamples(ObjectFormat format, bool is_shallow) {
   using objects::ObjectType;
   constexpr const char* kSignature = " A <a@example.org> 1700000000 +0000\n";
-  const std::map<std::string, std::string> parents = {
-      {"c1", ""}, {"c2", "c1"}, {"c3", "c2"}, {"c4", ""}, {"tag", "c2"}};
+  const std::map<std::string, std::string> parents = {{"blob", ""},   {"c1", ""},   {"c2", "c1"},
+                                                      {"c3", "c2"},   {"c4", ""},   {"c5", "c2"},
+                                                      {"c6", "blob"}, {"tag", "c2"}};
   std::map<std::string, testing::PackBuilder> full_packs = {{"", testing::PackBuilder(format)}};
   std::map<std::string, std::string> ids;
   std::vector<SampleObject> samples;
@@ -33,11 +38,18 @@ std::vector<SampleObject> MakeSamples(ObjectFormat format, bool is_shallow) {
           add(ObjectType::kTag, absl::StrCat("object ", ids[parent], "\ntype commit\ntag v\ntagger",
                                              kSignature, "\nv\n"))
               .ToHex();
+    } else if (name == "blob") {
+      sample.hex = add(ObjectType::kBlob, name).ToHex();
     } else {
       const ObjectId blob = add(ObjectType::kBlob, name);
-      const ObjectId tree =
-          add(ObjectType::kTree, absl::StrCat("100644 f", std::string(1, '\0'), blob.bytes()));
-      std::string link = parent.empty() ? "" : absl::StrCat("parent ", ids[parent], "\n");
+      std::string entries = FileEntry("f", blob), link;
+      if (parent == "blob") {
+        entries += FileEntry("g", *ObjectId::FromHex(ids[parent])) + FileEntry("h", blob);
+      } else if (!parent.empty()) {
+        link = absl::StrCat("parent ", ids[parent], "\n");
+      }
+      const ObjectId tree = add(ObjectType::kTree, entries);
+      if (name == "c5") link = absl::StrCat("parent ", ids["c1"], "\n", link);
       if (is_shallow && name == "c1")
         link = absl::StrCat("parent ", std::string(2 * ObjectIdBytes(format), '1'), "\n");
       sample.hex = add(ObjectType::kCommit,
@@ -71,6 +83,10 @@ const SampleObject* FindSample(const std::string& name) {
     if (sample.name == name) return &sample;
   }
   return nullptr;
+}
+
+bool IsOnlyPushed(const std::string& name) {
+  return name == "c5" || name == "c6" || name == "blob";
 }
 
 std::string SampleName(const std::string& hex) {

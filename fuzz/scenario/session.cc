@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <climits>
 
+#include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "locks/verdict.h"
@@ -18,6 +19,11 @@ std::optional<Call> Session::CallOf(const Step& step) {
   call.line = step.line;
   call.begun = recorder_.Tick();
   for (size_t i = 0; i < info.arguments.size(); ++i) {
+    if (info.arguments[i] == Argument::kObject && IsOnlyPushed(step.arguments[i]) &&
+        step.verb != Verb::kPush && step.verb != Verb::kStage && step.verb != Verb::kHasObject) {
+      recorder_.Explain(step.arguments[i] + " is only for push, stage and has-object");
+      return std::nullopt;
+    }
     if (!NamesRepository(info.arguments[i], step.arguments[i])) continue;
     const auto name = recorder_.names().Resolve(step.arguments[i]);
     if (!name) {

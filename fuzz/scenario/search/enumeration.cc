@@ -165,9 +165,11 @@ class RaceLister {
     // Two kinds of move meet in every shape on the same item, on a child, and on another relative.
     const std::string items = RelationOf(race.call->modelled, race.rival->modelled).substr(0, 1);
     const std::string kinship = items == "=" || items == "p" ? items : "";
+    const bool is_special = std::ranges::any_of(race.rival->modelled.arguments, IsTablePath);
     const bool is_first =
         closeness == Closeness::kCentral &&
-        classes_.insert(absl::StrCat(race.call->kind, race.rival->kind, kinship)).second;
+        classes_.insert(absl::StrCat(race.call->kind, race.rival->kind, kinship, is_special))
+            .second;
     for (const RaceShape& shape : is_first ? others : others.subspan(random_() % others.size(), 1))
       Add(race, shape);
   }

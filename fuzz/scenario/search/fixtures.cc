@@ -21,6 +21,7 @@ struct FixtureSpec {
   Subject focus;  // Arguments of this subject take all their samples, and other items only one.
   std::set<std::string> row_types;
   std::map<Argument, WordList> words = {};  // These replace the samples.
+  std::set<Verb> verbs = {};                // If it has any, other operations are left out.
 };
 
 // B is mostly a fork, because only repositories of one partition share a conflict history.
@@ -58,6 +59,15 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        {"A"},
        Subject::kFiles,
        {"file"}},
+      // The store has rules of its own for these names.
+      {"special-files",
+       "create A a",
+       {"A"},
+       Subject::kFiles,
+       {"file", "format"},
+       {{kFile, {"reftable", "reftable/tables.list", "config"}}, {kDirectory, {"-", "reftable"}}},
+       {Verb::kPutFile, Verb::kRemoveFile, Verb::kMakeDirectory, Verb::kRemoveDirectory,
+        Verb::kReadFile, Verb::kListDirectory, Verb::kMigrate}},
       {"keys",
        "create A a; T4 fork A B b; T4 put-key A k old; T4 put-key A m old; T4 put-key store k old;"
        "T4 commit; materialize",
@@ -112,6 +122,20 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
        Subject::kObjects,
        {"removed"},
        {{kObject, {"c3"}}, {kRefValue, {"c2"}}}},
+      {"second-parent",
+       "create A a; push A c2 full; set-ref A refs/heads/main c1; fork A B b",
+       {"A", "B"},
+       Subject::kObjects,
+       {"removed"},
+       {{kObject, {"c5"}}, {kRefValue, {"c5"}}},
+       {Verb::kPush, Verb::kSetRef, Verb::kRepack, Verb::kUnlink}},
+      {"shared-blob",
+       "create A a; push A blob full; fork A B b",
+       {"A", "B"},
+       Subject::kObjects,
+       {"removed"},
+       {{kObject, {"c6"}}, {kRefValue, {"c6"}}},
+       {Verb::kPush, Verb::kSetRef, Verb::kRepack, Verb::kUnlink}},
       // One more link reaches the limit of a chain.
       {"chain",
        "create A a; fork A B b; fork B C c; fork C D d; create E e; create F f",
@@ -221,6 +245,7 @@ const Fixture& FixtureAt(size_t index) {
     fixture.state = prediction.view.Result();
   }
   for (const VerbInfo& info : AllVerbs()) {
+    if (!spec.verbs.empty() && !spec.verbs.contains(info.verb)) continue;
     if (info.is_call() || info.kind == VerbKind::kStore) AddMoves(spec, info.verb, &fixture);
   }
   return fixture;

@@ -42,9 +42,19 @@ constexpr RaceShape kFixedShapes[] = {
     {"earlier rival",
      "T3 begin; SETUP; TWIN-RIVAL; TWIN-RIVAL; THIRD; THIRD; T1 CALL; RIVAL; T1 commit"},
     // The rival's write lands deep in the history's tree.
-    {"earlier rival",
-     "T3 begin; SETUP; T2 WIDE-THIRD; T2 commit; T2 WIDE-TWIN-RIVAL; T2 commit; TWIN-RIVAL;"
-     "T1 CALL; RIVAL; T1 commit"},
+    {"crowd", "T3 begin; SETUP; CROWD; T1 CALL; RIVAL; T1 commit"},
+    {"crowd", "T3 begin; SETUP; CROWD; T1 CALL; RIVAL; T3 abort; background; T1 commit"},
+    {"crowd", "option tight-memory; SETUP; T1 CALL; RIVAL; put-keys A z; background; T1 commit"},
+    // A transaction in one partition takes a shorter way through the commit.
+    {"one partition", "SETUP; T1 put-file A w x; T1 CALL; RIVAL; T1 commit-async"},
+    {"extend", "SETUP; T1 CALL; put-key store e x; T1 extend; T1 dry-run; RIVAL; T1 commit"},
+    {"late call",
+     "SETUP; T3 begin; THIRD; T1 begin; RIVAL; materialize; UNDO-RIVAL; T3 abort; checkpoint;"
+     "background; T1 CALL; T1 commit"},
+    {"late call",
+     "SETUP; pack-refs A; materialize; T1 begin; RIVAL; pack-refs A; materialize; CALL; T1 CALL"},
+    {"reftable", "SETUP; migrate A reftable; reopen; T1 begin; RIVAL; materialize; T1 CALL; CALL"},
+    {"restart", "SETUP; RIVAL; crash lose; T1 CALL; THIRD; T1 commit; checkpoint; crash lose"},
     {"new fork", "SETUP; T1 CALL; FORKED-RIVAL; T1 commit"},
     {"new fork", "SETUP; T1 CALL; T1 commit @partition; FORKED-RIVAL"},
     {"two rivals", "SETUP; T1 CALL; THIRD; RIVAL; UNDO-RIVAL; T1 commit"},
@@ -97,11 +107,14 @@ class RaceWriter {
     const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
     if (word == "SETUP") {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
+    } else if (word == "CROWD") {
+      AddCrowd();
     } else if (const Move* const move = MoveFor(word)) {
       AddMove(is_forked ? InNewFork(*move) : *move, slot, pause);
       if (is_wide) Widen(steps_.back());
     } else {
       steps_.push_back(Parse(line).value().front());
+      has_write_ |= slot == 1 && InfoOf(steps_.back().verb).kind == VerbKind::kWrite;
       if (line == "T1 commit" && !race_.call->info().is_call())
         steps_.push_back({0, Verb::kResume});
     }
@@ -169,6 +182,36 @@ class RaceWriter {
       if (SubjectOf(step.verb) == Subject::kPaths) more = {step.slot, kOpen, {"w/" + name}};
       more.arguments.resize(InfoOf(more.verb).arguments.size());
       steps_.push_back(std::move(more));
+    }
+  }
+
+  // Fills the history with writes on both sides of the rival's item, and leaves the state as it
+  // was.
+  void AddCrowd() {
+    using enum Verb;
+    const Step& rival = race_.rival->modelled;
+    const Subject subject = SubjectOf(rival.verb);
+    Scenario writes, undoing;
+    for (int i = 0; i < 12; ++i) {
+      const auto name = [&](char first) {
+        return absl::StrCat(std::string(1, static_cast<char>(first + i % 5)), random_() % 1000);
+      };
+      if (subject == Subject::kKeys) {
+        const std::string key = name('i');
+        writes.push_back({2, kPutKey, {rival.arguments[0], key, "x"}});
+        undoing.push_back({2, kDeleteKey, {rival.arguments[0], key}});
+      } else if (subject == Subject::kRefs) {
+        const std::string ref = "refs/heads/" + name('a');
+        writes.push_back({2, kSetRef, {rival.arguments[0], ref, "c1"}});
+        undoing.push_back({2, kSetRef, {rival.arguments[0], ref, "-"}});
+      } else if (i < 2) {
+        AddMove(DrawTwin(race_.rival), 0, {});
+      }
+    }
+    if (writes.empty()) return;
+    for (const Scenario* steps : {&writes, &undoing}) {
+      steps_.insert(steps_.end(), steps->begin(), steps->end());
+      steps_.push_back({2, kCommit});
     }
   }
 

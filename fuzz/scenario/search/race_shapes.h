@@ -14,7 +14,7 @@ struct RaceShape {
   // Steps, separated by ";". SETUP, CALL, RIVAL and THIRD stand for those of the race, and WIDE-
   // adds enough similar steps to widen their locks. FORKED- takes the step in a new fork instead.
   // TWIN- changes one argument, UNDO- takes the write back, and ENABLE is a write after which a
-  // failing call succeeds.
+  // failing call succeeds. CROWD is many writes near the rival's.
   const char* steps;
 };
 
