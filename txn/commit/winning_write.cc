@@ -108,20 +108,22 @@ std::optional<WinningWrite> FindWinningWrite(Partition& partition, const locks::
 
 std::vector<WinningWrite> FindPossibleWrites(Partition& partition, const locks::LockKey& key,
                                              const locks::CheckResult& lost) {
-  std::vector<WinningWrite> exact, around;
+  std::vector<WinningWrite> possible;
+  bool is_removed = false;
   const auto note = [&](wal::Lsn lsn, const locks::WrittenKey& write) {
     const bool explains = ExplainsLoss(write, key, lost.rule);
     if (!explains && !ExplainsLoss(write, key, locks::ConflictRule::kAncestorRemoved)) return;
     const WinningWrite found{
         lsn, {write.kind, key.partition, write.id, std::string(write.name), ""}, write.effect};
     if (explains && !found.may_be_widened()) {
-      exact = {found};
-    } else if (around.empty() || around.back().lsn != lsn) {
-      around.push_back(found);
+      possible = {found};
+      is_removed = write.effect == locks::Effect::kDelete;
+    } else if (!is_removed && (possible.empty() || possible.back().lsn != lsn)) {
+      possible.push_back(found);
     }
   };
   ForEachWriteBetween(partition, lost.snapshot_lsn, lost.conflicting_lsn, note);
-  return exact.empty() ? around : exact;
+  return possible;
 }
 
 }  // namespace repotxn::txn

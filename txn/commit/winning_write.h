@@ -30,8 +30,8 @@ std::optional<WinningWrite> FindWinningWrite(Partition& partition, const locks::
                                              const locks::CheckResult& lost);
 
 // The same for a key that is known to have changed, so that a lock around it proves nothing.
-// Returns the newest write of the key itself. If the history has none, returns one lock around the
-// key for each entry that has any.
+// Returns the newest write of the key itself, if any. Unless that has removed the key, it is
+// followed by one lock around the key for each later entry that has any.
 std::vector<WinningWrite> FindPossibleWrites(Partition& partition, const locks::LockKey& key,
                                              const locks::CheckResult& lost);
 
