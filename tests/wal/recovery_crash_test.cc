@@ -189,6 +189,76 @@ TEST_F(LogCrashTest, ALongTailIsRecoveredInTheRoomThatItHas) {
   }
 }
 
+// Without a spare or the room for one, the last segment is sealed where it lies.
+TEST_F(LogCrashTest, AFullDiskIsRecoveredWithoutACopyAlsoAfterASecondCrash) {
+  struct Clone {
+    std::unique_ptr<MemoryFileSystem> fs;
+    uint64_t acknowledged;
+  };
+  std::vector<Clone> first, second;
+  const auto record = [this](MemoryFileSystem* fs, std::vector<Clone>* clones) {
+    fs->SetMutationHook([=, this](int64_t, absl::string_view, const StorePath&) {
+      for (const CrashOptions& options : CrashVariants()) clones->push_back({fs->CrashClone(options), acknowledged_});
+    });
+  };
+  const auto recover_and_append = [this](const Clone& clone) {
+    acknowledged_ = clone.acknowledged;
+    clone.fs->SetFreeBytes(kSegmentBytesMin / 2);
+    const auto reopened = OpenLog(clone.fs.get());
+    ASSERT_OK_AND_ASSIGN(const LogTail end, reopened->Acquire());
+    ASSERT_GE(end.last.value(), acknowledged_);
+    acknowledged_ = end.last.value();
+    ASSERT_EQ(NumbersOf(ReadAll(reopened.get(), Lsn(1)).value(), Lsn(1)), Range(1, acknowledged_));
+    ASSERT_EQ(AppendGroup(reopened.get(), SealRun({end.last, end.chain}, 1, end.epoch)), AppendOutcome::kCommitted);
+    ++acknowledged_;
+  };
+  const auto log = OpenLog(&fs_);
+  ASSERT_OK_AND_ASSIGN(const LogTail tail, log->Acquire());
+  ASSERT_OK(log->PrepareSpace());
+  Append(log.get(), tail, 7, 8'200);
+  record(&fs_, &first);
+  Append(log.get(), tail, 1, 8'200);
+  Append(log.get(), tail, 4, 400);
+  fs_.SetMutationHook(nullptr);
+
+  int sealed = 0;
+  for (const Clone& clone : first) {
+    record(clone.fs.get(), &second);
+    ASSERT_NO_FATAL_FAILURE(recover_and_append(clone));
+    second.push_back({clone.fs->CrashClone({CrashSurvival::kNothing}), acknowledged_});
+    sealed += ScannedFiles(clone.fs.get()).back().size < kSegmentBytesMin ? 1 : 0;
+    for (const Clone& again : std::exchange(second, {})) ASSERT_NO_FATAL_FAILURE(recover_and_append(again));
+  }
+  EXPECT_GT(sealed, 16);
+}
+
+TEST_F(LogCrashTest, ASegmentThatShrinksAndGrowsKeepsItsEntries) {
+  const auto log = OpenLog(&fs_);
+  ASSERT_OK_AND_ASSIGN(const LogTail tail, log->Acquire());
+  ASSERT_OK(log->PrepareSpace());
+  fs_.SetFreeBytes(kSegmentBytesMin / 2);
+  fs_.SetMutationHook([&](int64_t, absl::string_view, const StorePath&) {
+    for (const CrashOptions& options : CrashVariants()) {
+      ASSERT_OK_AND_ASSIGN(const LogTail found, OpenLog(fs_.CrashClone(options).get())->Acquire());
+      EXPECT_GE(found.last.value(), acknowledged_);
+    }
+  });
+  int refusals = 0;
+  for (int i = 0; i < 8; ++i) {
+    if (!log->ReserveSpace(4'000).ok()) {
+      ++refusals;
+      ASSERT_OK(log->PrepareSpace());
+      ASSERT_OK(log->ReserveSpace(4'000));
+    }
+    ASSERT_OK(log->GiveUpSpace());
+    Append(log.get(), tail, 1, 3'000);
+  }
+  fs_.SetMutationHook(nullptr);
+  EXPECT_GT(refusals, 0);
+  ASSERT_EQ(ScannedFiles(&fs_).size(), 1u);
+  EXPECT_LT(ScannedFiles(&fs_).front().size, kSegmentBytesMin);
+}
+
 TEST_F(LogCrashTest, DamageToARecoveredLongTailIsNoTornTail) {
   const auto log = OpenLog(&fs_);
   ASSERT_OK_AND_ASSIGN(const LogTail tail, log->Acquire());

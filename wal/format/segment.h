@@ -65,8 +65,8 @@
 // after the header was synced. That tells a header that never was from one that has been damaged.
 // A copy that replaces only the last segment is an ordinary segment (wal/log/recovery.h).
 //
-// Limits: a segment has 64 KiB to 1 GiB (one made by recovery may be larger), a record at most a
-// quarter of it.
+// Limits: a segment has 64 KiB to 1 GiB, a record at most a quarter of it. Recovery and a full disk
+// leave files of other sizes.
 #ifndef REPOTXN_WAL_SEGMENT_H_
 #define REPOTXN_WAL_SEGMENT_H_
 
@@ -130,6 +130,9 @@ constexpr int64_t EntryRecordBytes(int64_t body_bytes, int64_t dropped_bytes) {
   return (kRecordFrameBytes + kEntryHeaderBytes + body_bytes + dropped_bytes + 7) / 8 * 8;
 }
 
+// Rounds up to a size that a segment file may have.
+constexpr int64_t WholeBlocksOf(int64_t bytes) { return (bytes + 4095) / 4096 * 4096; }
+
 // Exactly kSegmentHeaderBytes.
 std::string EncodeSegmentHeader(const SegmentHeader& header);
 // Reads the header of the file with this number.
@@ -168,6 +171,7 @@ struct SegmentScan {
   bool later_group = false;   // a valid group record stands behind the end
   Lsn later_durable_before;   // newest in those
   int64_t later_bytes = 0;  // from the end to behind the last trace of this life; 0 for a clean end
+  int64_t last_group_offset = 0;  // of the last valid group record; 0 without one
 };
 
 // Scans the groups of a segment whose header was valid. Bounded memory apart from the result.

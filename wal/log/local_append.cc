@@ -45,6 +45,7 @@ AppendOutcome LocalReplicator::WriteGroup(const std::vector<SealedEntry>& group,
     MutexLock lock(&mutex_);
     *status = AppendRefusal();
     if (!status->ok()) return AppendOutcome::kNotCommitted;
+    file_bytes_ = segments_.back().file_bytes;
     leaves_old_file = current_.number <= last_old_file_;
   }
   if (!group.empty() && REPOTXN_NEVER(group.front().lsn != written_.lsn.Next())) {

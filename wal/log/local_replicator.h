@@ -9,7 +9,8 @@
 // exist; the true layout never needs more, so a reserved entry always finds its place and only
 // writing and syncing can fail. That layout is made anew with each segment, because it runs ahead of
 // the true one. Segments are made ahead by PrepareSpace(), zero-filled and synced;
-// retired ones are renamed and used again.
+// retired ones are renamed and used again. While no spare fits on the disk, the current segment
+// shrinks or grows instead, so that deletions can still be logged.
 //
 // Failure. After the first failed write or sync the replicator is poisoned for ever: that group is
 // *unknown*, later ones are not committed, nothing is retried. The next Acquire(), in a new object,
@@ -94,6 +95,7 @@ class LocalReplicator : public Replicator {
   // kResourceExhausted for a record that ReserveSpace() can never accept. Takes no lock.
   absl::Status CheckRecordSize(int64_t bytes) const;
   absl::Status PrepareSpace() override;
+  absl::Status GiveUpSpace() override;
   void DiscardPayload(const TransactionId& /*id*/) override {}  // its transaction removes it here
   bool HasSpareSpace() const override;
   std::unique_ptr<PendingAppend> Append(std::vector<SealedEntry> group) override;
@@ -169,6 +171,9 @@ class LocalReplicator : public Replicator {
   void BeginMaintenance() ABSL_LOCKS_EXCLUDED(mutex_);
   void EndMaintenance() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status AddSpare() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status ShrinkFiles() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Makes room for the record that was refused last. Returns `no_spare` if it cannot.
+  absl::Status GrowCurrent(absl::Status no_spare) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status RetireOldest() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status ReplaceSpares() ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes the name of a prepared file durable and takes the file as a spare.
@@ -196,6 +201,7 @@ class LocalReplicator : public Replicator {
   uint64_t number_max_ ABSL_GUARDED_BY(mutex_) = 0;
   Place planned_ ABSL_GUARDED_BY(mutex_);  // behind the last reservation (L2)
   int64_t reserved_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of reservations that are not written yet
+  int64_t refused_bytes_ ABSL_GUARDED_BY(mutex_) = 0;   // of the last reservation, if it found no room
   uint64_t last_old_file_ ABSL_GUARDED_BY(mutex_) = 0;  // see Renewal
   Lsn last_old_lsn_ ABSL_GUARDED_BY(mutex_);
   Lsn committed_ ABSL_GUARDED_BY(mutex_);  // L3

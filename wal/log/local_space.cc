@@ -1,5 +1,7 @@
 // LocalReplicator: record space, files made ahead, and trimming.
 #include <algorithm>
+#include <optional>
+#include <string>
 #include <utility>
 
 #include "storage/base/check.h"
@@ -31,11 +33,13 @@ absl::Status LocalReplicator::ReserveSpace(int64_t bytes) {
     place = Place{place.segment + 1, kSegmentHeaderBytes};
     if (place.segment > spares_.size()) {
       REPOTXN_PROBE("wal.no_space");
+      refused_bytes_ = needed;
       return absl::ResourceExhaustedError("no space in the log's segments");
     }
   }
   place.offset += needed;
   planned_ = place;
+  refused_bytes_ = 0;
   reserved_bytes_ += needed;
   return absl::OkStatus();
 }
@@ -82,12 +86,72 @@ absl::Status LocalReplicator::PrepareSpace() {
     status = has_unused ? RetireOldest() : AddSpare();
     if (!status.ok()) break;
   }
+  if (storage::IsOutOfSpace(status)) status = GrowCurrent(std::move(status));
   EndMaintenance();
   return status;
 }
 
+// Die here: zeros behind the end of the log.
+absl::Status LocalReplicator::GrowCurrent(absl::Status no_spare) {
+  constexpr int64_t kStepsPerSegment = 256;
+  uint64_t number = 0;
+  int64_t size = 0, more = 0;
+  {
+    MutexLock lock(&mutex_);
+    number = segments_.back().header.number;
+    size = segments_.back().file_bytes;
+    more = WholeBlocksOf(std::max(refused_bytes_, options_.segment_bytes / kStepsPerSegment));
+    // Without a spare, the writer stays in this segment. It is freed only whole, so it must not grow for ever.
+    if (refused_bytes_ == 0 || !spares_.empty() || size + more > 2 * options_.segment_bytes || !AppendRefusal().ok()) return no_spare;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, file_system_->OpenForWrite(PathOf(number), storage::OpenMode::kExisting));
+  REPOTXN_RETURN_IF_ERROR(file->Truncate(size));
+  REPOTXN_RETURN_IF_ERROR(file->Append(std::string(static_cast<size_t>(more), '\0')));
+  if (const absl::Status synced = file->Sync(); !synced.ok()) return PoisonWith(synced);
+  MutexLock lock(&mutex_);
+  REPOTXN_DCHECK(segments_.back().header.number == number);
+  segments_.back().file_bytes += more;
+  refused_bytes_ = 0;
+  return absl::OkStatus();
+}
+
+absl::Status LocalReplicator::GiveUpSpace() {
+  BeginMaintenance();
+  absl::Status status = ShrinkFiles();
+  EndMaintenance();
+  return status;
+}
+
+// Removes a spare, or else half of what the current segment has left. Die here: neither holds a record.
+absl::Status LocalReplicator::ShrinkFiles() {
+  std::optional<Spare> spare;
+  uint64_t number = 0;
+  int64_t size = 0;
+  {
+    MutexLock lock(&mutex_);
+    REPOTXN_RETURN_IF_ERROR(AppendRefusal());
+    if (spares_.size() > planned_.segment) {
+      spare = std::move(spares_.back());
+      spares_.pop_back();
+      number = spare->number;
+      unused_.push_back(number);
+    } else if (planned_.segment == 0) {
+      Segment& current = segments_.back();
+      number = current.header.number;
+      size = current.file_bytes = WholeBlocksOf((planned_.offset + current.file_bytes) / 2);
+    } else {
+      return absl::OkStatus();
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, file_system_->OpenForWrite(PathOf(number), storage::OpenMode::kExisting));
+  REPOTXN_RETURN_IF_ERROR(file->Truncate(size));
+  return file->Close();
+}
+
 // Die here: a file without a valid header, which does not exist for recovery.
 absl::Status LocalReplicator::AddSpare() {
+  // The attempt alone would fill the disk for everybody else.
+  if (file_system_->FreeBytes().value_or(INT64_MAX) < options_.segment_bytes) return storage::ErrnoStatus(ENOSPC, "make a log segment");
   uint64_t number = 0;
   {
     MutexLock lock(&mutex_);
@@ -121,7 +185,7 @@ bool LocalReplicator::OldestIsBelow(Lsn lsn) const {
   if (segments_.size() <= 1 || segments_.front().last_lsn > lsn) return false;
   // A segment without a committed group may be the one that is being begun: its predecessor stays
   // until then.
-  return segments_[1].header.first_lsn <= committed_;
+  return segments_[1].header.first_lsn <= committed_ || segments_[1].used_bytes > 0;
 }
 
 bool LocalReplicator::HasSegmentsBelow(Lsn lsn) const {

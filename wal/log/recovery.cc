@@ -8,10 +8,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment_window.h"
 #include "wal/log/payload_store.h"
+#include "wal/log/segment_seal.h"
 
 namespace repotxn::wal {
 namespace {
@@ -73,7 +75,7 @@ int64_t BytesOfCopy(absl::Span<const RecoveryPlan::Source> tail, int64_t extra_b
       ++group_entries;
     }
   }
-  return (bytes + 4095) / 4096 * 4096;
+  return WholeBlocksOf(bytes);
 }
 
 // Steps 2 to 6 of one run.
@@ -93,7 +95,13 @@ class Rewriter {
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*file_system_, options_.directory));
     REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory.Parent()));
     DescribeLog();
-    REPOTXN_RETURN_IF_ERROR(TakeFreshFile());
+    absl::Status taken = TakeFreshFile();
+    if (storage::IsOutOfSpace(taken) && CanSeal()) {
+      REPOTXN_RETURN_IF_ERROR(SealAndDescribeNextSegment());
+      taken = TakeFreshFile();
+    }
+    REPOTXN_RETURN_IF_ERROR(taken);
+    REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory));
     REPOTXN_ASSIGN_OR_RETURN(file_,
                              file_system_->OpenForWrite(FreshPath(), storage::OpenMode::kExisting));
     REPOTXN_RETURN_IF_ERROR(CopyTail());
@@ -105,7 +113,7 @@ class Rewriter {
     REPOTXN_RETURN_IF_ERROR(file_->Sync());
     REPOTXN_RETURN_IF_ERROR(file_->Close());
     REPOTXN_RETURN_IF_ERROR(RetireOlderFiles());
-    if (!log_.kept.empty()) {
+    if (log_.header.number != fresh_number_) {
       REPOTXN_RETURN_IF_ERROR(file_system_->Rename(FreshPath(), FileOf(options_.directory, log_.header.number)));
       REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory));
     }
@@ -147,6 +155,34 @@ class Rewriter {
     log_.groups = 0;
   }
 
+  bool CanSeal() const { return options_.keeps_full_segments && !plan_.tail.empty(); }
+
+  // Keeps every segment, and leaves nothing to be copied.
+  absl::Status SealAndDescribeNextSegment() {
+    for (const RecoveryPlan::Source& source : std::exchange(plan_.tail, {})) log_.kept.push_back(FileNumbered(source.number));
+    ScannedFile& last = log_.kept.back();
+    REPOTXN_RETURN_IF_ERROR(SealSegment(*file_system_, FileOf(options_.directory, last.number), &last));
+    for (ScannedFile& file : files_) {
+      if (Counts(file) || file.number == 0) continue;
+      REPOTXN_RETURN_IF_ERROR(file_system_->Remove(FileOf(options_.directory, std::exchange(file.number, 0))));
+    }
+    // Some file systems give the blocks back only now.
+    REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory));
+    SegmentHeader& header = log_.header;
+    header.number = fresh_number_;
+    header.first_lsn = plan_.end.lsn.Next();
+    header.supersedes_from = Lsn::Zero();
+    header.durable_lsn = plan_.end.lsn;
+    header.previous_chain = plan_.end.chain;
+    header.previous_number = last.number;
+    header.previous_salt = last.header->salt;
+    log_.groups = 0;
+    // The rest of the opening needs room too.
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t free_bytes, file_system_->FreeBytes());
+    log_.file_bytes = std::max(WholeBlocksOf(std::min(free_bytes, options_.segment_bytes) / 4), 2 * kSegmentHeaderBytes);
+    return absl::OkStatus();
+  }
+
   bool Counts(const ScannedFile& file) const { return file.header.has_value() && file.number >= plan_.first_needed; }
 
   // A file that does not hold entries that count, and has the wanted size; 0 when there is none.
@@ -162,14 +198,13 @@ class Rewriter {
   // under its new name.
   absl::Status TakeFreshFile() {
     const uint64_t reused = FileToReuse(log_.file_bytes);
-    if (reused != 0) {
-      REPOTXN_RETURN_IF_ERROR(
-          file_system_->Rename(FileOf(options_.directory, reused), FreshPath()));
-    } else if (absl::Status made = MakeZeroFilled(file_system_, FreshPath(), log_.file_bytes); !made.ok()) {
-      made.Update(file_system_->Remove(FreshPath()));  // A partial file would keep the disk full.
-      return made;
+    if (reused != 0) return file_system_->Rename(FileOf(options_.directory, reused), FreshPath());
+    if (CanSeal() && file_system_->FreeBytes().value_or(INT64_MAX) < log_.file_bytes) {
+      return storage::ErrnoStatus(ENOSPC, "copy the log");
     }
-    return file_system_->SyncDirectory(options_.directory);
+    absl::Status made = MakeZeroFilled(file_system_, FreshPath(), log_.file_bytes);
+    if (!made.ok()) made.Update(file_system_->Remove(FreshPath()));  // A partial file would keep the disk full.
+    return made;
   }
 
   // Step 3.

@@ -43,6 +43,9 @@
 // fresh name. Step 5 spares the tail, and a sixth step follows:
 //   6. Rename the copy over the last segment; sync the directory.
 //        Die here: either file is the last segment. Both hold the same entries.
+//
+// If even that copy does not fit, the last segment is sealed where it lies (wal/log/segment_seal.h).
+// The fresh file is then a small, empty segment that continues it, and there is no step 6.
 #ifndef REPOTXN_WAL_RECOVERY_H_
 #define REPOTXN_WAL_RECOVERY_H_
 

@@ -130,6 +130,8 @@ class Replicator {
   // Errors: kAborted more than a segment of entries is waiting, call again; those of PrepareSpace().
   virtual absl::Status RenewFiles() { return absl::UnimplementedError("this log cannot renew its files"); }
   virtual Renewal renewal() const { return {}; }
+  // Gives some of the space that was made ahead back to a full disk. What is reserved keeps its place.
+  virtual absl::Status GiveUpSpace() { return absl::OkStatus(); }
 };
 
 }  // namespace repotxn::wal

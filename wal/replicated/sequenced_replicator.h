@@ -223,6 +223,7 @@ class SequencedReplicator : public Replicator {
   void DiscardPayload(const TransactionId& id) override;
   absl::Status ReserveSpace(int64_t bytes) override;
   absl::Status PrepareSpace() override;
+  absl::Status GiveUpSpace() override { return local_->GiveUpSpace(); }
   bool HasSpareSpace() const override;
   std::unique_ptr<PendingAppend> Append(std::vector<SealedEntry> group) override;
   absl::StatusOr<Resolution> Resolve(const TransactionId& id) override;
