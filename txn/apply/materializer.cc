@@ -17,6 +17,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/live_ref_directory.h"
+#include "txn/apply/replayed_packs.h"
 #include "txn/format/layout.h"
 #include "txn/repository_path.h"
 #include "wal/log/payload_store.h"
@@ -66,6 +67,13 @@ absl::StatusOr<ObjectId> PeelIfTag(RepositoryState* repository, const ObjectId& 
 }
 
 }  // namespace
+
+Materializer::Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
+                           const SnapshotRegistry* registry, FileChecksums* checksums, Leftovers* leftovers)
+    : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums), leftovers_(leftovers),
+      replayed_packs_(std::make_unique<ReplayedPacks>(fs, &writer_)) {}
+
+Materializer::~Materializer() = default;
 
 void Materializer::NoteWritten(const RepositoryId& id, absl::string_view path, std::optional<absl::string_view> content) {
   if (checksums_ != nullptr) checksums_->NoteWritten(id, path, content);
@@ -382,8 +390,7 @@ absl::Status Materializer::PlaceInline(const wal::PayloadFile& file, Transaction
     if (!storage::HasVanished(moved)) return moved;
   }
   if (REPOTXN_PLANT("txn.skip_payload_restore")) return absl::OkStatus();
-  // In recovery this replaces whatever a crash has left of the file.
-  return writer_.ReplaceFile(target.Parent(), target, file.inline_bytes, kRefFilePermissions);
+  return replayed_packs_->Place(file, target);
 }
 
 absl::Status Materializer::PlaceLinked(const storage::StorePath& source, int64_t bytes, const storage::StorePath& target) {

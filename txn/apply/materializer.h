@@ -37,12 +37,14 @@
 
 namespace repotxn::txn {
 
+class ReplayedPacks;
+
 class Materializer {
  public:
   // All must outlive the materializer.
   Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
-               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr)
-      : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums), leftovers_(leftovers) {}
+               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr);
+  ~Materializer();
 
   // What came of a round.
   struct Round {
@@ -171,6 +173,7 @@ class Materializer {
   std::set<RepositoryId> uncondemned_ ABSL_GUARDED_BY(stale_mutex_);  // purged, with their directories still in place
   std::atomic<int64_t> batches_{0};
   DirectoryWriter writer_{fs_, leftovers_};
+  const std::unique_ptr<ReplayedPacks> replayed_packs_;
   CopyViews copy_views_{fs_, repositories_, leftovers_};
 };
 

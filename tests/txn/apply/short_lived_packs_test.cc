@@ -1,4 +1,5 @@
 // A replay leaves out the small packs that later entries remove, and loses none of their objects.
+// It makes no copies of those that forks share.
 #include <string>
 #include <vector>
 
@@ -10,6 +11,7 @@
 #include "txn/repository_objects.h"
 
 REPOTXN_LABEL("ShortLivedPacksSweep.*", kSlow | kNoSanitizer);
+REPOTXN_LABEL("SharedPacksReplaySweep.*", kSlow | kNoSanitizer);
 
 namespace repotxn::testing {
 namespace short_lived_packs_test {
@@ -119,6 +121,73 @@ TEST_F(ShortLivedPacksTest, TheyComeBackIfTheirReplacementIsDamaged) {
   EXPECT_EQ(world_.store().recovery_report().damage.size(), 1U);
   ASSERT_OK(world_.store().RunBackgroundWork());
   EXPECT_THAT(Packs(), ::testing::UnorderedElementsAreArray(expected));
+}
+
+class SharedPacksReplayTest : public ShortLivedPacksTest {
+ protected:
+  void ForkTwice(bool has_checkpoint) {
+    Do([this](txn::Transaction& txn) { return txn.JoinNetwork(id_).status(); });
+    AddBlob(1, 2000);
+    if (has_checkpoint) {
+      ASSERT_OK(world_.store().Checkpoint());
+    }
+    for (const char* path : {"a", "b"}) {
+      Do([&](txn::Transaction& txn) {
+        return txn.ForkRepository(id_, Path(path), {.network = true}).status();
+      });
+    }
+    pack_ = Packs().at(0);
+    ASSERT_EQ(world_.fs().Stat(pack_)->link_count, 3);
+  }
+  void ExpectShared(World& world) {
+    EXPECT_THAT(CountBlobs(world.store()), IsOkAndHolds("a=1 b=1 r=1 "));
+    EXPECT_EQ(world.fs().Stat(pack_)->link_count, 3);
+  }
+
+  storage::StorePath pack_;
+};
+
+TEST_F(SharedPacksReplayTest, ALinkToAnOlderPackIsSyncedAndKept) {
+  ForkTwice(/*has_checkpoint=*/true);
+  world_.CrashAndKeep({CrashSurvival::kEverything});
+  int syncs = 0;
+  world_.fs().SetMutationHook([&](int64_t, absl::string_view call, const storage::StorePath& path) {
+    if (call == "sync" && path.Name() == pack_.Name()) ++syncs;
+  });
+  ASSERT_OK(world_.Open(ArchivingOptions()));
+  world_.fs().SetMutationHook({});
+  EXPECT_EQ(syncs, 1);
+  ExpectShared(world_);
+}
+
+TEST_F(SharedPacksReplayTest, ATornPackIsWrittenOnce) {
+  ForkTwice(/*has_checkpoint=*/false);
+  ASSERT_OK(world_.fs().FlipBit(pack_, 100, 0));
+  world_.CrashAndKeep({CrashSurvival::kEverything});
+  ASSERT_OK(world_.Open(ArchivingOptions()));
+  ExpectShared(world_);
+}
+
+using SharedPacksReplaySweep = SharedPacksReplayTest;
+
+TEST_F(SharedPacksReplaySweep, ASecondCrashLosesNothing) {
+  ForkTwice(/*has_checkpoint=*/false);
+  for (const CrashSurvival survival :
+       {CrashSurvival::kNothing, CrashSurvival::kEverything, CrashSurvival::kRandom}) {
+    World first(6);
+    first.owned_fs() = world_.fs().CrashClone({survival, 5});
+    CrashSweep sweep(&first.fs(), /*stride=*/5);
+    sweep.Record([&] { ASSERT_OK(first.Open(ArchivingOptions())); });
+    ExpectShared(first);
+    for (CrashSweep::Image& image : sweep.Sample()) {
+      SCOPED_TRACE(image.when);
+      World second(7);
+      second.owned_fs() = std::move(image.fs);
+      ASSERT_OK(second.Open(ArchivingOptions()));
+      EXPECT_THAT(CountBlobs(second.store()), IsOkAndHolds("a=1 b=1 r=1 "));
+      EXPECT_OK(CheckScrubFindsNothing(second.store()));
+    }
+  }
 }
 
 class ShortLivedPacksSweep : public ShortLivedPacksTest {
