@@ -166,6 +166,7 @@ struct Replication {
   wal::NodeName self;
   wal::Sequencer* sequencer = nullptr;
   wal::PeerLink* link = nullptr;
+  bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
 };
 
 // Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.

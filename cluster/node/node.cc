@@ -70,7 +70,7 @@ class Node::Impl {
     REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     members_->Remember(ReadAddressBook(*file_system_));
-    replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
+    replication_ = {options_.store, self_, sequencer_.get(), link_.get(), options_.is_reader};
     if (options_.is_reader) {
       listing_ = std::make_unique<ReaderListing>(options_, self_, sequencer_.get(), storage::Clock::System());
       REPOTXN_RETURN_IF_ERROR(listing_->Start());

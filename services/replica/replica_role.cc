@@ -46,8 +46,19 @@ absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
       replication.sequencer, payload_copies_.get(), payloads->store(), std::move(local),
       std::move(options));
   log_ = sequenced.get();
+  is_reader_ = replication.is_reader;
   levels_ = std::make_unique<LevelAgreement>(&root, replication, log_);
   return sequenced;
+}
+
+wal::Lsn ReplicaRole::PayloadMark(wal::Lsn applied) const {
+  if (is_reader_) {
+    // No commit has counted on the copy of a reader.
+    const std::optional<wal::ReplicaRecord> record = log_->record();
+    if (record && !record->HasReplica(log_->self())) return applied;
+  }
+  // A node may ask for the payload of any entry that the sequencer still has.
+  return std::min(applied, trimmed_lsn());
 }
 
 void ReplicaRole::SharePacks(CommittedState& state, const wal::Manifest& manifest) {

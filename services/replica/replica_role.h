@@ -31,8 +31,7 @@ class ReplicaRole final : public NodeRole {
   bool is_replica() const override { return true; }
   absl::Status CheckNotOutsideCluster() const override { return absl::OkStatus(); }
   wal::Lsn LogHead() const override { return log_->head().position.lsn; }
-  // A node may ask for the payload of any entry that the sequencer still has.
-  wal::Lsn PayloadMark(wal::Lsn applied) const override { return std::min(applied, trimmed_lsn()); }
+  wal::Lsn PayloadMark(wal::Lsn applied) const override;
   absl::Status FlushLog() override { return log_->WriteWaiting(); }
   absl::Status FetchPayload(const wal::DecodedEntry& entry) override {
     return log_->BringPayload(entry);
@@ -65,6 +64,7 @@ class ReplicaRole final : public NodeRole {
   std::unique_ptr<LevelAgreement> levels_;
   std::unique_ptr<MemoryRows> memory_;
   std::optional<TwinPacks> twins_;
+  bool is_reader_ = false;
   uint64_t packs_followed_ = 0;
   std::atomic<uint64_t> trimmed_lsn_{0};
 };

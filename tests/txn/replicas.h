@@ -36,6 +36,11 @@ class Replicas {
     REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
     return replica(0).TakeOver();
   }
+  // Call it after Grow() and before the node opens.
+  void MakeReader(size_t node) {
+    Connect(node);
+    nodes_[node]->replication.is_reader = true;
+  }
   // Nodes that are opened from now on give repositories no inventory, as in a cluster with a released node.
   void KeepNoInventories() { keeps_inventories_ = false; }
   absl::Status Open(size_t node, txn::StoreOptions options = World::Options()) {

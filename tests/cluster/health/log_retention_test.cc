@@ -165,6 +165,21 @@ TEST_F(LogRetentionTest, ShortSpaceDropsThePayloadThatAMajorityHasCheckpointed) 
   EXPECT_EQ(CountPayloads(0), 1U);
 }
 
+TEST_F(LogRetentionTest, AReaderKeepsNoPayloadForAnAbsentMember) {
+  const size_t reader = nodes_.Grow();
+  nodes_.MakeReader(reader);
+  ASSERT_OK(nodes_.Copy(reader, 0));
+  ASSERT_OK(nodes_.Open(reader));
+  TakeDown(2);
+  Commit(2, 0, 200'000);
+  for (const size_t node : {size_t{1}, reader}) {
+    ASSERT_OK(nodes_.Follow(node));
+    ASSERT_OK(nodes_.replica(node).ReportAndTrim(UINT64_MAX));
+    ASSERT_OK(nodes_.world(node).store().Checkpoint());
+    EXPECT_EQ(CountPayloads(node), node == reader ? 0U : 2U);
+  }
+}
+
 TEST_F(LogRetentionTest, APackCountsOnlyOnceNoRepositoryHasIt) {
   const auto freed_by_a_trim = [kept = nodes_.replica(0).kept_payload()] {
     txn::PayloadUsage usage = kept->MeasureAbove({});
