@@ -172,6 +172,20 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   return packed;
 }
 
+absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects,
+                                    const ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> packer,
+                           GitStream::Start(PackCommand(snapshot, "--stdout", objects, options), std::move(lines), options.timeout));
+  std::vector<char> buffer(64 << 10);
+  int64_t bytes = 0;
+  for (size_t got = 1; got > 0; bytes += static_cast<int64_t>(got)) {
+    REPOTXN_ASSIGN_OR_RETURN(got, packer->Read(absl::MakeSpan(buffer)));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const GitResult result, packer->Finish());
+  if (result.exit_code != 0) return Failed(result, "objects cannot be packed", snapshot);
+  return bytes;
+}
+
 absl::Status WalkObjects(const std::string& snapshot, InputSource revisions, const ObjectPackingOptions& options,
                          const WalkVisitor& visit) {
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> walk,

@@ -80,6 +80,11 @@ absl::StatusOr<PackedObjects> PackObjects(storage::FileSystem& fs,
                                           const std::vector<ObjectId>& ids,
                                           const ObjectPackingOptions& options);
 
+// The size of the pack that Git would make of so many `objects`, whose lines are those of an IdFile. Nothing is stored.
+// `snapshot` is an absolute path. Errors as PackIdFile().
+absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects,
+                                    const ObjectPackingOptions& options);
+
 // Called with each object that a walk meets, and the path at which it met it first (empty for most).
 using WalkVisitor = std::function<absl::Status(const ObjectId&, absl::string_view name)>;
 

@@ -1,7 +1,7 @@
 #include "objects/repack/repack.h"
 
 #include <algorithm>
-#include <limits>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -11,9 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/child/id_file.h"
 #include "objects/error_detail.h"
-#include "objects/format/cruft_times.h"
 #include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/format/pack_index.h"
@@ -24,18 +22,19 @@
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
-#include "objects/repack/fresh_deltas.h"
 #include "objects/repack/index_coverage.h"
+#include "objects/repack/repack_writer.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
 
+using repack::Fate;
+using repack::ObjectAtPath;
+using repack::OldPack;
+using repack::WhenShort;
 using storage::StorePath;
-
-// Of a pack's times, which are its index's in size.
-constexpr int64_t kTimesBytesMax = int64_t{4} << 30;
 
 // An incremental repack keeps a pack of this size, if it is also kKeptPackGrowth times as large as all smaller ones
 // together and at most one part in kKeptGarbageDivisor of it is unreachable.
@@ -47,116 +46,7 @@ constexpr size_t kHashedCopiesMax = 10'000;
 // pack-objects uses only the end of a path.
 constexpr size_t kPathSuffixBytes = 32;
 
-// A search that saves less is not worth a new pack, which every node and backup has to fetch.
-constexpr int64_t kSearchGainBytesMin = 2 << 10;
-
-struct ObjectAtPath {
-  size_t at = 0;             // in OwnObjects
-  absl::string_view path{};  // Its end is enough.
-};
-
-enum class Fate : uint8_t { kUnreachable, kReachable, kBorrowed, kExpired };
-
-uint32_t SecondsOf(absl::Time time) {
-  const int64_t seconds = absl::ToUnixSeconds(time);
-  return static_cast<uint32_t>(std::clamp<int64_t>(seconds, 0, std::numeric_limits<uint32_t>::max()));
-}
-
-struct OldPack {
-  std::string name;
-  std::unique_ptr<PackIndex> index;
-  uint32_t time = 0;
-  int64_t bytes = 0;
-  bool is_kept = false;
-  bool is_searched = true;
-  std::optional<std::vector<uint32_t>> times;  // of a cruft pack, by row
-
-  uint32_t TimeOf(int64_t row) const { return times ? (*times)[static_cast<size_t>(row)] : time; }
-};
-
-absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& packs, const std::string& name,
-                                    ObjectFormat format, std::optional<absl::Time> now) {
-  OldPack pack;
-  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, PathKind::kPackIndex));
-  pack.name = name;
-  REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::OpenWhole(fs, packs / PackFileName(name, PathKind::kPackIndex), format));
-  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / PackFileName(name, PathKind::kPack)));
-  pack.bytes = info.size;
-  pack.time = SecondsOf(now.value_or(info.modified));
-  const auto times = storage::ReadFile(fs, packs / PackFileName(name, PathKind::kCruftTimes), kTimesBytesMax);
-  if (absl::IsNotFound(times.status())) return pack;
-  REPOTXN_RETURN_IF_ERROR(times.status());
-  auto parsed = ParseCruftTimes(*times, pack.index->count(), format);
-  // Derived: without them it counts as an ordinary pack.
-  if (parsed.ok()) pack.times = *std::move(parsed);
-  return pack;
-}
-
-// The bytes of the entries of `pack` whose objects are chosen. `is_chosen` is called once for each.
-absl::StatusOr<int64_t> StoredBytesOf(const OldPack& pack, absl::FunctionRef<bool(const ObjectId&, int64_t row)> is_chosen) {
-  std::vector<std::pair<int64_t, bool>> entries;
-  REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, pack.index->OffsetAt(row));
-    entries.emplace_back(offset, is_chosen(oid, row));
-    return absl::OkStatus();
-  }));
-  std::sort(entries.rbegin(), entries.rend());
-  int64_t bytes = 0, end = pack.bytes;
-  for (const auto& [offset, counts] : entries) {
-    if (counts) bytes += end - offset;
-    end = offset;
-  }
-  return bytes;
-}
-
-// The repository's own objects, each once.
-struct OwnObjects {
-  std::vector<ObjectId> ids;  // sorted
-  std::vector<Fate> fates;
-  std::vector<uint32_t> times;
-  std::vector<bool> is_met;  // by the walk from the tips
-  std::vector<bool> is_in_kept_pack;
-  std::vector<bool> is_searched;  // A searched pack has it.
-
-  std::optional<size_t> Find(const ObjectId& oid) const {
-    const auto at = std::lower_bound(ids.begin(), ids.end(), oid);
-    if (at == ids.end() || *at != oid) return std::nullopt;
-    return static_cast<size_t>(at - ids.begin());
-  }
-  std::vector<ObjectId> With(Fate fate) const {
-    std::vector<ObjectId> found;
-    for (size_t i = 0; i < ids.size(); ++i) {
-      if (fates[i] == fate) found.push_back(ids[i]);
-    }
-    return found;
-  }
-};
-
-absl::StatusOr<OwnObjects> CollectOwn(const std::vector<OldPack>& packs) {
-  OwnObjects own;
-  for (const OldPack& pack : packs) {
-    REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t) {
-      own.ids.push_back(oid);
-      return absl::OkStatus();
-    }));
-  }
-  std::sort(own.ids.begin(), own.ids.end());
-  own.ids.erase(std::unique(own.ids.begin(), own.ids.end()), own.ids.end());
-  own.fates.assign(own.ids.size(), Fate::kUnreachable);
-  own.times.assign(own.ids.size(), 0);
-  own.is_met.assign(own.ids.size(), false);
-  own.is_in_kept_pack.assign(own.ids.size(), false);
-  own.is_searched.assign(own.ids.size(), false);
-  for (const OldPack& pack : packs) {
-    REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
-      const size_t at = *own.Find(oid);
-      own.times[at] = std::max(own.times[at], pack.TimeOf(row));
-      if (pack.is_searched) own.is_searched[at] = true;
-      return absl::OkStatus();
-    }));
-  }
-  return own;
-}
+bool Goes(Fate fate) { return fate == Fate::kExpired || fate == Fate::kBorrowed; }
 
 // Text of revisions for a walk.
 void AddRevision(const ObjectId& oid, bool is_excluded, std::string* lines) {
@@ -171,7 +61,7 @@ class Repacking {
   absl::StatusOr<RepackedObjects> Run() {
     REPOTXN_ASSIGN_OR_RETURN(snapshot_, fs_.AbsolutePath(request_.snapshot));
     for (const std::string& name : request_.packs) {
-      REPOTXN_ASSIGN_OR_RETURN(OldPack pack, OpenOldPack(fs_, request_.objects / "pack", name, options_.format, request_.now));
+      REPOTXN_ASSIGN_OR_RETURN(OldPack pack, repack::OpenOldPack(fs_, request_.objects / "pack", name, options_.format, request_.now));
       pack.is_searched = !std::ranges::binary_search(request_.unsearched, name);
       packs_.push_back(std::move(pack));
     }
@@ -181,16 +71,21 @@ class Repacking {
     REPOTXN_RETURN_IF_ERROR(MarkReachable());
     KeepYoungBorrowed();
     REPOTXN_RETURN_IF_ERROR(MarkExpired());
-    RepackedObjects result;
-    result.borrowed = own_.With(Fate::kBorrowed);
-    result.expired = own_.With(Fate::kExpired);
     if (request_.is_incremental) {
       REPOTXN_RETURN_IF_ERROR(KeepIndexedPacks());
       REPOTXN_RETURN_IF_ERROR(KeepLargePacks());
+      REPOTXN_RETURN_IF_ERROR(KeepPacksOfGarbage(kKeptPackBytesMin));
     }
-    for (const OldPack& pack : packs_) (pack.is_kept ? result.kept_packs : sources_).push_back(pack.name);
-    REPOTXN_RETURN_IF_ERROR(PackReachable(&result));
-    REPOTXN_RETURN_IF_ERROR(PackCruft(&result));
+    REPOTXN_ASSIGN_OR_RETURN(RepackedObjects result, Write(WhenShort::kGiveUp));
+    if (!result.put_off.ok()) {
+      if (!request_.does_what_fits) return result.put_off;
+      const bool removes = std::ranges::any_of(own_.fates, Goes);
+      REPOTXN_ASSIGN_OR_RETURN(result, removes ? RemoveWhatFits() : RewriteWhatFits());
+    }
+    result.borrowed = own_.With(Fate::kBorrowed);
+    result.expired = own_.With(Fate::kExpired);
+    result.reachable = std::ssize(reachable_);
+    result.cruft = std::ranges::count(own_.fates, Fate::kUnreachable);
     REPOTXN_RETURN_IF_ERROR(ProveClosure(result));
     REPOTXN_RETURN_IF_ERROR(VerifyRemainingCopies(result));
     return result;
@@ -277,7 +172,7 @@ class Repacking {
 
   bool IsYoung(size_t i) const {
     if (request_.expire_before == absl::InfiniteFuture()) return false;
-    return request_.expire_before == absl::InfinitePast() || own_.times[i] >= SecondsOf(request_.expire_before);
+    return request_.expire_before == absl::InfinitePast() || own_.times[i] >= repack::SecondsOf(request_.expire_before);
   }
 
   // Step 1; the names go with the ids to the packer.
@@ -359,12 +254,27 @@ class Repacking {
       garbage += *more;
     }
     if (garbage > bytes / kKeptGarbageDivisor) return absl::OkStatus();
-    for (OldPack* pack : packs) {
-      pack->is_kept = true;
-      REPOTXN_RETURN_IF_ERROR(pack->index->ForEach([&](const ObjectId& oid, int64_t) {
-        own_.is_in_kept_pack[*own_.Find(oid)] = true;
-        return absl::OkStatus();
-      }));
+    for (OldPack* pack : packs) REPOTXN_RETURN_IF_ERROR(Keep(pack));
+    return absl::OkStatus();
+  }
+
+  // All objects of the pack stay with it.
+  absl::Status Keep(OldPack* pack) {
+    pack->is_kept = true;
+    return pack->index->ForEach([&](const ObjectId& oid, int64_t row) {
+      const size_t at = *own_.Find(oid);
+      // A cruft pack does not stand in for a younger copy, or the object would expire early.
+      if (!pack->times || pack->TimeOf(row) == own_.times[at]) own_.is_in_kept_pack[at] = true;
+      if (Goes(own_.fates[at])) own_.fates[at] = own_.is_met[at] ? Fate::kReachable : Fate::kUnreachable;
+      return absl::OkStatus();
+    });
+  }
+
+  absl::Status KeepPacksOfGarbage(int64_t bytes_min) {
+    for (OldPack& pack : packs_) {
+      if (!request_.links_garbage || pack.is_kept || pack.bytes < bytes_min) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t garbage, own_.CountIn(pack, Fate::kUnreachable));
+      if (garbage == pack.index->count()) REPOTXN_RETURN_IF_ERROR(Keep(&pack));
     }
     return absl::OkStatus();
   }
@@ -406,7 +316,7 @@ class Repacking {
   absl::Status MarkExpired() {
     if (request_.expire_before == absl::InfinitePast() && request_.expiring.empty()) return absl::OkStatus();
     const bool expires_all = request_.expire_before == absl::InfiniteFuture();
-    const uint32_t cut_off = SecondsOf(request_.expire_before);
+    const uint32_t cut_off = repack::SecondsOf(request_.expire_before);
     std::string young;
     bool has_old = false;
     for (size_t i = 0; i < own_.ids.size(); ++i) {
@@ -452,22 +362,6 @@ class Repacking {
     return absl::OkStatus();
   }
 
-  // The old pack that holds just the `count` objects of `fate`, cruft or not, with their times; null: none.
-  absl::StatusOr<const OldPack*> FindSame(Fate fate, int64_t count) const {
-    for (const OldPack& pack : packs_) {
-      if (pack.index->count() != count || pack.times.has_value() != (fate == Fate::kUnreachable)) continue;
-      bool is_same = true;
-      REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
-        const size_t at = *own_.Find(oid);
-        is_same = is_same && own_.fates[at] == fate && !own_.is_in_kept_pack[at] &&
-                  (!pack.times || pack.TimeOf(row) == own_.times[at]);
-        return absl::OkStatus();
-      }));
-      if (is_same) return &pack;
-    }
-    return nullptr;
-  }
-
   // The reachable objects that are in no kept pack, in the order of the walk.
   std::vector<ObjectAtPath> ReachableToPack() const {
     std::vector<ObjectAtPath> objects;
@@ -480,103 +374,72 @@ class Repacking {
     return objects;
   }
 
-  // Only `objects` count, so that a repack which would free a full disk is not refused.
-  absl::Status AnnounceWrite(const std::vector<ObjectAtPath>& objects, bool has_scratch_pack) const {
-    if (!request_.before_writing) return absl::OkStatus();
-    std::vector<bool> is_uncounted(own_.ids.size());
-    for (const ObjectAtPath& object : objects) is_uncounted[object.at] = true;
-    const auto take = [&](const ObjectId& oid, int64_t) {
-      const size_t at = *own_.Find(oid);
-      const bool counts = is_uncounted[at];
-      is_uncounted[at] = false;
-      return counts;
-    };
-    int64_t bytes = 0;
-    for (const OldPack& pack : packs_) {
-      if (pack.is_kept) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const int64_t stored, StoredBytesOf(pack, take));
-      bytes += has_scratch_pack && !pack.is_searched ? 2 * stored : stored;
+  absl::StatusOr<RepackedObjects> Write(WhenShort when_short) {
+    return repack::RepackWriter(fs_, request_, options_, packs_, own_, when_short).Write(ReachableToPack());
+  }
+
+  // Keeps one pack after the other, those with the most to be copied first, until the rest can be written. `first` is the
+  // attempt with all of them.
+  absl::StatusOr<RepackedObjects> KeepUntilItFits(RepackedObjects first, WhenShort when_short) {
+    const absl::Status put_off = first.put_off;
+    RepackedObjects result = std::move(first);
+    while (!result.put_off.ok()) {
+      std::multimap<int64_t, OldPack*, std::greater<>> by_cost;
+      int64_t total = 0;
+      for (OldPack& pack : packs_) {
+        if (pack.is_kept) continue;
+        const auto stays = [this](const ObjectId& oid, int64_t) { return !Goes(own_.fates[*own_.Find(oid)]); };
+        REPOTXN_ASSIGN_OR_RETURN(const int64_t bytes, StoredBytesOf(pack, stays));
+        by_cost.emplace(bytes, &pack);
+        total += bytes;
+      }
+      if (total == 0) return put_off;
+      // An attempt may cost a whole search, so each leaves out at least half of the bytes.
+      int64_t kept = 0;
+      for (auto next = by_cost.begin(); 2 * kept < total; ++next) {
+        REPOTXN_RETURN_IF_ERROR(Keep(next->second));
+        kept += next->first;
+      }
+      if (std::ranges::count(own_.fates, Fate::kExpired) > 0) REPOTXN_RETURN_IF_ERROR(KeepWhatYoungGarbageNeeds());
+      REPOTXN_ASSIGN_OR_RETURN(result, Write(when_short));
     }
-    return request_.before_writing(bytes, std::ssize(objects));
+    result.put_off = put_off;
+    return result;
   }
 
-  // Packs `objects`, and searches those that no searched pack has.
-  absl::StatusOr<PackedObjects> Write(Fate fate, std::vector<ObjectAtPath> objects) {
-    const auto unsearched_end =
-        std::stable_partition(objects.begin(), objects.end(), [this](const ObjectAtPath& each) { return !own_.is_searched[each.at]; });
-    ObjectPackingOptions options = options_;
-    // If all are to be searched, one pass does it.
-    if (unsearched_end == objects.end()) options.reuses_entries = false;
-    REPOTXN_RETURN_IF_ERROR(AnnounceWrite(objects, /*has_scratch_pack=*/options.reuses_entries));
-    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "packed-objects"));
-    REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
-    for (auto each = objects.begin(); each != objects.end(); ++each) {
-      REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[each->at], each->path));
-      if (options.reuses_entries && each < unsearched_end) REPOTXN_RETURN_IF_ERROR(fresh->Append(own_.ids[each->at], each->path));
+  // Rewrites only the packs from which an object goes.
+  absl::StatusOr<RepackedObjects> RemoveWhatFits() {
+    for (OldPack& pack : packs_) {
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t expired, own_.CountIn(pack, Fate::kExpired));
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t borrowed, own_.CountIn(pack, Fate::kBorrowed));
+      if (expired + borrowed == 0) REPOTXN_RETURN_IF_ERROR(Keep(&pack));
     }
-    REPOTXN_RETURN_IF_ERROR(fresh->Finish());
-    REPOTXN_RETURN_IF_ERROR(list->Finish());
-    return WithFreshDeltas(fs_, request_.snapshot, *fresh, options, [&] {
-      if (fate == Fate::kReachable) return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options);
-      // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
-      options.checks_links = false;
-      return PackIdFile(fs_, request_.snapshot, *list, options);
-    });
+    REPOTXN_ASSIGN_OR_RETURN(RepackedObjects first, Write(WhenShort::kLeaveOutSearch));
+    return KeepUntilItFits(std::move(first), WhenShort::kLeaveOutSearch);
   }
 
-  // Returns the name of a new pack of `objects`, which are of `fate`; empty if an old pack serves.
-  absl::StatusOr<std::string> PackOrKeep(Fate fate, std::vector<ObjectAtPath> objects, RepackedObjects* result) {
-    if (objects.empty()) return "";
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(fate, std::ssize(objects)));
-    if (same == nullptr || (!same->is_searched && same->bytes > 2 * kSearchGainBytesMin)) {
-      REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, Write(fate, std::move(objects)));
-      if (same == nullptr) return packed.pack_name;
-      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo written, fs_.Stat(request_.snapshot / PackFilePath(packed.pack_name, PathKind::kPack)));
-      if (same->bytes - written.size >= kSearchGainBytesMin) return packed.pack_name;
-      result->searched_packs.push_back(same->name);
+  // No object goes, but a search may shrink the packs, and garbage has to begin to age.
+  absl::StatusOr<RepackedObjects> RewriteWhatFits() {
+    REPOTXN_RETURN_IF_ERROR(KeepPacksOfGarbage(/*bytes_min=*/0));
+    REPOTXN_ASSIGN_OR_RETURN(RepackedObjects first, Write(WhenShort::kMeasure));
+    if (first.put_off.ok()) return first;
+    // Only the search can gain anything now.
+    for (OldPack& pack : packs_) {
+      if (pack.is_searched) REPOTXN_RETURN_IF_ERROR(Keep(&pack));
     }
-    result->kept_packs.push_back(same->name);
-    return "";
-  }
-
-  absl::Status PackReachable(RepackedObjects* result) {
-    result->reachable = std::ssize(reachable_);
-    REPOTXN_ASSIGN_OR_RETURN(result->reachable_pack, PackOrKeep(Fate::kReachable, ReachableToPack(), result));
-    return absl::OkStatus();
-  }
-
-  absl::Status PackCruft(RepackedObjects* result) {
-    std::vector<ObjectId> ids = own_.With(Fate::kUnreachable);
-    result->cruft = static_cast<int64_t>(ids.size());
-    std::erase_if(ids, [this](const ObjectId& oid) -> bool { return own_.is_in_kept_pack[*own_.Find(oid)]; });
-    std::vector<ObjectAtPath> objects;
-    objects.reserve(ids.size());
-    for (const ObjectId& oid : ids) objects.push_back({*own_.Find(oid)});
-    REPOTXN_ASSIGN_OR_RETURN(const std::string name, PackOrKeep(Fate::kUnreachable, std::move(objects), result));
-    if (name.empty()) return absl::OkStatus();
-    const StorePath packs = request_.snapshot / "objects/pack";
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto index, PackIndex::Open(fs_, packs / PackFileName(name, PathKind::kPackIndex), options_.format));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, index->PackChecksum());
-    std::vector<uint32_t> times;
-    times.reserve(ids.size());
-    for (const ObjectId& oid : ids) times.push_back(own_.times[*own_.Find(oid)]);
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, packs / PackFileName(name, PathKind::kCruftTimes),
-                                               FormatCruftTimes(times, checksum, options_.format), 0444));
-    result->cruft_pack = name;
-    return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(RepackedObjects second, request_.unsearched.size() == packs_.size() ? first : Write(WhenShort::kMeasure));
+    REPOTXN_ASSIGN_OR_RETURN(RepackedObjects result, KeepUntilItFits(std::move(second), WhenShort::kMeasure));
+    result.put_off = first.put_off;
+    return result;
   }
 
   // Reads the links of the unreachable objects and those of the `other` fate.
   absl::Status ScanUnreachableAnd(Fate other, const LinkVisitor& visit) {
-    const auto kept = IdFile::Create(&fs_, request_.snapshot / "kept-objects");
-    REPOTXN_RETURN_IF_ERROR(kept.status());
+    // The list is not stored, so that a prune which writes no pack needs no room.
+    std::string lines;
     for (size_t i = 0; i < own_.ids.size(); ++i) {
-      if (own_.fates[i] == other || own_.fates[i] == Fate::kUnreachable) {
-        REPOTXN_RETURN_IF_ERROR((*kept)->Append(own_.ids[i]));
-      }
+      if (own_.fates[i] == other || own_.fates[i] == Fate::kUnreachable) AddRevision(own_.ids[i], /*is_excluded=*/false, &lines);
     }
-    REPOTXN_RETURN_IF_ERROR((*kept)->Finish());
     LinkScan scan;
     scan.repository = snapshot_;
     scan.format = options_.format;
@@ -585,8 +448,7 @@ class Repacking {
     scan.cancellation = options_.cancellation;
     scan.program = options_.program;
     REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs_, request_.snapshot, options_.format));
-    REPOTXN_ASSIGN_OR_RETURN(InputSource lines, (*kept)->Lines());
-    return ScanLinks(scan, std::move(lines), visit);
+    return ScanLinks(scan, TextSource(std::move(lines)), visit);
   }
 
   // Step 5.
@@ -610,14 +472,13 @@ class Repacking {
   const ObjectPackingOptions& options_;
   std::string snapshot_;
   std::vector<OldPack> packs_;
-  OwnObjects own_;
+  repack::OwnObjects own_;
   std::unique_ptr<ObjectSet> borrowed_;  // null: nothing is
   bool has_young_borrowed_ = false;
   std::string exclusions_;               // for every walk
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them
-  std::vector<std::string> sources_;     // packs that an incremental repack does not keep
 };
 
 }  // namespace

@@ -77,6 +77,10 @@ struct RepackRequest {
   std::vector<std::string> unsearched = {};
   // Called before a pack is written, with an estimate of its size and that of any temporary pack. An error ends the repack.
   std::function<absl::Status(int64_t bytes, int64_t objects)> before_writing = nullptr;
+  // An error of `before_writing` does not end the repack. It does what fits instead, and may call that several times.
+  bool does_what_fits = false;
+  // The caller takes RepackedObjects::linked_cruft_packs.
+  bool links_garbage = false;
 };
 
 struct RepackedObjects {
@@ -89,6 +93,12 @@ struct RepackedObjects {
   std::vector<ObjectId> expired;   // sorted
   // Those of `kept_packs` that were searched, and stay because that made them no smaller.
   std::vector<std::string> searched_packs = {};
+  // Those of `kept_packs` that hold only unreachable objects. They are linked into the snapshot as cruft packs.
+  std::vector<std::string> linked_cruft_packs = {};
+  // The new packs have objects that were not searched, for lack of room.
+  bool has_left_out_search = false;
+  // The error of `before_writing` if some of the work was left undone. The result is valid all the same.
+  absl::Status put_off = {};
 };
 
 // Errors
