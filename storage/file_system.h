@@ -159,6 +159,8 @@ class FileSystem {
     const absl::StatusOr<FileInfo> now = Stat(path);
     return now.ok() && now->LooksLike(seen);
   }
+  // How many more files and directories can be made. INT64_MAX where their number has no limit.
+  virtual absl::StatusOr<int64_t> FreeInodes() { return INT64_MAX; }
 };
 
 // Whole small files and trees, composed of the calls above (storage/fs/file_util.cc).

@@ -81,6 +81,14 @@ struct ActivitySample {
   absl::Duration latency_mean, latency_median, latency_p99;
 };
 
+struct RepositoryUsage {
+  RepositoryId id;
+  std::string path;  // The last one if it is deleted.
+  bool is_deleted = false;
+  int64_t bytes = 0;   // A file that it shares with others counts for each of them.
+  int64_t inodes = 0;  // Its files and directories.
+};
+
 // File sizes in bytes. A file with several hard links counts once.
 struct DiskUsage {
   absl::Time measured_at;
@@ -88,6 +96,9 @@ struct DiskUsage {
   int64_t log = 0;  // With its payload.
   int64_t metadata = 0;
   int64_t other = 0;
+  // The five with the most bytes and the five with the most inodes, by falling bytes.
+  std::vector<RepositoryUsage> largest = {};
+  std::optional<int64_t> free_inodes = std::nullopt;  // Unset if their number has no limit.
 
   int64_t total() const { return repositories + log + metadata + other; }
 };
@@ -163,7 +174,8 @@ class Activity {
 
   // The last measurement of the store's size; unset before the first is complete. If that is over a
   // minute old, and over a hundred times as old as it took, the call begins another and works on it
-  // for up to `patience`. The background work does the rest. Errors: those of the file system.
+  // for up to `patience`. The background work does the rest. On a full disk it does not wait for
+  // the minute. Errors: those of the file system.
   virtual absl::StatusOr<std::optional<DiskUsage>> MeasureDisk(absl::Duration patience) = 0;
   // Of the store's file system.
   virtual absl::StatusOr<int64_t> FreeBytes() = 0;

@@ -71,6 +71,16 @@ Json DiskStatusJson(const Matched& matched) {
     json["metadata_bytes"] = usage->metadata;
     json["other_bytes"] = usage->other;
     json["measured_at"] = ActivityTime(usage->measured_at);
+    json["free_inodes"] = usage->free_inodes ? Json(*usage->free_inodes) : Json();
+    json["largest"] = Json::array();
+    for (const txn::RepositoryUsage& each : usage->largest) {
+      if (!matched.call.prefix.Covers(each.path)) continue;
+      json["largest"].push_back({{"id", each.id.ToHex()},
+                                 {"path", each.path},
+                                 {"deleted", each.is_deleted},
+                                 {"bytes", each.bytes},
+                                 {"inodes", each.inodes}});
+    }
   }
   return json;
 }

@@ -92,6 +92,31 @@ void WriteHolds(const Json& holds, std::ostream& out) {
   WriteRows(rows, out);
 }
 
+void WriteLargestRepositories(const Json& disk, std::ostream& out) {
+  TextRows rows = {{"LARGEST REPOSITORIES", "SIZE", "INODES"}};
+  for (const Json& each : disk.value("largest", Json::array())) {
+    const std::string deleted = absl::StrCat(" (deleted; id ", ActivityCell(each, "id"), ")");
+    rows.push_back({ActivityCell(each, "path") + (each.value("deleted", false) ? deleted : ""),
+                    ActivityBytes(each.at("bytes")), ActivityCell(each, "inodes")});
+  }
+  if (rows.size() == 1) return;
+  rows.push_back({"(free)",
+                  disk.at("free_bytes").is_null() ? "-" : ActivityBytes(disk.at("free_bytes")),
+                  ActivityCell(disk, "free_inodes")});
+  out << "\n";
+  WriteRows(rows, out);
+}
+
+// A large push fails long before the disk counts as full.
+bool IsShortOfSpace(const Json& status) {
+  for (const Json& reason : status.at("reasons")) {
+    if (reason.at("code") == "disk_full" || reason.at("code") == "housekeeping_put_off")
+      return true;
+  }
+  const Json &free = status.at("disk").at("free_bytes"), &used = status.at("disk").at("used_bytes");
+  return !free.is_null() && !used.is_null() && free.get<int64_t>() < used.get<int64_t>() / 4;
+}
+
 void WriteStoreStatus(const Json& body, std::ostream& out) {
   out << (body.at("healthy").get<bool>() ? "healthy\n" : "unhealthy\n");
   for (const Json& reason : body.at("reasons")) {
@@ -127,6 +152,7 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
   if (!cluster.is_null()) rows.insert(rows.begin(), {"this node", ActivityCell(cluster, "node")});
   out << "\n";
   WriteRows(rows, out);
+  if (IsShortOfSpace(body)) WriteLargestRepositories(body.at("disk"), out);
   WriteHolds(body.value("holds", Json::array()), out);
   if (!cluster.is_null()) WriteClusterNodes(cluster, out);
 }

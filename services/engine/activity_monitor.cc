@@ -257,7 +257,21 @@ std::vector<ActivitySample> ActivityMonitor::Samples() {
 
 absl::StatusOr<std::optional<DiskUsage>> ActivityMonitor::MeasureDisk(absl::Duration patience) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
-  return disk_.Measure(patience);
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<DiskUsage> usage,
+                           disk_.Measure(patience, root_->space()->is_full()));
+  if (!usage) return usage;
+  if (const int64_t inodes = root_->file_system()->FreeInodes().value_or(INT64_MAX);
+      inodes < INT64_MAX)
+    usage->free_inodes = inodes;
+  const ScopedSnapshot snapshot(state_->registry());
+  for (RepositoryUsage& repository : std::exchange(usage->largest, {})) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(repository.id, snapshot.lsn()));
+    if (!row) continue;
+    repository.path = row->path;
+    repository.is_deleted = row->is_removed();
+    usage->largest.push_back(std::move(repository));
+  }
+  return usage;
 }
 
 absl::StatusOr<int64_t> ActivityMonitor::FreeBytes() {

@@ -1,6 +1,7 @@
 #include "services/engine/disk_meter.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "storage/fs/tree_walk.h"
@@ -31,20 +32,32 @@ absl::StatusOr<std::vector<storage::DirectoryEntry>> ListForDiskUsage(
   return entries;
 }
 
+void KeepLargest(std::vector<RepositoryUsage>* usages) {
+  constexpr ptrdiff_t kOfEachKind = 5;
+  if (std::ssize(*usages) > 2 * kOfEachKind) {
+    std::ranges::stable_sort(*usages, std::greater(), &RepositoryUsage::inodes);
+    std::ranges::stable_sort(usages->begin() + kOfEachKind, usages->end(), std::greater(),
+                             &RepositoryUsage::bytes);
+    usages->resize(2 * kOfEachKind);
+  }
+  std::ranges::stable_sort(*usages, std::greater(), &RepositoryUsage::bytes);
+}
+
 }  // namespace
 
 DiskMeter::Walk::Walk(storage::FileSystem* fs)
     : tree([fs](const storage::StorePath& path) { return ListForDiskUsage(*fs, path); },
            storage::StorePath(), {.skips_long_paths = true}) {}
 
-absl::StatusOr<std::optional<DiskUsage>> DiskMeter::Measure(absl::Duration patience) {
+absl::StatusOr<std::optional<DiskUsage>> DiskMeter::Measure(absl::Duration patience,
+                                                            bool is_urgent) {
   bool is_due = false;
   {
     const storage::MutexLock lock(&mutex_);
-    is_due = clock_->Monotonic() >= due_at_;
+    is_due = clock_->Monotonic() >= (is_urgent ? urgently_due_at_ : due_at_);
     if (is_due) {
       walk_ = std::make_unique<Walk>(fs_);
-      due_at_ = absl::InfiniteDuration();
+      due_at_ = urgently_due_at_ = absl::InfiniteDuration();
     }
   }
   if (is_due || patience == absl::InfiniteDuration()) Advance(patience);
@@ -75,6 +88,8 @@ void DiskMeter::Advance(absl::Duration budget) {
   }
   due_at_ =
       clock_->Monotonic() + std::max(kDiskUsageLifetimeMin, kDiskUsageLifetimeFactor * walk->spent);
+  urgently_due_at_ = clock_->Monotonic() + kDiskUsageLifetimeFactor * walk->spent;
+  KeepLargest(&walk->usage.largest);
   walk->usage.measured_at = clock_->Now();
   if (status.ok()) {
     last_ = std::optional(walk->usage);
@@ -87,6 +102,15 @@ absl::Status DiskMeter::Step(Walk& walk) {
   if (walk.tree.depth() == 1) walk.part = DiskPartOf(walk.tree.path());
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(walk.tree.path()));
   if (info.kind != storage::FileKind::kDirectory) walk.tree.Prune();
+  if (const RepositoryFile file = SplitRepositoryFile(walk.tree.path()); !file.name.empty()) {
+    std::vector<RepositoryUsage>& largest = walk.usage.largest;
+    if (largest.empty() || largest.back().id != file.id) {
+      KeepLargest(&largest);
+      largest.emplace_back().id = file.id;
+    }
+    ++largest.back().inodes;
+    if (info.kind == storage::FileKind::kRegular) largest.back().bytes += info.size;
+  }
   if (info.kind == storage::FileKind::kRegular &&
       (info.link_count <= 1 || walk.linked_inodes.insert(info.inode).second)) {
     walk.usage.*walk.part += info.size;

@@ -25,7 +25,7 @@ class DiskMeter {
   DiskMeter(storage::FileSystem* fs, storage::Clock* clock) : fs_(fs), clock_(clock) {}
 
   // See Activity::MeasureDisk().
-  absl::StatusOr<std::optional<DiskUsage>> Measure(absl::Duration patience)
+  absl::StatusOr<std::optional<DiskUsage>> Measure(absl::Duration patience, bool is_urgent = false)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Works on a measurement that has begun, unless another thread does.
   void Advance(absl::Duration budget) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -51,6 +51,7 @@ class DiskMeter {
   std::unique_ptr<Walk> walk_ ABSL_GUARDED_BY(mutex_);
   // Monotonic. Infinite during a walk.
   absl::Duration due_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
+  absl::Duration urgently_due_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
   absl::StatusOr<std::optional<DiskUsage>> last_ ABSL_GUARDED_BY(mutex_) =
       std::optional<DiskUsage>();
 };

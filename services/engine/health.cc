@@ -9,6 +9,7 @@
 #include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "txn/activity.h"
+#include "txn/calls/job_room.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -22,7 +23,13 @@ void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
     reasons.push_back(
         {"poisoned", absl::StrCat("writes are refused until a restart: ", poison.message())});
   } else if (metrics.disk_is_full) {
-    reasons.push_back({"disk_full", "the disk is full; only deletions are accepted"});
+    std::string text = "the disk is full; only deletions are accepted";
+    for (const ConsumerInfo& consumer : store.ListConsumers()) {
+      if (consumer.is_dropped || consumer.lag_entries == 0) continue;
+      absl::StrAppend(&text, "; consumer ", consumer.name, " holds ",
+                      (consumer.lag_bytes >> 20) + 1, " MiB of the log");
+    }
+    reasons.push_back({"disk_full", std::move(text)});
   } else if (metrics.background_is_failing && !ready.ok()) {
     reasons.push_back(
         {"background_failing", absl::StrCat("background work is failing: ", ready.message())});
@@ -142,6 +149,27 @@ void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,
   }
 }
 
+void CheckPutOffTasks(const HousekeepingOverview& housekeeping, int64_t free_bytes,
+                      std::vector<HealthReason>& reasons) {
+  constexpr size_t kNamedTasksMax = 5;
+  std::vector<std::string> tasks;
+  for (const RepositoryHousekeeping& repository : housekeeping.repositories) {
+    for (const TaskStatus& task : repository.tasks) {
+      const int64_t needed = task.last ? RoomNeededBy(task.last->status) : 0;
+      // Nobody repeats a manual run, so it counts only while it would still not fit.
+      if (needed == 0 || (needed <= free_bytes && !task.is_needed())) continue;
+      tasks.push_back(absl::StrCat(HousekeepingTaskName(task.last->task), " in ", repository.path,
+                                   " needs ", (needed >> 20) + 1, " MiB"));
+    }
+  }
+  if (tasks.empty()) return;
+  reasons.push_back(
+      {"housekeeping_put_off",
+       absl::StrCat("tasks that are put off for lack of disk space: ", tasks.size(), " (",
+                    absl::StrJoin(absl::MakeSpan(tasks).subspan(0, kNamedTasksMax), "; "), ")"),
+       true});
+}
+
 }  // namespace
 
 std::vector<HealthReason> CheckHealth(Store& store) {
@@ -162,7 +190,9 @@ std::vector<HealthReason> CheckHealth(Store& store) {
   }
   CheckBucketHealth(store.cache()->Status(), reasons);
   CheckBackupHealth(store.backups()->Status(), reasons);
-  CheckHousekeepingHealth(store.HousekeepingStatus(), reasons);
+  const HousekeepingOverview housekeeping = store.HousekeepingStatus();
+  CheckHousekeepingHealth(housekeeping, reasons);
+  CheckPutOffTasks(housekeeping, store.activity()->FreeBytes().value_or(0), reasons);
   std::stable_partition(reasons.begin(), reasons.end(),
                         [](const HealthReason& reason) { return !reason.is_warning; });
   return reasons;

@@ -385,6 +385,7 @@ absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
 absl::Status Store::DropConsumer(absl::string_view name) {
   // Without its hold, a backup or the archive would lose entries that it has yet to copy.
   if (IsLogHoldName(name)) return absl::NotFoundError("no such consumer");
+  if (impl_->root().space()->is_full()) impl_->root().space()->PrepareToFree();
   return impl_->shared() != nullptr ? impl_->shared()->DropConsumer(name) : impl_->feed().DropConsumer(name);
 }
 absl::Status Store::InterruptConsumer(absl::string_view name) { return impl_->feed().InterruptConsumer(name); }

@@ -30,6 +30,8 @@ namespace {
 constexpr int kIdleRoundsMax = 20;
 // Ids of commits without changes that wait in memory for a checkpoint.
 constexpr size_t kEmptyCommitsBufferedMax = 16'384;
+// On a full disk, the second attempt has the reserve, and each later one more space of the log.
+constexpr int kOpeningsMax = 4;
 
 }  // namespace
 
@@ -70,16 +72,20 @@ absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     const Environment& environment, const std::shared_ptr<storage::FileSystem>& owned,
     const StoreOptions& options) {
   objects::WarnUnlessCollisionsAreDetected();
-  std::unique_ptr<Impl> store(new Impl(environment, owned, options));
-  REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
-  if (absl::Status recovered = store->Recover(environment); !recovered.ok()) {
-    if (!store->root_.space()->NoteFailure(recovered)) return recovered;
-    // The reserve is gone now, so this happens only once.
-    store.reset();
-    return Open(environment, owned, options);
+  for (int attempt = 1;; ++attempt) {
+    std::unique_ptr<Impl> store(new Impl(environment, owned, options));
+    REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
+    const absl::Status recovered = store->Recover(environment, /*shrinks_log=*/attempt > 2);
+    if (recovered.ok()) {
+      store->Start(environment.replication);
+      return store;
+    }
+    if (!storage::IsOutOfSpace(recovered) || options.reserve_bytes == 0 || attempt == kOpeningsMax)
+      return recovered;
+    store->root_.space()->NoteFailure(recovered);
+    IgnoreBecause(store->root_.WipeTemporary(), "the next attempt does it too");
+    store->root_.space()->PrepareToFree();
   }
-  store->Start(environment.replication);
-  return store;
 }
 
 absl::Status Store::Impl::OpenState(const Environment& environment) {
@@ -123,7 +129,7 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
   return absl::OkStatus();
 }
 
-absl::Status Store::Impl::Recover(const Environment& environment) {
+absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_log) {
   // This comes first, because the manifest of an entry may be a payload file.
   REPOTXN_RETURN_IF_ERROR(wal::ReplayPayloadJournal(*root_.file_system(), layout::Payload()));
   REPOTXN_ASSIGN_OR_RETURN(LocalLog local,
@@ -147,6 +153,7 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Load(applied));
   REPOTXN_RETURN_IF_ERROR(history_->Load(applied));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, AcquireLog(*log, local.may_be_dropped));
+  if (shrinks_log) REPOTXN_RETURN_IF_ERROR(log->GiveUpSpace());
   REPOTXN_RETURN_IF_ERROR(
       PrepareForWriting(root_, *state_->metadata(), !environment.open_metadata));
   if (has_left) {
@@ -196,7 +203,8 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
   REPOTXN_RETURN_IF_ERROR(root_.RemoveCleanMarker());
   // The background work makes the spare segment once there is room.
-  const absl::Status prepared = pipeline_->log()->PrepareSpace();
+  absl::Status prepared = root_.space()->CheckRoomFor(root_.options().segment_bytes);
+  if (!storage::IsOutOfSpace(prepared)) prepared = pipeline_->log()->PrepareSpace();
   return storage::IsOutOfSpace(prepared) ? absl::OkStatus() : prepared;
 }
 
@@ -252,6 +260,12 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
 }
 
 void Store::Impl::Start(const Replication* replication) {
+  root_.space()->set_last_resort([this](bool lacks_bytes) {
+    if (root_.is_closed()) return;
+    absl::Status status = lacks_bytes ? pipeline_->log()->GiveUpSpace() : absl::OkStatus();
+    status.Update(checkpointer_->ResumeMetadata());
+    IgnoreBecause(status, "the call that needs the room reports its lack");
+  });
   root_.space()->Update();
   root_.MarkOpen();
   cache_ = std::make_unique<cache::CacheService>(

@@ -115,7 +115,7 @@ class Store::Impl {
   // Locks the root and opens the metadata store. Changes no data of an existing store.
   absl::Status OpenState(const Environment& environment);
   // Runs the steps of services/engine/store_open.h, then removes dead payload and CLEAN.
-  absl::Status Recover(const Environment& environment);
+  absl::Status Recover(const Environment& environment, bool shrinks_log);
   // Constructs the objects that need a recovered log.
   void Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogTail& tail,
                 wal::Positions positions, std::set<RepositoryId> set_aside);

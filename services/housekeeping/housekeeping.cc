@@ -12,6 +12,7 @@
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
@@ -471,6 +472,7 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   if (run.grace && *run.grace < absl::ZeroDuration()) {
     return absl::InvalidArgumentError("invalid grace period: expected zero or more");
   }
+  const auto room = run.grace || root_->space()->is_full() ? root_->space()->PrepareToFree() : nullptr;
   if (run.all) return RunAll(id, run);
   if (run.aggressive) return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");
   std::vector<TaskResult> results;
@@ -482,6 +484,10 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
     is_changed = false;
     REPOTXN_ASSIGN_OR_RETURN(HousekeepingPlan plan, Plan(id));
     if (run.grace) {
+      // A merge would first copy the garbage into a pack with live objects.
+      std::erase_if(plan.needs, [&](const TaskNeed& need) {
+        return need.task == HousekeepingTask::kMergePacks && plan.sizes.loose_objects == 0 && !was_run[IndexOf(HousekeepingTask::kRepack)];
+      });
       // Whoever gives a grace period wants objects pruned, whether or not a repack is due.
       const auto place = std::find_if(plan.needs.begin(), plan.needs.end(),
                                       [](const TaskNeed& need) { return need.task >= HousekeepingTask::kRepack; });
@@ -603,6 +609,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   options.begin.deadline = limit.deadline;
   options.begin.cancellation = limit.cancellation;
   const absl::Duration begun = root_->clock()->Monotonic();
+  absl::Status put_off;
   const CommitResult committed = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
     StagedChanges* const changes = MarkAsHousekeeping(transaction);
     changes->is_incremental = !run.all;
@@ -624,6 +631,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
         break;
       }
     }
+    put_off = job->put_off();
     return job->CheckNoneIsClaimed();
   });
   if (root_->clock()->Monotonic() - begun > kLargeTaskTime) storage::ReturnFreeMemory();
@@ -633,6 +641,9 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     result->status.Update(DropPackedLooseObjects(*state_, *repository));
   }
   if (!committed.committed() || result->task != HousekeepingTask::kRepack) return;
+  result->status = put_off;
+  // Sharing must wait until the garbage is apart from the rest.
+  if (!put_off.ok()) return;
   const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
   if (!pools.ok() || !pools->empty()) {
     // It moves all packs, so it keeps its turn and no merge begins meanwhile.
@@ -640,8 +651,8 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
       MarkAsHousekeeping(transaction);
       return transaction.SharePacks(id).status();
     });
-    // A repository that was deleted since its repack has nothing left to do.
-    if (!absl::IsNotFound(shared.status)) result->status = shared.status;
+    // A repository that was deleted since its repack has nothing left to do. On a full disk, the next repack shares.
+    if (!absl::IsNotFound(shared.status) && !storage::IsOutOfSpace(shared.status)) result->status = shared.status;
     result->did_work |= shared.committed() && shared.lsn != wal::Lsn::Zero();
   }
   // This conflicts with any push, so it must not be part of the long transaction above.

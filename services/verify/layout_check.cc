@@ -21,7 +21,7 @@ const std::set<std::string>& RootNames() {
   static const std::set<std::string>* const names = new std::set<std::string>{
       "STORE", "NODE", "CLEAN",   "LOCK",           "repositories", "log", "payload",
       "snapshots", "staging", "pending-delete", "lost-found",   "meta", "RESERVE",
-      "lost+found"};
+      "lost+found", "RESERVE.d"};
   return *names;
 }
 

@@ -125,6 +125,7 @@ class PosixFileSystem final : public FileSystem {
   absl::StatusOr<std::unique_ptr<FileLock>> Lock(const StorePath& path,
                                                  absl::string_view holder_note) override;
   absl::StatusOr<int64_t> FreeBytes() override;
+  absl::StatusOr<int64_t> FreeInodes() override;
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override;
   bool LooksUnchanged(const StorePath& path, const FileInfo& seen) override {
     // This may follow a symlink among the parents, but only the same file can pass.
@@ -472,12 +473,23 @@ absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath&
   return std::make_unique<PosixFileLock>(std::move(fd));
 }
 
-absl::StatusOr<int64_t> PosixFileSystem::FreeBytes() {
+absl::StatusOr<struct statvfs> StatFileSystemOf(int descriptor) {
   struct statvfs st = {};
-  while (fstatvfs(root_.get(), &st) != 0) {
+  while (fstatvfs(descriptor, &st) != 0) {
     if (errno != EINTR) return ErrnoStatus(errno, "free space");
   }
+  return st;
+}
+
+absl::StatusOr<int64_t> PosixFileSystem::FreeBytes() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto st, StatFileSystemOf(root_.get()));
   return static_cast<int64_t>(st.f_bavail * st.f_frsize);
+}
+
+absl::StatusOr<int64_t> PosixFileSystem::FreeInodes() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto st, StatFileSystemOf(root_.get()));
+  // Btrfs, for one, makes inodes as it needs them, and reports none.
+  return st.f_files == 0 ? INT64_MAX : static_cast<int64_t>(std::min<uint64_t>(st.f_favail, INT64_MAX));
 }
 
 absl::StatusOr<std::string> PosixFileSystem::AbsolutePath(const StorePath& path) {

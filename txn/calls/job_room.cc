@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
 #include "txn/commit/pack_jobs.h"
 
 namespace repotxn::txn {
@@ -15,6 +17,7 @@ constexpr int64_t kJobBytesPerObject = 200;
 constexpr int64_t kClientRoomMin = 1 << 20;
 constexpr int64_t kClientRoomMax = 256 << 20;
 constexpr int64_t kJobBytesPerClientByte = 4;
+constexpr absl::string_view kNeededBytesDetail = "needed_bytes";
 
 }  // namespace
 
@@ -25,8 +28,11 @@ absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& 
     return absl::OkStatus();
   const int64_t bytes = pack_bytes + objects * kJobBytesPerObject;
   const int64_t of_all_jobs = changes.job->SetRoomAside(bytes);
+  // The old packs may stay, as for a fork, so the background must not use up the released reserve.
+  const int64_t kept_back =
+      changes.job->is_background() ? committed.root().space()->released_bytes() / 2 : 0;
   // What the others have written so far counts twice, which must not hold up the smallest merges.
-  const int64_t needed = (bytes > kClientRoomMin ? of_all_jobs : bytes) +
+  const int64_t needed = kept_back + (bytes > kClientRoomMin ? of_all_jobs : bytes) +
                          std::clamp(bytes / kJobBytesPerClientByte, kClientRoomMin, kClientRoomMax);
   const auto measure = [&] { return committed.file_system()->FreeBytes().value_or(needed); };
   int64_t free_bytes = measure();
@@ -36,9 +42,15 @@ absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& 
   }
   if (free_bytes >= needed) return absl::OkStatus();
   changes.job->SetRoomAside(0);
-  return absl::FailedPreconditionError(
+  const absl::Status put_off = absl::FailedPreconditionError(
       absl::StrCat("the task is put off: it needs ", (needed >> 20) + 1,
                    " MiB of free disk space, and there are ", free_bytes >> 20, " MiB"));
+  return objects::WithDetail(put_off, kNeededBytesDetail, absl::StrCat(needed));
+}
+
+int64_t RoomNeededBy(const absl::Status& status) {
+  int64_t bytes = 0;
+  return absl::SimpleAtoi(objects::ErrorDetail(status, kNeededBytesDetail), &bytes) ? bytes : 0;
 }
 
 }  // namespace repotxn::txn

@@ -16,6 +16,8 @@ namespace repotxn::txn {
 // Errors: kFailedPrecondition, with the amount, if that would leave too little for clients.
 absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& changes,
                                 int64_t pack_bytes, int64_t objects);
+// The free bytes that such an error asks for, or zero for any other status.
+int64_t RoomNeededBy(const absl::Status& status);
 
 }  // namespace repotxn::txn
 

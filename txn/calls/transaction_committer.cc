@@ -11,6 +11,7 @@
 #include "storage/base/check.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/calls/freeing_commit.h"
 #include "txn/calls/read_only_check.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
@@ -21,20 +22,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-// Whether the entry is accepted on a full disk.
-bool OnlyDeletes(const wal::Manifest& manifest) {
-  return std::all_of(manifest.operations.begin(), manifest.operations.end(),
-                     [](const wal::Operation& operation) {
-                       if (const auto* edit = std::get_if<wal::EditPackedRefs>(&operation))
-                         return edit->set.empty();
-                       return std::holds_alternative<wal::RemoveRepository>(operation) ||
-                              std::holds_alternative<wal::RemoveGroup>(operation) ||
-                              std::holds_alternative<wal::RemoveFile>(operation) ||
-                              std::holds_alternative<wal::RemoveDirectory>(operation) ||
-                              std::holds_alternative<wal::DeleteKey>(operation);
-                     });
-}
 
 bool ChangesFiles(const StagedChanges& changes) {
   return std::any_of(changes.repositories.begin(), changes.repositories.end(),
@@ -168,12 +155,10 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   }
   if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
     return NotCommitted(changes->id, std::move(sealed));
-  absl::Status room = root_->space()->CheckNotFull();
-  if (!room.ok()) {
-    const auto outline = BuildManifest(*root_, *changes, nullptr);
-    if (!outline.ok() || !OnlyDeletes(*outline)) return NotCommitted(changes->id, std::move(room));
-  }
-  if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes, room);
+  if (absl::Status room = root_->space()->CheckNotFull();
+      !room.ok() && !OnlyFreesSpace(*state_, changes))
+    return NotCommitted(changes->id, std::move(room));
+  if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes);
       !renewed.ok())
     return NotCommitted(changes->id, std::move(renewed));
   cleanup->id = changes->id;

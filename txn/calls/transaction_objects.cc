@@ -89,7 +89,7 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
 // The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
 // replicate, and leaves out those of a multi-pack-index that is worth keeping.
 absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const RepositoryState& live, std::vector<std::string> names,
-                                        bool all, bool may_be_long, const StagedChanges& changes) {
+                                        bool all, bool may_be_long, const StagedChanges& changes, int64_t bytes_max = INT64_MAX) {
   storage::FileSystem& fs = *committed.file_system();
   const bool is_incremental = changes.is_incremental;
   std::vector<std::string> indexed;
@@ -120,6 +120,10 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     std::erase_if(sizes, [&](const objects::PackSize& pack) {
       return RecordedOrigin(committed, live, pack.name) == PackOrigin::kSearched && ++left <= kSearchedPacksLeftMax;
     });
+  }
+  if (bytes_max < INT64_MAX) {
+    std::ranges::stable_sort(sizes, {}, [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
+    std::erase_if(sizes, [&](const objects::PackSize& pack) { return (bytes_max -= objects_and_bytes[pack.name].second) < 0; });
   }
   ChosenPacks chosen{std::move(names)};
   if (!all) {
@@ -258,8 +262,12 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     // Small packs must not pile up while the large ones wait for room.
     if (options.all) return room;
     loose.clear();
-    REPOTXN_ASSIGN_OR_RETURN(input, ChoosePacks(committed, *live, names, /*all=*/false, /*may_be_long=*/false, *changes));
-    if (chosen.size() < 2 || !SetRoomAsideForMerge(committed, *changes, *live, input, loose).ok()) return room;
+    int64_t bytes_max = input.bytes;
+    do {
+      REPOTXN_ASSIGN_OR_RETURN(input, ChoosePacks(committed, *live, names, /*all=*/false, may_be_long, *changes, bytes_max));
+      if (chosen.size() < 2) return room;
+      bytes_max = input.bytes / 4 * 3;
+    } while (!SetRoomAsideForMerge(committed, *changes, *live, input, loose).ok());
   }
   merge.loose_objects = static_cast<int64_t>(loose.size());
   const bool searches_all =

@@ -142,6 +142,7 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     StageOrigins(packed);
+    if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
     return result;
   }
@@ -150,6 +151,7 @@ class RepackStaging {
   absl::Status ChoosePacks() {
     request_.objects = live_->directory() / "objects";
     request_.is_incremental = changes_->is_incremental;
+    request_.does_what_fits = request_.links_garbage = changes_->job != nullptr;
     request_.collects_all_garbage = changes_->collects_all_garbage;
     REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
@@ -268,14 +270,16 @@ class RepackStaging {
   }
 
   absl::Status StageNewPacks(const objects::RepackedObjects& packed) {
-    if (!packed.cruft_pack.empty()) {
+    std::vector<std::string> cruft_packs = packed.linked_cruft_packs;
+    if (!packed.cruft_pack.empty()) cruft_packs.push_back(packed.cruft_pack);
+    for (const std::string& cruft_pack : cruft_packs) {
       REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_.StageObjectsOf(changes_->id, live_, live_->format(), staging_));
       for (const objects::PathKind kind : objects::kCruftPackFiles) {
-        const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
+        const std::string name = objects::PackFilePath(cruft_pack, kind);
         REPOTXN_RETURN_IF_ERROR(fs_.Rename(staged_->directory() / name, cruft->directory() / name));
       }
       REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
-        return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository_, /*is_cruft=*/true);
+        return StagePacked({cruft_pack, packed.cruft}, std::move(cruft), repository_, /*is_cruft=*/true);
       }));
     }
     REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
@@ -289,8 +293,9 @@ class RepackStaging {
     // A new pack that has taken in one of unknown origin is of unknown origin itself.
     for (const std::string& name : packed.kept_packs) trusted_unknown_.erase(name);
     if (trusted_unknown_.empty()) searched.insert(searched.end(), {packed.reachable_pack, packed.cruft_pack});
+    const PackOrigin origin = packed.has_left_out_search ? PackOrigin::kJoined : PackOrigin::kSearched;
     for (const std::string& name : searched) {
-      if (!name.empty()) repository_->operations.push_back(OriginRecord(*repository_, name, PackOrigin::kSearched));
+      if (!name.empty()) repository_->operations.push_back(OriginRecord(*repository_, name, origin));
     }
   }
 
@@ -306,7 +311,7 @@ class RepackStaging {
     }
     // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.
     // Nor should a pack get its record after it has gone.
-    if (!removal_->removed_packs.empty() || !packed.searched_packs.empty()) {
+    if (!removal_->removed_packs.empty() || !packed.searched_packs.empty() || !packed.linked_cruft_packs.empty()) {
       for (const std::string& name : packed.kept_packs) {
         changes_->reads.files.push_back({id_, objects::PackFilePath(name, objects::PathKind::kPack)});
       }

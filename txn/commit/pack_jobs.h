@@ -13,6 +13,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -84,6 +85,10 @@ class PackJob {
   // Sets aside the `bytes` that the job is about to write, in place of any earlier amount. Returns
   // the sum for all jobs of the store.
   int64_t SetRoomAside(int64_t bytes);
+  bool is_background() const { return is_background_; }
+  // Why the job has staged only a part of its work, or OK.
+  const absl::Status& put_off() const { return put_off_; }
+  void set_put_off(absl::Status why) { put_off_ = std::move(why); }
 
  private:
   friend class PackJobs;
@@ -98,6 +103,7 @@ class PackJob {
   const RepositoryId id_;
   const Scope scope_;
   const bool is_background_;
+  absl::Status put_off_;
   // The table's mutex guards the rest.
   int64_t room_bytes_ = 0;
   Stage stage_ = Stage::kWaiting;

@@ -1,6 +1,6 @@
 // Where things stand below a store's root.
 //
-//   STORE  NODE  CLEAN  LOCK  RESERVE  log/  payload/  staging/  snapshots/  pending-delete/  lost-found/  meta/
+//   STORE  NODE  CLEAN  LOCK  RESERVE  RESERVE.d/  log/  payload/  staging/  snapshots/  pending-delete/  lost-found/  meta/
 //   repositories/@id/<aa>/<id>.git   the directory of a repository; aa = first two hex digits of its id
 //   repositories/<path>.git          relative symlink to it, for people and stock Git
 #ifndef REPOTXN_TXN_LAYOUT_H_
@@ -35,6 +35,7 @@ inline storage::StorePath CleanMarker() { return storage::StorePath::Literal("CL
 // While a copy of another node's store is being made here, and when one is wanted.
 inline storage::StorePath CopyMarker() { return storage::StorePath::Literal("COPY"); }
 inline storage::StorePath ReserveFile() { return storage::StorePath::Literal("RESERVE"); }
+inline storage::StorePath InodeReserve() { return storage::StorePath::Literal("RESERVE.d"); }
 inline storage::StorePath LockFile() { return storage::StorePath::Literal("LOCK"); }
 inline storage::StorePath Repositories() { return storage::StorePath::Literal("repositories"); }
 inline storage::StorePath Log() { return storage::StorePath::Literal("log"); }

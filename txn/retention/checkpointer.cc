@@ -85,9 +85,10 @@ bool Checkpointer::CheckpointIsDue() {
       std::max(root_->options().overlay_bytes_high, kReplayedBytesIgnored);
   // Payload files are links to packs, and keep their space after an eviction or a merge.
   const int64_t cache_bytes = root_->options().bucket.cache_bytes;
-  if (cache_bytes > 0 &&
-      payload.all - covered_payload_.all >= std::max(cache_bytes / 8, kReplayedBytesIgnored))
-    return true;
+  if (const int64_t linked = payload.all - covered_payload_.all; linked >= kReplayedBytesIgnored) {
+    if (cache_bytes > 0 && linked >= cache_bytes / 8) return true;
+    if (linked >= root_->file_system()->FreeBytes().value_or(INT64_MAX) / 4) return true;
+  }
   if (log_bytes + payload.all - covered_payload_.all >= root_->options().checkpoint_log_bytes ||
       log_bytes + payload.replayed - covered_payload_.replayed >= replayed_bytes_max)
     return true;

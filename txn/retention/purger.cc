@@ -238,6 +238,7 @@ absl::Status Purger::PurgeRemoved() {
 absl::Status Purger::PurgeNow(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
   root_->space()->Update();
+  if (root_->space()->is_full()) root_->space()->PrepareToFree();
   std::vector<RepositoryId> pools;
   {
     const ScopedSnapshot snapshot(state_->registry());

@@ -69,8 +69,7 @@ bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) 
 }
 
 absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
-                         const StagedChanges& changes, StagedRepository* repository,
-                         const absl::Status& room) {
+                         const StagedChanges& changes, StagedRepository* repository) {
   if (!MaySeeCruft(committed, repository->live.get(), changes.snapshot_lsn))
     return absl::OkStatus();
   auto& tips = repository->dropped_tips;
@@ -87,21 +86,20 @@ absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
     if (is_cruft.value_or(false)) cruft.push_back(tip);
   }
   if (cruft.empty()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(room);
+  if (DiskSpace* const space = stager.space(); space->is_full()) space->PrepareToFree();
   return StageRenewal(committed, stager, changes, repository, cruft);
 }
 
 }  // namespace
 
 absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
-                              ObjectStager& stager, StagedChanges* changes,
-                              const absl::Status& room) {
+                              ObjectStager& stager, StagedChanges* changes) {
   if (committed.root().options().unreachable_grace == absl::ZeroDuration()) return absl::OkStatus();
   // A staged unlink has copied all that the refs of the snapshot reach, so the new pack names
   // nothing that the unlink gives up.
   for (auto& [id, repository] : changes->repositories) {
     if (repository.dropped_tips.empty() || !repository.refs.has_changes()) continue;
-    const absl::Status cause = RenewTipsOf(committed, stager, *changes, &repository, room);
+    const absl::Status cause = RenewTipsOf(committed, stager, *changes, &repository);
     if (cause.ok()) continue;
     // The cause may be a stale snapshot, which is a conflict.
     REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));

@@ -21,10 +21,9 @@ namespace repotxn::txn {
 // the recorded time too early. Stages an ordinary pack with such objects among the dropped tips, so
 // that their grace period starts again on every node. Does nothing if the store has no grace
 // period. Damaged tips are logged and skipped, so that their refs can be repaired. After any other
-// failure the transaction must not commit. `room` is the error of a full disk, or OK.
+// failure the transaction must not commit.
 absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
-                              ObjectStager& stager, StagedChanges* changes,
-                              const absl::Status& room);
+                              ObjectStager& stager, StagedChanges* changes);
 
 // The longest grace period that the configuration of one of `ids` asks for. Declares its reads.
 absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,

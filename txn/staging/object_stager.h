@@ -42,6 +42,7 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsToWalk(
       const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at,
       StagingOptions options = {});
+  DiskSpace* space() { return root_->space(); }
   PackJobs* pack_jobs() { return &pack_jobs_; }
 
  private:

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -17,6 +18,11 @@ namespace {
 
 // The disk is full below this. Leaving that state takes twice as much, so that it does not flap.
 constexpr int64_t kFreeBytesMin = 512 << 10;
+constexpr int64_t kFreeInodesMin = 48;
+// Half of them are enough to open the store and prune a repository.
+constexpr int64_t kReservedInodes = 192;
+// What the metadata store and a small repack need.
+constexpr int64_t kWorkingBytes = 4 << 20;
 // About what a request with a Git process needs.
 constexpr size_t kProbeDescriptors = 16;
 
@@ -32,17 +38,26 @@ void DiskSpace::Update() {
   const storage::MutexLock lock(&mutex_);
   const absl::StatusOr<int64_t> free_bytes = fs_->FreeBytes();
   if (!free_bytes.ok()) return;
-  if (*free_bytes < kFreeBytesMin) {
+  const int64_t free_inodes = fs_->FreeInodes().value_or(INT64_MAX);
+  if (*free_bytes < kFreeBytesMin || free_inodes < kFreeInodesMin) {
     Release();
     return;
   }
-  if (clock_->Monotonic() < retry_at_ || *free_bytes < awaited_bytes_) return;
+  if (clock_->Monotonic() < retry_at_ || *free_bytes < awaited_bytes_ || freers_.use_count() > 1)
+    return;
   // A small disk gets a small reserve, which grows in large steps when space is freed.
   const int64_t bytes = std::max(reserve_bytes_, std::min(reserve_bytes_max_, *free_bytes / 4));
   if (has_reserve_ && (bytes == reserve_bytes_ || *free_bytes / 8 < reserve_bytes_)) return;
+  if (!has_reserve_ && free_inodes < INT64_MAX && KeepInodes(0, kReservedInodes).ok() &&
+      free_inodes + kept_inodes_ < kReservedInodes + 2 * kFreeInodesMin) {
+    Release();
+    return;
+  }
   if (const auto found = fs_->Stat(layout::ReserveFile()); found.ok() && found->size >= bytes) {
     reserve_bytes_ = found->size;
   } else if (*free_bytes < bytes + 2 * kFreeBytesMin) {
+    // Without a reserve, further writes would leave no way out.
+    if (!has_reserve_) Release();
     return;
   } else if (const absl::Status written = WriteReserve(bytes); written.ok()) {
     reserve_bytes_ = bytes;
@@ -52,6 +67,8 @@ void DiskSpace::Update() {
     retry_at_ = clock_->Monotonic() + absl::Seconds(1);
     return;
   }
+  if (free_inodes < INT64_MAX)
+    IgnoreBecause(KeepInodes(kReservedInodes, kReservedInodes), "fewer inodes still help");
   has_reserve_ = true;
   if (is_full_.exchange(false)) storage::LogInfo("the disk has space again; writes resume");
 }
@@ -72,9 +89,53 @@ absl::Status DiskSpace::WriteReserve(int64_t bytes) {
   return file->Close();
 }
 
+absl::Status DiskSpace::KeepInodes(int64_t least, int64_t most) {
+  if (kept_inodes_ >= least && kept_inodes_ <= most) return absl::OkStatus();
+  const storage::StorePath directory = layout::InodeReserve();
+  kept_inodes_ = -1;
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto files, storage::ListOrEmpty(*fs_, directory, storage::Vanished::kMissingOrReplaced));
+  for (; std::ssize(files) > most; files.pop_back())
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, directory / files.back().name));
+  if (std::ssize(files) < least) {
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+    for (int64_t i = 0; i < least; ++i)
+      REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, directory / absl::StrCat(i), ""));
+  }
+  kept_inodes_ = std::max<int64_t>(least, std::ssize(files));
+  return absl::OkStatus();
+}
+
+std::shared_ptr<const void> DiskSpace::PrepareToFree() {
+  if (reserve_bytes_max_ == 0) return nullptr;
+  std::shared_ptr<const void> freer = freers_;
+  bool lacks_bytes = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto has_bytes = [this] {
+      return fs_->FreeBytes().value_or(INT64_MAX) >= std::min(kWorkingBytes, reserve_bytes_max_);
+    };
+    const auto has_inodes = [this] {
+      return fs_->FreeInodes().value_or(INT64_MAX) >= kFreeInodesMin;
+    };
+    if (has_bytes() && has_inodes()) return freer;
+    Release();
+    if (!has_inodes()) IgnoreBecause(KeepInodes(0, 0), "the caller's work reports the lack");
+    lacks_bytes = !has_bytes();
+  }
+  if (last_resort_) last_resort_(lacks_bytes);
+  return freer;
+}
+
+int64_t DiskSpace::released_bytes() const {
+  const storage::MutexLock lock(&mutex_);
+  return is_full() ? reserve_bytes_ : 0;
+}
+
 bool DiskSpace::Release() {
   if (!is_full_.exchange(true)) storage::LogError(DiskFullError().message());
   has_reserve_ = false;
+  IgnoreBecause(KeepInodes(0, kReservedInodes / 2), "the next call tries again");
   const auto found = fs_->Stat(layout::ReserveFile());
   if (found.ok())
     reserve_bytes_ =
@@ -103,8 +164,8 @@ absl::Status DiskSpace::CheckNotFull() {
 absl::Status DiskSpace::CheckRoomFor(int64_t bytes) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_ASSIGN_OR_RETURN(const int64_t free_bytes, fs_->FreeBytes());
-  return free_bytes < bytes + (has_reserve_ ? 0 : reserve_bytes_) ? DiskFullError()
-                                                                  : absl::OkStatus();
+  const int64_t owed = std::max(reserve_bytes_, std::min(kWorkingBytes, reserve_bytes_max_));
+  return free_bytes < bytes + (has_reserve_ ? 0 : owed) ? DiskFullError() : absl::OkStatus();
 }
 
 absl::Status DiskSpace::ProbeWrite() {

@@ -117,6 +117,7 @@ class EvictableFileSystem final : public storage::FileSystem {
     return disk_->Lock(path, note);
   }
   absl::StatusOr<int64_t> FreeBytes() override { return disk_->FreeBytes(); }
+  absl::StatusOr<int64_t> FreeInodes() override { return disk_->FreeInodes(); }
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
     return disk_->AbsolutePath(path);
   }

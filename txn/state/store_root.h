@@ -62,6 +62,7 @@ class StoreRoot {
   storage::Random* random() const { return random_; }
   const StoreOptions& options() const { return options_; }
   DiskSpace* space() { return &space_; }
+  const DiskSpace* space() const { return &space_; }
   Leftovers* leftovers() const { return &leftovers_; }
   const StoreId& store_id() const { return store_id_; }
   // The result stays valid and unchanged, also if a later call gives another.
@@ -73,13 +74,14 @@ class StoreRoot {
   void EnterEra(uint32_t era) ABSL_LOCKS_EXCLUDED(era_mutex_);
   // Gives a single node a new incarnation, durably. Call it while the store is being opened.
   absl::Status BeginIncarnation();
+  // Empties staging/ and snapshots/. Call it while the store is being opened.
+  absl::Status WipeTemporary();
   int lock_descriptor() const { return lock_descriptor_.load(); }
 
  private:
   absl::Status LockRoot();
   void ReleaseLock();
   absl::Status CreateRoot(const Replication* replication);
-  absl::Status WipeTemporary();
   absl::Status WriteCleanMarker(const wal::LogPosition& position);
 
   const std::shared_ptr<storage::FileSystem> owned_file_system_;

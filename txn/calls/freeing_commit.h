@@ -1,0 +1,16 @@
+// Tells the commits that a full disk accepts. Private to txn/. Thread-safe.
+#ifndef REPOTXN_TXN_CALLS_FREEING_COMMIT_H_
+#define REPOTXN_TXN_CALLS_FREEING_COMMIT_H_
+
+#include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+// Whether the changes only lead to more free space: they delete, rewrite packs, or move a branch
+// back to an ancestor. None of that can be repeated without end. May walk the history.
+bool OnlyFreesSpace(CommittedState& committed, StagedChanges* changes);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_CALLS_FREEING_COMMIT_H_
