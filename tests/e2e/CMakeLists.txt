@@ -44,6 +44,7 @@ repotxn_e2e(StoreOutgrowsItsDisk buckets/small_disk)
 repotxn_e2e(ClusterWaitsForItsBucketOrSaysWhy buckets/cluster_waits LABELS slow)
 
 repotxn_e2e(KillsLoseNothingAcknowledged recovery/kill_loop --kills 10 --acknowledged-min 20)
+repotxn_e2e(FullDiskHasAWayOut recovery/full_disk --seeds 3 LABELS slow)
 repotxn_e2e(DamageIsNamedAndDoesNotSpread recovery/damage_sweep --sweep bytes --stride 47)
 repotxn_e2e(WellFormedDamageIsNamedAndEnds recovery/damage_sweep --sweep well-formed
   --only "stopped.(files.(source.missing-oldest|fork.packed-refs-lost-first)|reftable.source.*lost-last)")
