@@ -85,11 +85,12 @@ absl::StatusOr<const OldPack*> RepackWriter::FindSame(Fate fate, int64_t count) 
 
 absl::StatusOr<PackedObjects> RepackWriter::WritePack(Fate fate,
                                                       std::vector<ObjectAtPath> objects) {
-  const auto searched = std::ranges::stable_partition(
-      objects, [this](const ObjectAtPath& each) { return !own_.is_searched[each.at]; });
-  REPOTXN_ASSIGN_OR_RETURN(const size_t to_search,
-                           FindRoom(objects, objects.size() - searched.size()));
-  result_.has_left_out_search |= to_search + searched.size() < objects.size();
+  const auto searched = std::stable_partition(
+      objects.begin(), objects.end(),
+      [this](const ObjectAtPath& each) { return !own_.is_searched[each.at]; });
+  const auto unsearched = static_cast<size_t>(searched - objects.begin());
+  REPOTXN_ASSIGN_OR_RETURN(const size_t to_search, FindRoom(objects, unsearched));
+  result_.has_left_out_search |= to_search < unsearched;
   ObjectPackingOptions options = options_;
   // If all are to be searched, one pass does it.
   if (to_search == objects.size()) options.reuses_entries = false;
