@@ -23,6 +23,8 @@ constexpr absl::string_view kGitDamageErrors[] = {
     "fatal: packed object ",       "error: packfile ",
     "error: unknown object type ", "error: failed to read delta base object ",
     "error: failed to unpack ",    "error: failed to validate delta base reference "};
+// This quotes no path, but only a pack that already has an index can disagree with it.
+constexpr absl::string_view kGitBadCrc = "error: bad packed object CRC for ";
 // These precede the others, and quote nothing.
 constexpr absl::string_view kGitDecodingErrors[] = {
     "error: inflate: ", "error: bad object header", "error: delta replay has gone wild",
@@ -68,8 +70,9 @@ GitErrorCause CauseOfGitErrors(absl::string_view errors) {
   };
   const absl::string_view line = FirstInformativeLine(errors);
   return {.io_error = IoErrorOfLine(line),
-          .shows_damage = IsOneOfGitErrors(line, kGitDamageErrors) &&
-                          absl::StrContains(line, ".git/objects/pack/pack-"),
+          .shows_damage = absl::StartsWith(line, kGitBadCrc) ||
+                          (IsOneOfGitErrors(line, kGitDamageErrors) &&
+                           absl::StrContains(line, ".git/objects/pack/pack-")),
           .mentions_local_error = absl::c_any_of(kLocalErrors, has_error),
           .mentions_shortage = absl::c_any_of(kShortageErrors, has_error) ||
                                absl::c_any_of(kGitOutOfMemory, has_text)};
@@ -86,6 +89,19 @@ absl::Status LocalGitFailureOr(const GitResult& result, absl::string_view activi
   if (cause.io_error == 0) return otherwise;
   return absl::UnavailableError(
       absl::StrCat("cannot ", activity, ": ", TextOfErrno(cause.io_error)));
+}
+
+absl::Status RequireGitVerdict(const GitResult& result, absl::string_view subject) {
+  if (result.exit_code == 0) return absl::OkStatus();
+  const auto unchecked = [subject](absl::string_view why) {
+    return absl::ResourceExhaustedError(absl::StrCat("could not check ", subject, ": ", why));
+  };
+  // Git leaves some checks to children of its own.
+  if (result.was_killed() || absl::StrContains(result.errors, " died of signal ")) {
+    return unchecked("Git was killed by a signal, perhaps for lack of memory");
+  }
+  if (!CauseOfGitErrors(result.errors).mentions_shortage) return absl::OkStatus();
+  return unchecked("Git ran out of memory, disk space, processes or file descriptors");
 }
 
 }  // namespace repotxn::objects

@@ -36,6 +36,10 @@ GitErrorCause CauseOfGitErrors(absl::string_view errors);
 absl::Status LocalGitFailureOr(const GitResult& result, absl::string_view activity,
                                absl::Status otherwise);
 
+// For a child whose failure would be taken for damage of `subject`, such as "the refs".
+// kResourceExhausted if it met a shortage or a signal, which is how a limit on memory ends it.
+absl::Status RequireGitVerdict(const GitResult& result, absl::string_view subject);
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_

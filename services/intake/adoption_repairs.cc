@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_errors.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
@@ -114,7 +115,8 @@ absl::Status WriteCurrentPackIndex(storage::FileSystem& fs, const StorePath& rep
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            objects::RunGit(command, nullptr, limits));
   if (result.exit_code == 0) return absl::OkStatus();
-  return absl::DataLossError(absl::StrCat("Git cannot index ", pack));
+  return objects::LocalGitFailureOr(result, "index the pack",
+                                    absl::DataLossError(absl::StrCat("Git cannot index ", pack)));
 }
 
 }  // namespace

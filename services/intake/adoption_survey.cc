@@ -472,8 +472,7 @@ absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const StorePath& re
   const objects::RunLimits limits{
       .timeout = options.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
-  if (result.was_killed()) return absl::UnavailableError("git fsck was killed by a signal");
-  return JudgeFsck(result);
+  return JudgeFinishedFsck(result);
 }
 
 std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, const StorePath& shown) {

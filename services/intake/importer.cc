@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/child/git_errors.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
@@ -123,7 +124,10 @@ absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Su
   objects::RunLimits limits;
   limits.timeout = timeout;
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
-  if (result.exit_code != 0) return absl::DataLossError(absl::StrCat("a pack is damaged: ", name));
+  if (result.exit_code != 0) {
+    return objects::LocalGitFailureOr(result, "index the pack",
+                                      absl::DataLossError(absl::StrCat("a pack is damaged: ", name)));
+  }
   wal::AddPack pack;
   pack.name = name;
   for (const objects::PathKind kind : objects::kPackFiles) {

@@ -6,9 +6,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_errors.h"
 #include "objects/object_type.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 namespace {
@@ -101,6 +104,14 @@ FsckVerdict JudgeFsck(const objects::GitResult& result) {
   if (verdict.damage.empty() && !(has_finished && is_explained)) {
     verdict.damage.push_back(absl::StrCat("git fsck exited with status ", result.exit_code));
   }
+  return verdict;
+}
+
+absl::StatusOr<FsckVerdict> JudgeFinishedFsck(const objects::GitResult& result) {
+  FsckVerdict verdict = JudgeFsck(result);
+  // The other lines can quote pushed content, which must not be able to call off the check.
+  REPOTXN_RETURN_IF_ERROR(objects::RequireGitVerdict(
+      {result.exit_code, "", absl::StrJoin(verdict.damage, "\n")}, "the objects"));
   return verdict;
 }
 

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "objects/git_child.h"
 
 namespace repotxn::txn {
@@ -35,6 +36,8 @@ std::vector<std::string> FsckArguments();
 std::vector<std::string> FsckSettings();
 
 FsckVerdict JudgeFsck(const objects::GitResult& result);
+// The same, but kResourceExhausted if Git was killed or met a shortage, which proves no damage.
+absl::StatusOr<FsckVerdict> JudgeFinishedFsck(const objects::GitResult& result);
 
 // Whether `text` has the error for a HEAD outside refs/heads/. That is no damage: Gerrit points
 // HEAD at refs/meta/config. Released as a part of txn/adoption_survey.h.

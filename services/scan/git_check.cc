@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_errors.h"
 #include "services/scan/fsck_verdict.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
@@ -26,12 +27,13 @@ absl::StatusOr<std::vector<FileDamage>> DamageByFsck(const std::string& director
                                                      GitCheck* check) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            RunGitForScan(directory, FsckArguments(), pacer));
+  REPOTXN_ASSIGN_OR_RETURN(FsckVerdict verdict, JudgeFinishedFsck(result));
   check->has_run = true;
-  FsckVerdict verdict = JudgeFsck(result);
   if (!verdict.unparsable.empty() && verdict.damage.empty() && verdict.missing.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::GitResult walk,
         RunGitForScan(directory, {"rev-list", "--objects", "--all", "--quiet"}, pacer));
+    REPOTXN_RETURN_IF_ERROR(objects::RequireGitVerdict(walk, "the objects"));
     if (walk.exit_code == 0) {
       verdict.unparsable.clear();
       verdict.notes.emplace_back("contains unreachable objects that Git cannot parse");
@@ -52,8 +54,11 @@ absl::StatusOr<std::vector<FileDamage>> DamageByFsck(const std::string& director
 
 absl::StatusOr<RefListing> ListingOfGit(const std::string& directory,
                                         const objects::ReadPacer& pacer) {
-  const auto git = [&](std::vector<std::string> arguments) {
-    return RunGitForScan(directory, std::move(arguments), pacer);
+  const auto git = [&](std::vector<std::string> arguments) -> absl::StatusOr<objects::GitResult> {
+    REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result,
+                             RunGitForScan(directory, std::move(arguments), pacer));
+    REPOTXN_RETURN_IF_ERROR(objects::RequireGitVerdict(result, "the refs"));
+    return result;
   };
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult head, git({"symbolic-ref", "-q", "HEAD"}));
   const bool is_symbolic = head.exit_code == 0;

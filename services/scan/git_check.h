@@ -46,7 +46,7 @@ absl::StatusOr<objects::GitResult> RunGitForScan(const std::string& directory,
                                                  const objects::ReadPacer& pacer);
 
 // Runs `git fsck` in the absolute `directory`, and compares Git's refs with `expected` unless that
-// is null. Errors: as above.
+// is null. Errors: as above, and those of objects::RequireGitVerdict().
 absl::StatusOr<std::vector<FileDamage>> CheckWithGit(const std::string& directory,
                                                      const RefListing* expected,
                                                      const objects::ReadPacer& pacer,

@@ -362,9 +362,14 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
     git->refs_compared = std::ssize(*listing);
     if (git->has_run) return absl::OkStatus();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const Damage found,
-                           CheckWithGit(directory, listing.ok() ? &*listing : nullptr, pacer, git));
-  damage->insert(damage->end(), found.begin(), found.end());
+  const auto found = CheckWithGit(directory, listing.ok() ? &*listing : nullptr, pacer, git);
+  // A damaged file can make Git crash or ask for any amount of memory, and must still be reported.
+  if (is_damaged && absl::IsResourceExhausted(found.status())) {
+    git->notes.push_back({kWholeDirectory, std::string(found.status().message())});
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(found.status());
+  damage->insert(damage->end(), found->begin(), found->end());
   return absl::OkStatus();
 }
 

@@ -20,7 +20,13 @@ namespace {
 // Turns a failure into a finding, unless it is about this machine rather than the store.
 absl::Status ReportFailure(const absl::Status& status, absl::string_view check,
                            absl::string_view subject, Findings& findings) {
-  if (status.ok() || absl::IsResourceExhausted(status) || absl::IsCancelled(status)) return status;
+  if (status.ok() || absl::IsCancelled(status)) return status;
+  if (absl::IsResourceExhausted(status)) {
+    absl::Status named(status.code(), absl::StrCat(subject, ": ", status.message()));
+    status.ForEachPayload(
+        [&named](auto type, const auto& value) { named.SetPayload(type, value); });
+    return named;
+  }
   findings.Add(check, subject, status.message());
   return absl::OkStatus();
 }

@@ -38,6 +38,12 @@ TEST(GitErrorsTest, TellsAShortageFromDamage) {
   }
 }
 
+TEST(GitErrorsTest, ABadCrcShowsDamageUnlessItIsQuoted) {
+  const std::string line = "error: bad packed object CRC for 0123\n";
+  EXPECT_TRUE(CauseOfGitErrors(line).shows_damage);
+  EXPECT_FALSE(CauseOfGitErrors("error: bad url 'x\n" + line).shows_damage);
+}
+
 TEST(GitErrorsTest, KnowsWhatGitSaysOnAFullDisk) {
   repotxn::testing::GitSandbox git;
   const std::string errors = git.Run(

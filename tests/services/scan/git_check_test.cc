@@ -65,6 +65,21 @@ TEST(FsckOutputTest, TellsMissingBrokenAndCorruptObjects) {
   EXPECT_THAT(verdict.damage, SizeIs(2));
 }
 
+TEST(FsckOutputTest, ARunWithoutMemoryGivesNoVerdict) {
+  const objects::GitResult starved[] = {
+      {137, "", ""},
+      {128, "", "fatal: mmap failed: Cannot allocate memory\n"},
+      {6, "missing blob 0123\n",
+       "error: Out of memory, malloc failed\nerror: cannot unpack 0123\n"},
+      {16, "", "error: commit-graph died of signal 9\n"}};
+  for (const objects::GitResult& result : starved) {
+    EXPECT_TRUE(absl::IsResourceExhausted(JudgeFinishedFsck(result).status())) << result.errors;
+  }
+  EXPECT_TRUE(JudgeFinishedFsck({1, "", "error: unknown tag type 'Out of memory' in 01\n"}).ok());
+  EXPECT_THAT(JudgeFinishedFsck({128, "", "fatal: loose object 01 is corrupt\n"}).value().damage,
+              SizeIs(1));
+}
+
 TEST(FsckOutputTest, AnUnexplainedOrUnfinishedRunProvesNothing) {
   EXPECT_THAT(JudgeFsck({4, "", ""}).damage, SizeIs(1));
   EXPECT_THAT(JudgeFsck({137, "", "error in tag 0123: badDate: x\n"}).damage, SizeIs(1));
