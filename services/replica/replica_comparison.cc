@@ -19,6 +19,8 @@ constexpr absl::string_view kPauseMethod = "digest.pause";
 // As its header: only tell the LSN, and go on following. Release 0.2.0 pauses all the same.
 constexpr absl::string_view kWithoutPause = "go on";
 constexpr absl::string_view kOpenMethod = "digest.open";
+// After the LSN in its header, this asks for ModeBits::kExecutable. Older releases neither send nor read it.
+constexpr char kOnlyExecutableBit[] = "x";
 constexpr absl::string_view kPartsMethod = "digest.parts";
 constexpr absl::string_view kItemsMethod = "digest.items";
 constexpr absl::string_view kCloseMethod = "digest.close";
@@ -54,6 +56,14 @@ std::vector<std::string> DigestsOfItem(const std::vector<std::vector<DigestedIte
     digests.push_back(found == list.end() ? "" : found->second);
   }
   return digests;
+}
+
+void MarkItemAlike(absl::string_view name, std::vector<std::vector<DigestedItem>>* lists) {
+  for (std::vector<DigestedItem>& list : *lists) {
+    for (DigestedItem& item : list) {
+      if (item.first == name) item.second.clear();
+    }
+  }
 }
 
 }  // namespace
@@ -92,8 +102,8 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     snapshots_.erase(request.from);
     return std::string();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<ScopedSnapshot> held, Hear(request.from));
-  const StateDigest digest(state_, held->lsn());
+  REPOTXN_ASSIGN_OR_RETURN(const Snapshot snapshot, Hear(request.from));
+  const StateDigest digest(state_, snapshot.held->lsn(), snapshot.bits);
   const auto send = [&reply](absl::string_view name, absl::string_view value) {
     std::string item;
     AppendCopiedRow(name, value, &item);
@@ -126,16 +136,17 @@ absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, abs
   }
   const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  snapshots_[asker] = {held, now, now};
+  const bool is_plain = header.substr(8, 1) == kOnlyExecutableBit;
+  snapshots_[asker] = {held, now, now, is_plain ? StateDigest::ModeBits::kExecutable : StateDigest::ModeBits::kAll};
   return held->lsn();
 }
 
-absl::StatusOr<std::shared_ptr<ScopedSnapshot>> ReplicaComparison::Hear(const wal::NodeName& asker) {
+absl::StatusOr<ReplicaComparison::Snapshot> ReplicaComparison::Hear(const wal::NodeName& asker) {
   const storage::MutexLock lock(&mutex_);
   const auto found = snapshots_.find(asker);
   if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has expired or was not started");
   found->second.heard_at = root_->clock()->Monotonic();
-  return found->second.held;
+  return found->second;
 }
 
 void ReplicaComparison::EndSilent() {
@@ -183,7 +194,7 @@ absl::Status ReplicaComparison::OpenAll(const std::vector<wal::NodeName>& nodes,
     there.insert(node == owner ? there.begin() : there.end(), node);
   }
   for (const wal::NodeName& node : there) {
-    const auto told = Ask(node, kOpenMethod, EncodeLsn(compared->lsn), {});
+    const auto told = Ask(node, kOpenMethod, EncodeLsn(compared->lsn) + kOnlyExecutableBit, {});
     const auto lsn = told.ok() ? DecodeLsn(*told) : told.status();
     if (absl::IsAborted(lsn.status())) return lsn.status();
     if (lsn.ok()) {
@@ -205,21 +216,30 @@ absl::Status ReplicaComparison::Compare(ComparedReplicas* compared) {
     for (const wal::NodeName& node : compared->nodes) {
       REPOTXN_ASSIGN_OR_RETURN(parts.emplace_back(), AskForItems(node, kPartsMethod, after));
     }
-    std::optional<std::string> part = FirstDifference(parts);
-    for (const auto& [name, digest] : parts.front()) {
-      if (!part && digest == kDamagedDigest) part = name;
-    }
-    if (part) {
+    while (true) {
+      std::optional<std::string> part = FirstDifference(parts);
+      for (const auto& [name, digest] : parts.front()) {
+        if (!part && digest == kDamagedDigest) part = name;
+      }
+      if (!part) break;
       REPOTXN_ASSIGN_OR_RETURN(compared->difference, Explain(*compared, *part, DigestsOfItem(parts, *part)));
-      return absl::OkStatus();
+      if (compared->difference) return absl::OkStatus();
+      MarkItemAlike(*part, &parts);
     }
     if (parts.front().size() < static_cast<size_t>(kPartsAtOnce)) return absl::OkStatus();
     after = parts.front().back().first;
   }
 }
 
-absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part,
-                                                             const std::vector<std::string>& digests) {
+bool ReplicaComparison::IsSameFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests) {
+  // Any version of the file that fits all digests proves them alike, so this node need not be among those compared.
+  const absl::StatusOr<Snapshot> own = Hear(replica_->log()->self());
+  const auto held = own.ok() ? own->held : std::make_shared<ScopedSnapshot>(state_->registry());
+  return StateDigest(state_, held->lsn()).AreAllOfFile(id, path, digests);
+}
+
+absl::StatusOr<std::optional<ReplicaDifference>> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part,
+                                                                            const std::vector<std::string>& digests) {
   ReplicaDifference difference;
   if (part != std::string(kPartBytes, '\0')) {
     REPOTXN_ASSIGN_OR_RETURN(difference.repository, RepositoryId::FromBytes(part));
@@ -228,7 +248,7 @@ absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedRepli
   }
   const auto group_by = [&](const std::vector<std::string>& of_nodes) {
     for (size_t i = 0; i < of_nodes.size(); ++i) difference.nodes[of_nodes[i]].push_back(compared.nodes[i]);
-    return difference;
+    return std::optional(difference);
   };
   if (const auto damaged = std::find(digests.begin(), digests.end(), kDamagedDigest); damaged != digests.end()) {
     const wal::NodeName& node = compared.nodes[static_cast<size_t>(damaged - digests.begin())];
@@ -240,16 +260,23 @@ absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedRepli
     return group_by(digests);
   }
   std::string after;
+  bool has_other_modes = false;
   while (true) {
     std::vector<std::vector<DigestedItem>> items;
     for (const wal::NodeName& node : compared.nodes) {
       REPOTXN_ASSIGN_OR_RETURN(items.emplace_back(), AskForItems(node, kItemsMethod, part + after));
     }
-    const auto first = FirstDifference(items);
+    auto first = FirstDifference(items);
+    while (first && difference.repository && IsSameFile(*difference.repository, *first, DigestsOfItem(items, *first))) {
+      has_other_modes = true;
+      MarkItemAlike(*first, &items);
+      first = FirstDifference(items);
+    }
     if (!first && !items.front().empty()) {
       after = items.front().back().first;
       continue;
     }
+    if (!first && has_other_modes && std::ranges::count(digests, std::string()) == 0) return std::optional<ReplicaDifference>();
     difference.item = first.value_or("");
     return group_by(DigestsOfItem(items, difference.item));
   }

@@ -12,6 +12,7 @@
 #include "storage/base/checksum.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
+#include "txn/format/inventory.h"
 #include "txn/format/layout.h"
 #include "txn/state/committed_state.h"
 #include "wal/format/byte_order.h"
@@ -49,7 +50,18 @@ absl::Status AddRefs(RepositoryState* live, wal::Lsn at, std::vector<DigestedIte
   return absl::OkStatus();
 }
 
-absl::Status AddFiles(RepositoryState* live, wal::Lsn at, std::vector<DigestedItem>* items) {
+uint32_t PlainModeOf(const FileState& file) { return IsExecutable(file.mode) ? 0755 : 0644; }
+
+std::string DigestWithMode(const FileState& file, uint32_t mode) {
+  std::string prefix;
+  wal::Append32(mode, &prefix);
+  storage::Sha256Stream digest;
+  digest.Update(prefix);
+  if (file.content != nullptr) digest.Update(*file.content);
+  return digest.Finish();
+}
+
+absl::Status AddFiles(RepositoryState* live, wal::Lsn at, StateDigest::ModeBits bits, std::vector<DigestedItem>* items) {
   std::vector<std::string> left = {""};
   while (!left.empty()) {
     const std::string directory = std::move(left.back());
@@ -59,10 +71,8 @@ absl::Status AddFiles(RepositoryState* live, wal::Lsn at, std::vector<DigestedIt
       std::string path = directory.empty() ? name : absl::StrCat(directory, "/", name);
       REPOTXN_ASSIGN_OR_RETURN(const FileState file, live->ReadFile(path, at));
       if (file.kind == FileState::Kind::kDirectory) left.push_back(path);
-      std::string value;
-      wal::Append32(file.mode, &value);
-      if (file.content != nullptr) value += *file.content;
-      Add(std::move(path), value, items);
+      const uint32_t mode = bits == StateDigest::ModeBits::kAll ? file.mode : PlainModeOf(file);
+      items->emplace_back(std::move(path), DigestWithMode(file, mode));
     }
   }
   return absl::OkStatus();
@@ -130,7 +140,7 @@ absl::StatusOr<std::vector<DigestedItem>> StateDigest::ItemsOf(const RepositoryI
   for (const FileDamage& one : damage) items.emplace_back(one.file, kDamagedDigest);
   if (damage.empty()) {
     REPOTXN_RETURN_IF_ERROR(AddRefs(live.get(), at_, &items));
-    REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, &items));
+    REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, bits_, &items));
     REPOTXN_RETURN_IF_ERROR(AddPacks(*state_, *live, at_, &items));
   }
   std::sort(items.begin(), items.end());
@@ -147,6 +157,21 @@ absl::Status StateDigest::VisitItems(absl::string_view part, absl::string_view a
     REPOTXN_RETURN_IF_ERROR(visit(name, digest));
   }
   return absl::OkStatus();
+}
+
+bool StateDigest::AreAllOfFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests) const {
+  // The other items are refs and packs, which ReadFile() is not meant for.
+  if (path == "HEAD" || absl::StartsWith(path, "refs/") || absl::StartsWith(path, "objects/")) return false;
+  const std::optional<RepositoryRow> row = state_->RowOf(id, at_).value_or(std::nullopt);
+  if (!row) return false;
+  const FileState file = state_->OpenState(id, *row)->ReadFile(std::string(path), at_).value_or(FileState());
+  if (file.kind != FileState::Kind::kFile) return false;
+  std::vector<std::string> left = digests;
+  std::erase(left, DigestWithMode(file, file.mode));
+  for (uint32_t flipped = 0; flipped <= 0377 && !left.empty(); ++flipped) {
+    if (!IsExecutable(flipped)) std::erase(left, DigestWithMode(file, PlainModeOf(file) ^ flipped));
+  }
+  return left.empty();
 }
 
 absl::StatusOr<std::string> StateDigest::DigestOf(absl::string_view part) const {
