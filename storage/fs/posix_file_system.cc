@@ -390,10 +390,17 @@ absl::StatusOr<std::string> PosixFileSystem::ReadLink(const StorePath& path) {
 absl::Status PosixFileSystem::SetModified(const StorePath& path, absl::Time time) {
   REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, "set time"));
   const struct timespec times[2] = {{0, UTIME_OMIT}, absl::ToTimespec(time)};
-  if (utimensat(place.directory, place.name.c_str(), times, AT_SYMLINK_NOFOLLOW) != 0) {
-    return ErrnoStatus(errno, "set time", path);
+  if (utimensat(place.directory, place.name.c_str(), times, AT_SYMLINK_NOFOLLOW) == 0) return absl::OkStatus();
+  if (errno != EPERM) return ErrnoStatus(errno, "set time", path);
+  // Only the owner may choose a time, and a container can get a new uid at each start. A pack must merely not look
+  // older than it is, and whoever may write to a file may give it the present time.
+  struct stat st = {};
+  if (fstatat(place.directory, place.name.c_str(), &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+      absl::TimeFromTimespec(st.st_mtim) >= time) {
+    return absl::OkStatus();
   }
-  return absl::OkStatus();
+  if (utimensat(place.directory, place.name.c_str(), nullptr, AT_SYMLINK_NOFOLLOW) == 0) return absl::OkStatus();
+  return ErrnoStatus(errno, "set time", path);
 }
 
 absl::Status PosixFileSystem::SetPermissions(const StorePath& path, uint32_t permissions) {
@@ -401,10 +408,13 @@ absl::Status PosixFileSystem::SetPermissions(const StorePath& path, uint32_t per
   // an O_PATH descriptor is all that a file without read permission allows.
   REPOTXN_ASSIGN_OR_RETURN(const OwnedDescriptor fd, Open(path, O_PATH, "chmod"));
   const std::string self = absl::StrCat("/proc/self/fd/", fd.get());
-  if (chmod(self.c_str(), permissions & 07777) != 0 && !ToleratesChmodError(errno)) {
-    return ErrnoStatus(errno, "chmod", path);
-  }
-  return absl::OkStatus();
+  if (chmod(self.c_str(), permissions & 07777) == 0 || ToleratesChmodError(errno)) return absl::OkStatus();
+  const int error = errno;
+  // The file of an earlier uid is right if it has the wanted bits, and beyond them only those that share it with its group.
+  struct stat st = {};
+  const bool is_right = error == EPERM && fstat(fd.get(), &st) == 0 && (permissions & 07777 & ~st.st_mode) == 0 &&
+                        (st.st_mode & 07777 & ~(permissions | 0660)) == 0;
+  return is_right ? absl::OkStatus() : ErrnoStatus(error, "chmod", path);
 }
 
 absl::Status PosixFileSystem::SyncFile(const StorePath& path) {
