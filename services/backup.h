@@ -268,7 +268,8 @@ struct RestoreOptions {
   // each repository comes from a backup in which it is intact, and all are replayed to one LSN.
   std::string backup{};
   std::optional<wal::Lsn> lsn{};
-  // Stops before the first entry, in LSN order, whose time is later.
+  // Stops before the first entry, in LSN order, whose time is later. If the clock went back across
+  // it, the restore fails with kFailedPrecondition and names the LSNs to choose from.
   std::optional<absl::Time> time{};
   // The history to restore. Unset: that of `backup`, or else the newest that has the LSN or
   // reaches back to the time.

@@ -20,6 +20,11 @@ constexpr absl::Duration kDescriptorsReadAfter = absl::Minutes(10);
 // tells an unmounted disk from a directory that is still new.
 std::string BackedUpDirectoryKey() { return absl::StrCat(kLocalBackupPrefix, "directory"); }
 
+// A backup from the future would silence the alarm until then. The clocks of nodes differ a little.
+absl::Time CredibleBackupTime(absl::Time time, absl::Time now) {
+  return time <= now + absl::Minutes(15) ? time : absl::InfinitePast();
+}
+
 }  // namespace
 
 void BackupWatch::Configure(const std::string& directory, absl::Duration age_max) {
@@ -109,7 +114,8 @@ absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(Directory* directo
     content_.has_family = content_.has_family || is_own || backup.family == identity.family;
     if (!is_own || !info.problem.empty() || source_->PredatesRebuild(info)) continue;
     content_.has_start = true;
-    if (info.damaged_source.empty()) content_.newest = std::max(content_.newest, info.time);
+    const absl::Time time = CredibleBackupTime(info.time, source_->root()->clock()->Now());
+    if (info.damaged_source.empty()) content_.newest = std::max(content_.newest, time);
   }
   names_ = std::move(names);
   read_again_at_ = now + kDescriptorsReadAfter;
@@ -158,9 +164,10 @@ void BackupWatch::Describe(BackupStatus* status) const {
   status->diverged = findings_.diverged;
   status->awaits_first_backup = findings_.awaits_first;
   status->displaced_by = findings_.displaced_by;
-  status->newest_backup_time = findings_.newest;
+  status->newest_backup_time = CredibleBackupTime(findings_.newest, now);
   if (const auto& last = status->last_backup; last && last->damaged_source.empty()) {
-    status->newest_backup_time = std::max(findings_.newest, last->time);
+    status->newest_backup_time =
+        std::max(status->newest_backup_time, CredibleBackupTime(last->time, now));
   }
   // Another node may have written a newer backup to a bucket that cannot be seen.
   status->is_overdue = findings_.unreachable.empty() && age_max_ > absl::ZeroDuration() &&

@@ -313,7 +313,9 @@ class DirectoryPruner {
     // Of each incarnation, the good backup with the highest LSN. A follower that lags writes a
     // later backup of an earlier state.
     std::map<StoreId, const Descriptor*> newest;
-    std::set<StoreId> has_start;  // A backup from which `keep_since` is restored.
+    // The time of the backup from which `keep_since` is restored. One that was taken under a clock
+    // that was behind must not displace the true one.
+    std::map<StoreId, absl::Time> starts;
     std::set<const Descriptor*> kept;
     absl::Time oldest_kept = absl::InfiniteFuture();
     for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
@@ -325,7 +327,9 @@ class DirectoryPruner {
       }));
       if (options_.keep_since && info.time > *options_.keep_since) {
         is_kept = true;
-      } else if (options_.keep_since && is_good && has_start.insert(info.incarnation).second) {
+      } else if (options_.keep_since && is_good &&
+                 (!starts.contains(info.incarnation) || info.time > starts[info.incarnation])) {
+        starts[info.incarnation] = info.time;
         is_kept = is_kept || info.time == *options_.keep_since || StartsArchive(*it);
       }
       // The descriptor of a failed backup may arrive after its data was pruned. It would fail every

@@ -10,7 +10,9 @@
 #include "services/backup/data_files.h"
 #include "services/backup/entry_stream.h"
 #include "services/backup/history_tree.h"
+#include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "txn/history/time_cut.h"
 #include "wal/format/format_level.h"
 
 namespace repotxn::txn::backup {
@@ -34,6 +36,7 @@ class RestorePlanner {
       return absl::UnimplementedError("the backup is of a store with a newer format level");
     }
     REPOTXN_RETURN_IF_ERROR(CheckOneHistory(backup->info.incarnation));
+    if (options_.time) REPOTXN_RETURN_IF_ERROR(CheckOneMoment(*backup));
     plan_.route = {backup, {}, backup->end, backup->info.time};
     plan_.lsn = backup->end.lsn;
     plan_.time = backup->info.time;
@@ -65,6 +68,35 @@ class RestorePlanner {
           absl::StrCat("cannot restore ", Wanted(), ": ", DescribeSplit(split)));
     }
     return absl::OkStatus();
+  }
+
+  // What precedes `start` counts too, because its own time may be wrong and has led to its choice.
+  absl::Status CheckOneMoment(const Descriptor& start) const {
+    TimeCut cut(*options_.time);
+    cut.Add(start.end.lsn, start.info.time);
+    const absl::Time now = storage::Clock::System()->Now();
+    const auto add = [&](wal::Lsn lsn, absl::Time time) {
+      // A time that has yet to come is the wrong one, and casts no doubt on the backup.
+      if (lsn > start.end.lsn || (options_.backup.empty() && time <= now)) cut.Add(lsn, time);
+    };
+    for (const Descriptor& backup : index_.backups()) {
+      if (backup.info.incarnation == start.info.incarnation && backup.sequence < start.sequence &&
+          backup.end.lsn < start.end.lsn) {
+        add(backup.end.lsn.Next(), backup.info.time);
+      }
+    }
+    for (const SegmentFile& file : index_.SegmentsOf(start.info.incarnation)) {
+      if (!file.has_entries()) continue;
+      add(file.name.last, file.segment.last_time);
+      const auto marks = ReadSegmentMarks(directory_, file);
+      // Damage must fail only a restore that needs the segment.
+      if (absl::IsDataLoss(marks.status())) continue;
+      REPOTXN_RETURN_IF_ERROR(marks.status());
+      for (wal::Lsn lsn = file.name.first; lsn < file.name.last; lsn = lsn.Next()) {
+        add(lsn, (*marks)[lsn.value() - file.name.first.value()].time);
+      }
+    }
+    return cut.CheckIsUnique();
   }
 
   std::string Wanted() const {

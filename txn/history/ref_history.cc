@@ -16,6 +16,7 @@
 #include "txn/format/not_found.h"
 #include "txn/history/history_roots.h"
 #include "txn/history/history_table.h"
+#include "txn/history/time_cut.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
@@ -32,14 +33,38 @@ absl::Status CheckHistoryIsOn(const CommittedState& state, const HistoryTable& t
   return absl::FailedPreconditionError("the ref history is turned off: its retention is zero");
 }
 
-// Set if the history ends at this record.
-std::optional<RefLogStart> HistoryStartAt(const HistoryRecord& record, absl::Time expired_before) {
-  if (record.kind == HistoryRecord::Kind::kCreated)
-    return RefLogStart{RefLogStart::Reason::kCreated, record.lsn, record.time};
-  if (record.is_marker() || record.time < expired_before)
-    return RefLogStart{RefLogStart::Reason::kExpired, record.lsn, record.time};
-  return std::nullopt;
-}
+// Finds where a repository's history ends. As for HistoryExpiry, a record has expired only if all
+// before it have, because it may have been written under a clock that was behind.
+class HistoryStartFinder {
+ public:
+  HistoryStartFinder(const HistoryTable* table, const RepositoryId& id)
+      : table_(table), id_(id), expired_before_(table->ExpiredBefore()) {}
+
+  // Set if the history ends at this record. The newest record comes first.
+  std::optional<RefLogStart> At(const HistoryRecord& record) {
+    if (record.kind == HistoryRecord::Kind::kCreated)
+      return RefLogStart{RefLogStart::Reason::kCreated, record.lsn, record.time};
+    if (record.is_marker() || (record.time < expired_before_ && !FollowsKept(record.lsn)))
+      return RefLogStart{RefLogStart::Reason::kExpired, record.lsn, record.time};
+    return std::nullopt;
+  }
+
+ private:
+  bool FollowsKept(wal::Lsn lsn) {
+    if (kept_ < lsn) return true;
+    const auto find = [this](const HistoryRecord& older) -> absl::StatusOr<bool> {
+      if (older.time < expired_before_) return true;
+      kept_ = older.lsn;
+      return false;
+    };
+    return table_->Visit(id_, {.lsn = lsn}, find).ok() && kept_ < lsn;
+  }
+
+  const HistoryTable* const table_;
+  const RepositoryId id_;
+  const absl::Time expired_before_;
+  wal::Lsn kept_ = wal::Lsn::Max();
+};
 
 bool IsAtOrBeforePoint(wal::Lsn lsn, absl::Time time, const RefRestoreOptions& options) {
   if (const auto* const at = std::get_if<wal::Lsn>(&options.at)) return lsn <= *at;
@@ -65,10 +90,23 @@ absl::Status CheckPointIsPast(const RefRestoreOptions& options, wal::Lsn snapsho
                    FormatRefLogTime(now)));
 }
 
+absl::Status CheckTimeIsUnique(const HistoryTable& table, const RepositoryId& id, wal::Lsn snapshot,
+                               absl::Time wanted, absl::Time now) {
+  TimeCut cut(wanted);
+  const auto add = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
+    // A time that has yet to come is the wrong one, and casts no doubt on the records after it.
+    if (!record.is_marker() && record.time <= now) cut.Add(record.lsn, record.time);
+    return true;
+  };
+  const absl::Status visited = table.Visit(id, {.lsn = snapshot}, add);
+  // Damage must fail only a restore that needs the row.
+  return visited.ok() || absl::IsDataLoss(visited) ? cut.CheckIsUnique() : visited;
+}
+
 // The values at the point of the selected refs that changed between it and `snapshot`.
 absl::StatusOr<RefValuesByName> ValuesAtPoint(const HistoryTable& table, const RepositoryId& id,
                                               wal::Lsn snapshot, const RefRestoreOptions& options) {
-  const absl::Time expired_before = table.ExpiredBefore();
+  HistoryStartFinder starts(&table, id);
   const RefLogStart recorded = table.recorded_since();
   RefValuesByName values;
   bool has_reached_point = false;
@@ -77,8 +115,7 @@ absl::StatusOr<RefValuesByName> ValuesAtPoint(const HistoryTable& table, const R
     if (record.lsn <= recorded.lsn) return false;
     has_reached_point = IsAtOrBeforePoint(record.lsn, record.time, options);
     if (has_reached_point) return false;
-    if (const auto start = HistoryStartAt(record, expired_before))
-      return BeforeHistoryStart(*start);
+    if (const auto start = starts.At(record)) return BeforeHistoryStart(*start);
     REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
     for (const HistoryChange& change : changes) {
       if (options.ref && change.name != options.ref->view()) continue;
@@ -146,10 +183,10 @@ absl::StatusOr<RefLogPage> RefHistory::Log(const RepositoryId& id, const RefLogQ
   // The rows of a copied node can be ahead of what it has applied.
   RefLogCursor from = query.from;
   if (const wal::Lsn committed = state_->committed_lsn(); from.lsn > committed) from = {committed};
-  const absl::Time expired_before = table_->ExpiredBefore();
+  HistoryStartFinder starts(table_, id);
   RefLogPage page;
   const auto list = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
-    page.start = HistoryStartAt(record, expired_before);
+    page.start = starts.At(record);
     if (page.start) return false;
     REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
     for (uint32_t i = 0; i < record.count; ++i) {
@@ -180,7 +217,10 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
   REPOTXN_ASSIGN_OR_RETURN(const RefValuesByName current,
                            ReadSelectedRefs(transaction, id, options));
   const wal::Lsn snapshot = transaction.snapshot_lsn();
-  REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, state_->root().clock()->Now()));
+  const absl::Time present = state_->root().clock()->Now();
+  REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, present));
+  if (const auto* const time = std::get_if<absl::Time>(&options.at))
+    REPOTXN_RETURN_IF_ERROR(CheckTimeIsUnique(*table_, id, snapshot, *time, present));
   const absl::StatusOr<RefValuesByName> read = ValuesAtPoint(*table_, id, snapshot, options);
   // A purge on demand removes the history under open transactions, and what is left of it would
   // say that nothing has changed.

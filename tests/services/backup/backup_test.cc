@@ -185,7 +185,8 @@ TEST(BackupRestore, StopsBeforeTheFirstLaterEntry) {
   const std::string wanted = scene.now();
   const absl::Time time = scene.world.clock().Now();
   scene.PutFile();
-  scene.world.clock().SetWallClock(time - absl::Hours(1));
+  // Concurrent commits can be this far out of order.
+  scene.world.clock().SetWallClock(time - absl::Seconds(2));
   scene.PutFile();
   ASSERT_OK(scene.backups().ArchiveNow());
   EXPECT_EQ(Restored(&scene.directory, {.time = time}), wanted);
@@ -193,6 +194,44 @@ TEST(BackupRestore, StopsBeforeTheFirstLaterEntry) {
               HasSubstr("OUT_OF_RANGE"));
   EXPECT_THAT(Restored(&scene.directory, {.lsn = scene.lsn().Next()}), HasSubstr("OUT_OF_RANGE"));
   EXPECT_THAT(Restored(&scene.directory, {.backup = "../x"}), HasSubstr("NOT_FOUND"));
+}
+
+void ExpectAmbiguous(Scene& scene, absl::Time time, wal::Lsn first, wal::Lsn second) {
+  EXPECT_THAT(Restored(&scene.directory, {.time = time}),
+              ::testing::AllOf(HasSubstr("FAILED_PRECONDITION"), HasSubstr("clock"),
+                               HasSubstr(absl::StrCat("choose LSN ", first.value(), ",")),
+                               HasSubstr(absl::StrCat("or LSN ", second.value(), ","))));
+}
+
+TEST(BackupRestore, RefusesATimeThatTheClockWentBackAcross) {
+  Scene scene;
+  const BackupInfo info = scene.Backup();
+  scene.world.clock().SetWallClock(info.time + absl::Hours(9));
+  scene.PutFile(11);
+  scene.world.clock().SetWallClock(info.time);
+  scene.PutFile(12);
+  const wal::Lsn good = scene.lsn();
+  const absl::Time time = scene.world.clock().Now();
+  scene.PutFile(13);
+  ASSERT_OK(scene.backups().ArchiveNow());
+  ExpectAmbiguous(scene, time, info.lsn, good);
+  EXPECT_EQ(Restored(&scene.directory, {.time = time + absl::Hours(10)}), scene.now());
+}
+
+TEST(BackupRestore, ABackdatedBackupDoesNotStandInForAnEarlierState) {
+  Scene scene;
+  const BackupInfo first = scene.Backup();
+  scene.PutFile(11);
+  const wal::Lsn wanted = scene.lsn();
+  const absl::Time time = scene.world.clock().Now();
+  scene.PutFile(12);
+  ASSERT_OK(scene.backups().ArchiveNow());
+  scene.world.clock().SetWallClock(time - absl::Hours(9));
+  const BackupInfo backdated = scene.Backup();
+  ExpectAmbiguous(scene, time, wanted, backdated.lsn);
+  ASSERT_OK(PruneBackups(&scene.directory, {.keep_since = time}));
+  EXPECT_EQ(Restored(&scene.directory, {.backup = first.id, .time = time}),
+            scene.states.at(wanted));
 }
 
 TEST(BackupRestore, TheRestoredStoreHasItsOwnHistoryInTheSameDirectory) {

@@ -130,6 +130,18 @@ TEST_F(BackupWatchTest, AnOldBackupIsOverdue) {
   EXPECT_THAT(site_.Reasons(), IsEmpty());
 }
 
+TEST_F(BackupWatchTest, ABackupFromTheFutureDoesNotSilenceTheAlarm) {
+  site_.store().backups()->Watch("", absl::Minutes(10));
+  const absl::Time now = site_.clock().Now();
+  site_.clock().SetWallClock(now + absl::Hours(9));
+  site_.Backup();
+  site_.clock().SetWallClock(now);
+  site_.Wait(absl::Minutes(11));
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_overdue"));
+  site_.Backup();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+}
+
 TEST_F(BackupWatchTest, ADrillYieldsToAStoreThatIsAliveButIdle) {
   const BackupInfo own = site_.Backup();
   site_.Wait();

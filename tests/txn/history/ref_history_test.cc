@@ -335,6 +335,20 @@ TEST_F(RefHistoryTest, DoesNotRestoreAcrossATimeWithoutHistory) {
   EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(2));
 }
 
+TEST_F(RefHistoryTest, AClockThatWasBehindMakesATimeAmbiguousAndHidesNothing) {
+  const wal::Lsn wanted = Set("main", 1);
+  const absl::Time time = world_.clock().Now();
+  world_.clock().Advance(kDay);
+  Set("main", 2);
+  world_.clock().SetWallClock(time - 200 * kDay);
+  Set("main", 3);
+  world_.clock().SetWallClock(time + 2 * kDay);
+  EXPECT_THAT(Refusal({.at = time}), HasSubstr(absl::StrCat("choose LSN ", wanted.value(), ",")));
+  EXPECT_THAT(LogOf(store(), id_), ::testing::SizeIs(3));
+  EXPECT_EQ(Refusal({.at = wanted}), "OK");
+  EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(1));
+}
+
 TEST_F(RefHistoryTest, ExpiresOnlyTheOldestChangesAndRemembersWhereTheyEnded) {
   const auto set_in_own_row = [&](int commit) {
     const wal::Lsn lsn = Set("main", commit);
