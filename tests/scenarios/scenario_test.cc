@@ -271,7 +271,8 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
 TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
   std::set<Verb> verbs;
   Scenario scenario;
-  for (uint64_t seed = 0; seed < 3000; ++seed) {
+  // Two of three mutations add only a call.
+  for (uint64_t seed = 0; seed < 9000; ++seed) {
     const std::string text =
         Format(seed % 10 < 2 ? CrossOver(NewScenario(seed, seed % 2 == 0), scenario, seed)
                              : Mutate(scenario, seed, seed % 2 == 0));

@@ -170,6 +170,7 @@ TEST_F(LogRetentionTest, AReaderKeepsNoPayloadForAnAbsentMember) {
   nodes_.MakeReader(reader);
   ASSERT_OK(nodes_.Copy(reader, 0));
   ASSERT_OK(nodes_.Open(reader));
+  ASSERT_OK(nodes_.replica(reader).log()->ReadRecord());
   TakeDown(2);
   Commit(2, 0, 200'000);
   for (const size_t node : {size_t{1}, reader}) {

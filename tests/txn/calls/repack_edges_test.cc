@@ -310,7 +310,7 @@ TEST_P(RepackEdgesTest, UnlinkedPacksAreGoneForGoodBeforeTheirRowsAre) {
 TEST_P(RepackEdgesTest, ATaskIsCalledOffWithItsChildWhenHousekeepingStops) {
   LeaveBehind();
   OpenWatched();
-  InterruptAt([](FileOperation, absl::string_view path) { return absl::StrContains(path, "kept-objects"); },
+  InterruptAt([](FileOperation, absl::string_view path) { return absl::StrContains(path, "packed-objects"); },
               [&] { store().StopHousekeeping(); });
   HousekeepingRun run;
   run.tasks = {HousekeepingTask::kRepack};
