@@ -37,7 +37,10 @@ bool DamageHints::IsSuspect(const txn::RepositoryPath& path) {
     return false;
   }
   const absl::StatusOr<txn::RepositoryScrub> scrub = store_->ScrubStatus(path);
-  if (!scrub.ok() || scrub->verified_at.value_or(absl::InfinitePast()) > broken_at) return false;
+  if (!scrub.ok()) return false;
+  // A time that has yet to come was stored under a wrong clock.
+  const absl::Time verified_at = scrub->verified_at.value_or(absl::InfinitePast());
+  if (verified_at > broken_at && verified_at <= absl::Now()) return false;
   store_->SuspectDamage(path);
   return true;
 }

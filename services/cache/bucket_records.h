@@ -120,6 +120,12 @@ class BucketRecords {
   CommitPipeline* const pipeline_;
 };
 
+// When a file with this time has begun to settle. One from a clock that was far ahead would
+// otherwise fill the disk until that time.
+inline absl::Time SettlingSince(absl::Time modified, absl::Time now) {
+  return modified > now + absl::Minutes(15) ? absl::UnixEpoch() : modified;
+}
+
 }  // namespace repotxn::txn::cache
 
 #endif  // REPOTXN_SERVICES_CACHE_BUCKET_RECORDS_H_

@@ -77,7 +77,12 @@ absl::Status CacheMeter::Measure(const RepositoryId& id) {
     table_->NoteChanged(id, wal::Lsn::Zero(), 0);
   REPOTXN_RETURN_IF_ERROR(holdings.status());
   NotePacks(id, *holdings);
-  table_->SetUsage(id, UsageOf(*holdings, records_->options().settle_time));
+  const absl::Duration settle_time = records_->options().settle_time;
+  Usage usage = UsageOf(*holdings, settle_time);
+  if (usage.due < absl::InfiniteFuture())
+    usage.due =
+        SettlingSince(usage.due - settle_time, records_->root().clock()->Now()) + settle_time;
+  table_->SetUsage(id, usage);
   return absl::OkStatus();
 }
 

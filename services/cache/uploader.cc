@@ -139,7 +139,9 @@ absl::Status Uploader::Sync(const Attachment& attachment, const RepositoryId& id
     REPOTXN_ASSIGN_OR_RETURN(const Holdings holdings, records_->ReadHoldings(id));
     std::set<std::string> stems, packs;
     for (const auto& [stem, local] : holdings.local) {
-      if (!holdings.inventory || !holdings.Awaits(stem) || local.info.modified > settled) continue;
+      if (!holdings.inventory || !holdings.Awaits(stem) ||
+          SettlingSince(local.info.modified, records_->root().clock()->Now()) > settled)
+        continue;
       stems.insert(stem);
       if (IsPackStem(stem)) packs.insert(stem);
     }
