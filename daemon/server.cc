@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "admin/base/retention_record.h"
 #include "daemon/base/authorizer.h"
+#include "daemon/base/first_process.h"
 #include "daemon/base/metrics.h"
 #include "daemon/events/event_delivery.h"
 #include "daemon/events/event_file.h"
@@ -25,6 +26,8 @@
 #include "objects/git_child.h"
 #include "services/backup.h"
 #include "services/backup/directory_session.h"
+#include "storage/base/errno_status.h"
+#include "storage/base/thread.h"
 #include "storage/bucket.h"
 #include "storage/clock.h"
 #include "storage/lock_order.h"
@@ -57,7 +60,7 @@ admin::Json FindingOf(absl::string_view subject, const absl::Status& status,
 }
 
 #if REPOTXN_CLUSTER
-bool IsFaultOfThisMachine(const absl::Status& failure) { return cluster::LocalErrnoOf(failure) != 0; }
+bool IsFaultOfThisMachine(const absl::Status& failure) { return cluster::LocalErrnoOf(failure) != 0 || storage::ErrnoOf(failure) == EAGAIN; }
 #else
 // Only a node of a cluster restarts itself, so nothing asks this.
 bool IsFaultOfThisMachine(const absl::Status&) { return false; }
@@ -169,7 +172,8 @@ admin::Json CheckSetupFile(const std::string& path) {
 absl::StatusOr<std::unique_ptr<Server>> StartUnlessSignalled(const ServerOptions& options, storage::CancellationSource stop) {
   const auto restart = [] { kill(storage::CurrentProcessId(), kRestartSignal); };
   if (options.cluster_file.empty()) return Server::Start(options, restart);
-  std::thread watcher([&stop] {
+  std::thread watcher;
+  const absl::Status watching = storage::StartThread(&watcher, [&stop] {
     sigset_t signals;
     sigemptyset(&signals);
     for (const int number : {SIGTERM, SIGINT}) sigaddset(&signals, number);
@@ -178,6 +182,7 @@ absl::StatusOr<std::unique_ptr<Server>> StartUnlessSignalled(const ServerOptions
     }
     if (received.si_pid != storage::CurrentProcessId()) stop.request_stop();
   });
+  REPOTXN_RETURN_IF_ERROR(watching);
   absl::StatusOr<std::unique_ptr<Server>> server = Server::Start(options, restart, stop.get_token());
   // A signal for one thread is taken before one for the process, which stays pending for the caller.
   pthread_kill(watcher.native_handle(), SIGINT);
@@ -329,6 +334,7 @@ Server::~Server() {
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart,
                                                       storage::CancellationToken cancellation) {
   REPOTXN_RETURN_IF_ERROR(CheckHasTokens(options));
+  storage::StartupThreads threads;
   REPOTXN_ASSIGN_OR_RETURN(Prerequisites prerequisites, LoadPrerequisites(options));
   if (!options.bucket_endpoint.empty()) storage::SetDefaultBucketEndpoint(options.bucket_endpoint);
   ServerOptions resolved = options;
@@ -358,6 +364,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   }
   http::TlsContext::Shared tls = std::move(prerequisites.server_tls);
   auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(cluster));
+  REPOTXN_RETURN_IF_ERROR(threads.status());
   REPOTXN_RETURN_IF_ERROR(impl->StartDeliveries());
   REPOTXN_RETURN_IF_ERROR(impl->Listen(root, std::move(tls)));
   return std::unique_ptr<Server>(new Server(std::move(impl)));
@@ -397,6 +404,10 @@ int RunDaemon(int argc, char** argv) {
   sigemptyset(&signals);
   for (const int number : {SIGTERM, SIGINT, SIGHUP, kRestartSignal}) sigaddset(&signals, number);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  if (const absl::Status forked = LeaveReaperIfFirstProcess(signals); !forked.ok()) {
+    complain(forked);
+    return 1;
+  }
 
   int signal = kRestartSignal;
   for (bool is_restart = false; signal == kRestartSignal; is_restart = true) {

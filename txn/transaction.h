@@ -384,7 +384,8 @@ class Transaction {
   // Thread: callbacks run one at a time, in no fixed order, on a thread of the store that holds no lock, possibly before
   // this call returns. A callback may call any function of the store, including Commit(), CommitAsync() and Close(). It
   // must not destroy the store or wait for another callback. While it runs, other callbacks wait; commits do not.
-  // An exception from it is logged. Once the store is destroyed, it runs on the calling thread.
+  // An exception from it is logged. Once the store is destroyed, it runs on the calling thread. So it does, with
+  // kResourceExhausted and nothing committed, if the store cannot start its threads for callbacks.
   // Without StoreOptions::background_thread, callbacks run inside Store::RunBackgroundWork(), Close() and ~Store().
   //
   // Back-pressure: the call waits for admission as Commit() does (StoreOptions::commits_in_flight_max; a full queue

@@ -6,6 +6,8 @@
 #include <cerrno>
 #include <cstddef>
 
+#include "storage/base/thread.h"
+
 namespace repotxn::cli {
 namespace {
 
@@ -30,11 +32,13 @@ void OnInterruptSignal(int number) {
 Interruption::Interruption() {
   first_interrupt.store(0);
   sem_init(&interrupt_or_end, 0, 0);
-  canceller_ = std::thread([this] {
+  const absl::Status started = storage::StartThread(&canceller_, [this] {
     while (sem_wait(&interrupt_or_end) != 0 && errno == EINTR) {
     }
     if (signal_number() != 0) source_.request_stop();
   });
+  // Without the thread, a signal simply ends the command.
+  if (!started.ok()) return;
   struct sigaction action = {};
   action.sa_handler = OnInterruptSignal;
   action.sa_flags = SA_RESTART;
@@ -45,6 +49,7 @@ Interruption::Interruption() {
 }
 
 Interruption::~Interruption() {
+  if (!canceller_.joinable()) return;
   for (size_t i = 0; i < kInterruptSignals.size(); ++i) {
     sigaction(kInterruptSignals[i], &previous_[i], nullptr);
   }

@@ -35,7 +35,9 @@ absl::Status EtcdAnnouncer::Withdraw(const std::string& key) {
 
 absl::Status EtcdAnnouncer::Ask(Request* request) {
   const storage::MutexLock lock(&mutex_);
-  worker_.Start([this] { Run(); });
+  const absl::Status started = worker_.Start([this] { Run(); });
+  // Its own code would mean that etcd is full.
+  if (!started.ok()) return absl::UnavailableError(started.message());
   requests_.push_back(request);
   worker_.Wake();
   while (!request->is_done) done_.Wait(&mutex_);

@@ -19,7 +19,7 @@ SpooledWatch::SpooledWatch(Subscribe subscribe, storage::TemporaryFile file, int
       bytes_max_(bytes_max),
       file_(std::move(file)),
       watch_(subscribe_().value_or(nullptr)) {
-  worker_.Start([this] { Spool(); });
+  worker_.StartAtOpening([this] { Spool(); });
 }
 
 void SpooledWatch::Spool() {

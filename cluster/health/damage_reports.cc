@@ -9,6 +9,7 @@
 #include "cluster/base/timeouts.h"
 #include "services/replica.h"
 #include "services/scan/stored_damage.h"
+#include "storage/base/thread.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 
@@ -82,8 +83,7 @@ std::vector<NodeDamage> DamageReports::Collect(const std::vector<wal::NodeName>&
   std::vector<std::future<absl::StatusOr<NodeDamage>>> answers;
   answers.reserve(nodes.size());
   for (const wal::NodeName& node : nodes) {
-    answers.push_back(
-        std::async(std::launch::async, [this, node, depth] { return Ask(node, depth); }));
+    answers.push_back(storage::StartOrDefer([this, node, depth] { return Ask(node, depth); }));
   }
   std::vector<NodeDamage> reports;
   for (auto& answer : answers) {

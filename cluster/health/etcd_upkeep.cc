@@ -49,7 +49,7 @@ EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, GrpcPeerLink* lin
   usage_.is_quota_assumed = options_.quota_bytes == 0;
   usage_.quota_bytes = usage_.is_quota_assumed ? kDefaultEtcdQuota : options_.quota_bytes;
   usage_.retention_bytes = RetentionWithin(options_.retention_bytes, usage_.quota_bytes, 1);
-  worker_.Start([this] { Run(); });
+  worker_.StartAtOpening([this] { Run(); });
 }
 
 void EtcdUpkeep::RequestStop() {

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/owner_watch.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/format_level.h"
@@ -67,7 +68,7 @@ NodeReports FaultWatch::ReportsOf(const std::vector<wal::NodeName>& nodes, absl:
   std::map<wal::NodeName, std::future<absl::StatusOr<NodeReport>>> answers;
   for (const wal::NodeName& node : nodes) {
     answers[node] =
-        std::async(std::launch::async, [this, node, timeout] { return ReportOf(node, timeout); });
+        storage::StartOrDefer([this, node, timeout] { return ReportOf(node, timeout); });
   }
   NodeReports reports;
   for (auto& [node, answer] : answers) {

@@ -6,6 +6,7 @@
 
 #include "cluster/health/recovery.h"
 #include "services/replica/membership.h"
+#include "storage/base/thread.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cluster {
@@ -96,8 +97,9 @@ std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& 
 void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, wal::Lsn wanted) {
   for (const wal::NodeName& node : record.replicas) {
     if (running_.contains(node)) continue;
-    running_[node] =
-        std::async(calls_, [this, node, wanted] { return CheckpointOn(node, wanted); });
+    const auto call = [this, node, wanted] { return CheckpointOn(node, wanted); };
+    running_[node] = calls_ == std::launch::async ? storage::StartOrDefer(call)
+                                                  : *storage::StartTask(call, calls_);
   }
   const auto deadline = std::chrono::steady_clock::now() + kCheckpointWait;
   for (auto call = running_.begin(); call != running_.end();) {

@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "cluster/health/recovery.h"
+#include "storage/base/thread.h"
 
 namespace repotxn::cluster {
 
@@ -52,7 +53,7 @@ void PeerHearsay::Ask(const wal::NodeName& node) {
 }
 
 void PeerHearsay::Start(absl::Duration period) {
-  worker_.Start([this, period] { Run(period); });
+  worker_.StartAtOpening([this, period] { Run(period); });
 }
 
 void PeerHearsay::Run(absl::Duration period) {
@@ -73,7 +74,8 @@ void PeerHearsay::Run(absl::Duration period) {
       if (call.valid() && call.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
         continue;
       }
-      call = std::async(std::launch::async, [this, node] { Ask(node); });
+      if (auto started = storage::StartTask([this, node] { Ask(node); }); started.ok())
+        call = *std::move(started);
     }
   }
 }

@@ -40,7 +40,7 @@ PeerPositions::PeerPositions(wal::SequencedReplicator* log, wal::PeerLink* link)
       link_(link),
       calls_({.threads = wal::kReplicasMax, .running_per_node_max = 1, .waiting_per_node_max = 1}) {
   AskAll(/*is_first=*/true);
-  worker_.Start([this] {
+  worker_.StartAtOpening([this] {
     while (worker_.Wait(kPositionPeriod)) AskAll(/*is_first=*/false);
   });
 }

@@ -206,7 +206,7 @@ void CatchUp::HoldLogOn(const wal::NodeName& source) {
   // An earlier release holds nothing, and the copy is repeated if the trim overtakes it.
   if (!held_.emplace(&link_, source).Begin().ok()) return held_.reset();
   renewal_ = std::make_unique<storage::Worker>();
-  renewal_->Start([this, worker = renewal_.get()] {
+  renewal_->StartAtOpening([this, worker = renewal_.get()] {
     while (worker->Sleep(txn::HeldLog::kRenewalPeriod)) {
       const wal::LogPosition applied = [this] {
         const storage::MutexLock lock(&mutex_);

@@ -29,7 +29,7 @@ class FailoverWatch {
         signal_(signal) {}
 
   void Start() {
-    worker_.Start([this] { WatchOwner(); });
+    worker_.StartAtOpening([this] { WatchOwner(); });
   }
   // Wakes and stops the thread.
   storage::Worker* worker() { return &worker_; }

@@ -22,7 +22,7 @@ bool IsSameEntry(const AddressBook::value_type& a, const AddressBook::value_type
 }  // namespace
 
 void MemberUpkeep::Start(absl::Duration round_time) {
-  worker_.Start([this, round_time] {
+  worker_.StartAtOpening([this, round_time] {
     const wal::SequencedReplicator* const log = store_->replica()->log();
     int rounds_left = 0;
     do {

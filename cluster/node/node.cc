@@ -29,6 +29,7 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/owner_watch.h"
 #include "services/replica/promised_epoch.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
@@ -124,7 +125,7 @@ class Node::Impl {
     hearsay_->Start(RoundTime(options_));
     failover_->Start();
     DeclareRetention(store_options);
-    expiry_watch_.Start([this] {
+    expiry_watch_.StartAtOpening([this] {
       do {
         profile_.WarnOfExpiry(storage::Clock::System()->Now());
       } while (expiry_watch_.Wait(absl::Hours(1)));
@@ -367,10 +368,17 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Open(const std::string& root, const 
                                                  const NodeOptions& options, std::function<void()> restart) {
   REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
   if (!restart) return absl::InvalidArgumentError("invalid restart callback: expected a function");
+  // gRPC hangs or aborts if it lacks its first threads. A node needs more than these anyway.
+  REPOTXN_RETURN_IF_ERROR(storage::ProbeThreads(24));
   for (int copies = 1;; ++copies) {
+    storage::StartupThreads threads;
     auto impl = std::make_unique<Impl>(options);
     const absl::Status opened = impl->Open(root, store_options, restart);
-    if (opened.ok()) return std::unique_ptr<Node>(new Node(std::move(impl)));
+    if (opened.ok()) {
+      std::unique_ptr<Node> node(new Node(std::move(impl)));
+      REPOTXN_RETURN_IF_ERROR(threads.status());
+      return node;
+    }
     if (!absl::IsOutOfRange(opened) || (copies >= kOvertakenCopiesMax && !options.cancellation.stop_possible())) return opened;
     storage::LogWarning("the source of the copy has not kept the entries since; copying what has changed");
   }

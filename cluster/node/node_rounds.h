@@ -34,7 +34,7 @@ class NodeRounds {
              const NodeSignal* signal, std::function<void()> restart);
 
   void Start() {
-    worker_.Start([this] { Work(); });
+    worker_.StartAtOpening([this] { Work(); });
   }
   // Wakes and stops the thread.
   storage::Worker* worker() { return &worker_; }

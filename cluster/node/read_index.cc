@@ -179,7 +179,8 @@ class ReadIndex::Impl {
     IndexSource* const source = ticket.source;
     if (source->started >= ticket.round && source->started > source->finished) return;
     source->wanted = source->started + 1;
-    source->worker.Start([this, source] { Run(source); });
+    // Without a thread, the read stays unconfirmed, and the next one tries again.
+    source->worker.StartIfPossible([this, source] { Run(source); });
     source->worker.Wake();
   }
 

@@ -41,11 +41,10 @@ absl::Status ReaderListing::Start() {
   if (!listed.ok()) {
     storage::LogWarning(absl::StrCat("cannot list the reader; trying again: ", listed.message()));
   }
-  worker_.Start([this] {
+  return worker_.Start([this] {
     absl::Duration pause;
     while (worker_.Sleep(pause)) pause = Renew().ok() ? options_.lease : RoundTime(options_);
   });
-  return absl::OkStatus();
 }
 
 absl::Status ReaderListing::Announce() {

@@ -9,6 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "cluster/peers/owner_watch.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 
@@ -21,11 +22,6 @@ constexpr absl::Duration kSurveyTimeout = absl::Milliseconds(1500);
 constexpr absl::Duration kProbeTimeout = absl::Milliseconds(2250);
 // The newest entries, whose payload copies are counted.
 constexpr uint64_t kSurveyedEntries = 20;
-
-template <typename Function>
-auto InBackground(Function function) {
-  return std::async(std::launch::async, std::move(function));
-}
 
 // Nothing if the row is absent.
 template <typename Row>
@@ -78,12 +74,15 @@ void Surveyor::StopServing() { link_->Serve(kProbeMethod, nullptr); }
 absl::StatusOr<ClusterStatus> Surveyor::ReadStatus() {
   const wal::ReplicaKeys& keys = replica_->log()->keys();
   const auto read = [this](const std::string& key) {
-    return InBackground([this, key] { return sequencer_->Read({key, "", 0}, kSurveyTimeout); });
+    return storage::StartOrDefer([this, key] {
+      return sequencer_->Read({key, "", 0}, kSurveyTimeout);
+    });
   };
   auto record = read(keys.record());
   auto head = read(keys.head());
   auto trim = read(keys.trim());
-  auto positions = InBackground([this] { return members_->ReadPositions(kSurveyTimeout); });
+  auto positions =
+      storage::StartOrDefer([this] { return members_->ReadPositions(kSurveyTimeout); });
   REPOTXN_RETURN_IF_ERROR(members_->Learn(kSurveyTimeout));
   ClusterStatus status;
   REPOTXN_ASSIGN_OR_RETURN(status.record, DecodeIfPresent(record.get(), wal::DecodeRecord));
@@ -115,7 +114,7 @@ NodeReport Surveyor::Probe() {
   std::map<wal::NodeName, std::future<bool>> pings;
   for (const wal::NodeName& node : log.record().value_or(wal::ReplicaRecord()).replicas) {
     if (node == log.self()) continue;
-    pings[node] = InBackground(
+    pings[node] = storage::StartOrDefer(
         [this, node] { return link_->Call(node, kPingMethod, "", {}, {}, kSurveyTimeout).ok(); });
   }
   storage::Clock* const clock = storage::Clock::System();
@@ -149,8 +148,9 @@ Survey Surveyor::RunWith(const std::vector<wal::NodeName>& nodes) {
   std::map<wal::NodeName, std::future<absl::StatusOr<NodeReport>>> reports;
   std::map<wal::NodeName, std::future<std::optional<wal::ReplicaView>>> views;
   for (const wal::NodeName& node : nodes) {
-    reports[node] = InBackground([this, node] { return AskForProbe(node); });
-    if (node != self) views[node] = InBackground([this, node] { return AskForView(link_, node); });
+    reports[node] = storage::StartOrDefer([this, node] { return AskForProbe(node); });
+    if (node != self)
+      views[node] = storage::StartOrDefer([this, node] { return AskForView(link_, node); });
   }
   Survey survey;
   survey.self = self;
@@ -161,7 +161,7 @@ Survey Surveyor::RunWith(const std::vector<wal::NodeName>& nodes) {
   }
 
   // After the views, so that a view can be ahead of the rows only if etcd was restored.
-  auto payload = InBackground([this] { return ReadNewestPayload(); });
+  auto payload = storage::StartOrDefer([this] { return ReadNewestPayload(); });
   absl::StatusOr<ClusterStatus> status = ReadStatus();
   for (auto& [node, answer] : reports) {
     if (auto report = answer.get(); report.ok()) survey.reports[node] = *std::move(report);

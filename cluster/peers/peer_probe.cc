@@ -4,6 +4,7 @@
 
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/owner_watch.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 
 namespace repotxn::cluster {
@@ -53,9 +54,8 @@ void PeerProbe::StartPing(const wal::NodeName& node) {
   Peer& peer = peers_[node];
   // The last thread has already released the mutex for good.
   if (peer.thread.joinable()) peer.thread.join();
-  peer.is_pinging = true;
   ++peer.pings;
-  peer.thread = std::thread([this, node] {
+  const absl::Status started = storage::StartThread(&peer.thread, [this, node] {
     const bool has_answered =
         link_->Call(node, kPingMethod, kPingBothWays, {}, {}, kRoundTripTimeout).ok();
     const storage::MutexLock lock(&mutex_);
@@ -64,6 +64,7 @@ void PeerProbe::StartPing(const wal::NodeName& node) {
     if (has_answered) ++pinged.answers;
     ended_.SignalAll();
   });
+  peer.is_pinging = started.ok();
 }
 
 }  // namespace repotxn::cluster

@@ -8,6 +8,7 @@
 
 #include "cluster/health/risks.h"
 #include "daemon/cluster/etcd_space.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 
@@ -107,10 +108,9 @@ absl::StatusOr<Json> ClusterMembersJson(cluster::Node* node) {
 }
 
 Json ClusterStatusJson(cluster::Node* node) {
-  auto damage = std::async(std::launch::async, [node] {
-    return DamageLines(node->CollectDamage(cluster::DamageReports::Depth::kKnown));
-  });
-  auto usage = std::async(std::launch::async, [node] { return node->CurrentEtcdUsage(); });
+  auto damage = storage::StartOrDefer(
+      [node] { return DamageLines(node->CollectDamage(cluster::DamageReports::Depth::kKnown)); });
+  auto usage = storage::StartOrDefer([node] { return node->CurrentEtcdUsage(); });
   const cluster::Survey survey = node->TakeSurvey();
   Json json = RowsJson({survey.rows.record, survey.rows.head, survey.rows.trim, survey.members});
   for (size_t i = 0; i < survey.members.size(); ++i) {

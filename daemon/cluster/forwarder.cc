@@ -62,7 +62,7 @@ struct Forwarder::Call {
 Forwarder::Forwarder(cluster::Node* node, absl::Duration write_timeout,
                      http::TlsContext::Shared tls)
     : node_(node), write_timeout_(write_timeout), tls_(std::move(tls)) {
-  watcher_.Start([this] { Watch(); });
+  watcher_.StartAtOpening([this] { Watch(); });
 }
 
 void Forwarder::Watch() {
@@ -235,13 +235,13 @@ absl::Status Forwarder::SendToHost(Call& call, const wal::NodeName& node, HttpRe
   call.tunnel.NoteAnswer();
   const absl::Duration lease = node_->options().lease;
   storage::Worker prober;
-  prober.Start([&] {
+  REPOTXN_RETURN_IF_ERROR(prober.Start([&] {
     while (prober.Sleep(kHostProbePeriod)) {
       const absl::Status probed = Reach(call, node, {}, ForwardProbeTimeout(lease));
       if (probed.ok() || absl::IsUnimplemented(probed)) call.tunnel.NoteAnswer();
       if (call.tunnel.silence() > lease + kSilenceBeyondLease) call.tunnel.Cancel();
     }
-  });
+  }));
   const auto end_probe = absl::MakeCleanup([&call] { call.tunnel.Cancel(); });
   return SendToUrl(call, node, request, body);
 }

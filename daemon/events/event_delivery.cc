@@ -35,7 +35,7 @@ absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* 
                                                                     const EventDeliveryOptions& options) {
   REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
   std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, name, std::move(sink), options));
-  delivery->worker_.Start([raw = delivery.get()] { raw->Run(); });
+  REPOTXN_RETURN_IF_ERROR(delivery->worker_.Start([raw = delivery.get()] { raw->Run(); }));
   return delivery;
 }
 

@@ -113,7 +113,7 @@ struct AccessLog::State {
 };
 
 AccessLog::AccessLog() : state_(std::make_unique<State>()) {
-  state_->writer.Start([state = state_.get()] {
+  state_->writer.StartAtOpening([state = state_.get()] {
     while (state->writer.Wait()) {
       if (state->Drain() > 1) state->writer.Sleep(kGatheringTime);
     }

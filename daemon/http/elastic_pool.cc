@@ -1,7 +1,8 @@
 #include "daemon/http/elastic_pool.h"
 
-#include <system_error>
 #include <utility>
+
+#include "storage/base/thread.h"
 
 namespace repotxn::daemon {
 
@@ -19,12 +20,7 @@ bool ElasticPool::TryRun(std::function<void()> task) {
 bool ElasticPool::HasThreadForOneMore() {
   // At the bound a thread is about to be free, or the task waits.
   if (tasks_.size() < idle_ || threads_.size() >= threads_max_) return true;
-  try {
-    threads_.emplace_back([this] { Work(); });
-  } catch (const std::system_error&) {
-    return false;
-  }
-  return true;
+  return storage::AddThread(&threads_, [this] { Work(); }).ok();
 }
 
 void ElasticPool::Work() {

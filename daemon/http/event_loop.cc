@@ -14,9 +14,11 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/port_probe.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -124,7 +126,7 @@ class EventLoop::Impl {
     const int bound_port = acceptor_.local_endpoint().port();
     listener_ = std::move(listener);
     AwaitConnections();
-    thread_ = std::thread([this] { io_.run(); });
+    REPOTXN_RETURN_IF_ERROR(storage::StartThread(&thread_, [this] { io_.run(); }));
     return bound_port;
   }
 

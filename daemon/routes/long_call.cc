@@ -36,7 +36,8 @@ LongCall::LongCall(admin::CallKind kind, const HttpRequest& request, const BodyR
       line_sent_at_(storage::MonotonicNow()),
       upload_active_until_(kind == admin::CallKind::kUpload ? storage::MonotonicNow() + kUploadPause
                                                             : -absl::InfiniteDuration()) {
-  watcher_.Start([this] { Watch(); });
+  // Without a thread, the call runs to its end without keep-alives.
+  watcher_.StartIfPossible([this] { Watch(); });
 }
 
 void LongCall::Attach(admin::Call* call) {

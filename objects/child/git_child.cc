@@ -4,7 +4,6 @@
 #include <map>
 #include <memory>
 #include <stop_token>
-#include <system_error>
 #include <thread>
 #include <utility>
 
@@ -13,7 +12,9 @@
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
 #include "storage/base/guarded_call.h"
+#include "storage/base/thread.h"
 #include "storage/child_process.h"
+#include "storage/os/usable_cpus.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -81,6 +82,10 @@ absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& comma
       "core.pager=cat",
       "credential.helper=",
       "gpg.program=false",
+      // Git would start one for each CPU of the machine, whatever a container may use.
+      absl::StrCat("pack.threads=", std::min(storage::UsableCpus(), 4)),
+      "grep.threads=1",
+      "index.threads=1",
       "gc.auto=0",
       "gc.autoDetach=false",
       "receive.autogc=false",
@@ -186,11 +191,7 @@ absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
   // both. The source is asked in the caller's thread.
   absl::StatusOr<storage::ChildOutput> output = absl::UnknownError("not run");
   std::thread drain;
-  try {
-    drain = std::thread([&] { output = child->Communicate("", output_limits, limits.timeout); });
-  } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("cannot start a thread for a Git process");
-  }
+  REPOTXN_RETURN_IF_ERROR(storage::StartThread(&drain, [&] { output = child->Communicate("", output_limits, limits.timeout); }));
   const absl::Status fed = FeedChild(input, std::move(pipe.writer));
   if (!fed.ok()) child->KillGroup();
   drain.join();

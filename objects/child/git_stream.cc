@@ -1,9 +1,9 @@
 #include "objects/git_stream.h"
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
+#include "storage/base/thread.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -36,22 +36,18 @@ absl::StatusOr<std::unique_ptr<GitStream>> GitStream::Start(const GitCommand& co
   GitStream* const self = stream.get();
   stream->cancellation_ = command.cancellation;
   stream->call_off_.emplace(command.cancellation, [self] { self->child_->KillGroup(); });
-  try {
-    // Standard error and the end of the child are watched beside the reader, who may be slow.
-    stream->waiter_ = std::thread([self, timeout] {
-      const storage::CommunicateLimits limits{/*stdout_bytes_max=*/0, kErrorBytesMax};
-      self->ended_ = self->child_->Communicate("", limits, timeout);
+  // Standard error and the end of the child are watched beside the reader, who may be slow.
+  absl::Status started = storage::StartThread(&stream->waiter_, [self, timeout] {
+    const storage::CommunicateLimits limits{/*stdout_bytes_max=*/0, kErrorBytesMax};
+    self->ended_ = self->child_->Communicate("", limits, timeout);
+  });
+  if (started.ok() && input) {
+    started = storage::StartThread(&stream->feeder_, [self, source = std::move(input), pipe = std::move(in.writer)]() mutable {
+      self->fed_ = FeedChild(source, std::move(pipe));
+      if (!self->fed_.ok()) self->child_->KillGroup();
     });
-    if (input) {
-      stream->feeder_ =
-          std::thread([self, source = std::move(input), pipe = std::move(in.writer)]() mutable {
-            self->fed_ = FeedChild(source, std::move(pipe));
-            if (!self->fed_.ok()) self->child_->KillGroup();
-          });
-    }
-  } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("cannot start a thread for a Git process");
   }
+  REPOTXN_RETURN_IF_ERROR(started);
   return stream;
 }
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <memory>
 #include <set>
-#include <thread>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -88,9 +87,7 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
 }
 
 // Only a large pack is worth taking several cores from pushes and fetches for its delta search.
-unsigned DeltaThreads(int64_t objects) {
-  return objects < 50'000 ? 1 : std::clamp(std::thread::hardware_concurrency(), 1u, 4u);
-}
+constexpr int64_t kThreadedSearchObjectsMin = 50'000;
 
 absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
                                              const PacksInDirectory& sources, const ObjectPackingOptions& options) {
@@ -117,8 +114,8 @@ absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const Stor
 GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
                        const ObjectPackingOptions& options) {
   GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
-  command.settings = {absl::StrCat("pack.threads=", options.uses_one_core ? 1 : DeltaThreads(objects)), "pack.windowMemory=256m",
-                      "pack.writeReverseIndex=true"};
+  command.settings = {"pack.windowMemory=256m", "pack.writeReverseIndex=true"};
+  if (options.uses_one_core || objects < kThreadedSearchObjectsMin) command.settings.emplace_back("pack.threads=1");
   if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
   if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
   return command;

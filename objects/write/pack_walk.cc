@@ -14,6 +14,8 @@
 #include "objects/format/raw_tree_entry.h"
 #include "objects/read/tree_depth.h"
 #include "storage/base/check.h"
+#include "storage/base/thread.h"
+#include "storage/os/usable_cpus.h"
 
 namespace repotxn::objects {
 namespace {
@@ -241,12 +243,13 @@ PackProof WalkPack(const PackTable& pack, ObjectLookup* stored, const ShallowCom
     if (entry.is_delta)
       deltas.next[entry.object] = std::exchange(deltas.first[entry.base], entry.object);
   }
-  const uint32_t count = std::clamp(pack.count() / kObjectsPerWalkMin, 1U, kWalksMax);
+  const uint32_t count =
+      std::clamp(pack.count() / kObjectsPerWalkMin, 1U,
+                 std::min(kWalksMax, static_cast<uint32_t>(storage::UsableCpus())));
   std::vector<PackWalk> walks(count, PackWalk(pack, deltas, stored, shallow));
   std::vector<std::future<PackProof>> others;
-  // With the default policy, get() does the work if no thread can be started.
   for (uint32_t i = 1; i < count; ++i)
-    others.push_back(std::async(&PackWalk::Run, &walks[i], i, count));
+    others.push_back(storage::StartOrDefer([&walks, i, count] { return walks[i].Run(i, count); }));
   PackProof proof = walks[0].Run(0, count);
   for (std::future<PackProof>& other : others) proof = std::min(proof, other.get());
   if (proof != PackProof::kLinksAndLimits) return proof;

@@ -1,11 +1,11 @@
 #include "protocol/fetch/bitmap_memo.h"
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "storage/base/check.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 
 namespace repotxn::protocol {
@@ -83,13 +83,11 @@ BitmapMemo::Found BitmapMemo::Get(const Demand& demand) {
     is_loading_ = true;
     if (load == TableLedger::Load::kInBackground) {
       finished = std::move(loader_);
-      try {
-        loader_ = std::jthread([this, path = *bitmap, demand](const std::stop_token& stop) {
-          Load(path, *demand.lookup, stop);
-        });
-      } catch (const std::system_error&) {
-        is_loading_ = false;  // A later request tries again to get a thread.
-      }
+      const auto load_it = [this, path = *bitmap, demand](const std::stop_token& stop) {
+        Load(path, *demand.lookup, stop);
+      };
+      // A later request tries again to get a thread.
+      is_loading_ = storage::StartThread(&loader_, load_it).ok();
       return {nullptr, true};
     }
   }

@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "protocol/fetch/fetch_relay.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
@@ -45,7 +46,9 @@ absl::Status ChildFetchOutput::Start() {
     feed();
   } else {
     // The child may answer before it has read everything, so both directions run at once.
-    feeder_ = std::thread(feed);
+    absl::Status feeding = storage::StartThread(&feeder_, feed);
+    if (!feeding.ok()) child_.reset();
+    return feeding;
   }
   return absl::OkStatus();
 }

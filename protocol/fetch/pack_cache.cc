@@ -306,7 +306,7 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
     ++misses_;
     return source;
   }
-  sweeper_.Start([this] { Sweep(); });
+  if (!sweeper_.Start([this] { Sweep(); }).ok()) return source;
   Slot& slot = slots_[key];
   slot.response = std::make_shared<Response>(key, *std::move(file), &bytes_);
   slot.response->source = std::move(source);

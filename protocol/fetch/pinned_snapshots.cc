@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+
 namespace repotxn::protocol {
 namespace {
 
@@ -85,7 +86,8 @@ std::vector<PinnedSnapshots::Snapshot> PinnedSnapshots::Of(const std::string& re
 }
 
 void PinnedSnapshots::StartExpiry(absl::Duration period) {
-  expiry_.Start([this, period] {
+  // Without a thread, the next fetch drops them, and tries again.
+  expiry_.StartIfPossible([this, period] {
     while (expiry_.Sleep(period)) {
       Dropped dropped;
       storage::MutexLock lock(&mutex_);

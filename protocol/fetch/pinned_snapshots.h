@@ -37,7 +37,8 @@ class PinnedSnapshots {
   ~PinnedSnapshots() { Clear(); }
 
   // Drops expired pins every `period`, until Clear(). Otherwise only the next fetch drops them, and
-  // until then they keep removed packs and repositories on disk. Call it at most once.
+  // until then they keep removed packs and repositories on disk. Later calls do nothing,
+  // unless no thread could be started.
   void StartExpiry(absl::Duration period) ABSL_LOCKS_EXCLUDED(mutex_);
 
   void Pin(const std::string& repository, Snapshot snapshot) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -154,7 +154,7 @@ absl::StatusOr<size_t> ReadUnlessCancelled(FetchOutput& output, absl::Span<char>
 }  // namespace
 
 PinnedSnapshots& UploadPack::Pins() {
-  std::call_once(expiry_started_, [this] { pins_.StartExpiry(absl::Seconds(1)); });
+  pins_.StartExpiry(absl::Seconds(1));
   return pins_;
 }
 

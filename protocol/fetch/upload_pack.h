@@ -116,7 +116,6 @@ class UploadPack {
   PinnedSnapshots pins_;
   RefAdvertiser advertiser_;
   RequestMemory requests_;
-  std::once_flag expiry_started_;
   std::shared_ptr<void> expunge_listener_;  // Last, because it calls this object.
 };
 

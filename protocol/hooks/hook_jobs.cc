@@ -19,13 +19,18 @@ constexpr absl::Duration kJobShutdownGrace = absl::Seconds(3);
 
 void HookJobs::Keep(std::unique_ptr<HookWorkspace> workspace) {
   const absl::Duration now = storage::Clock::System()->Monotonic();
-  const storage::MutexLock lock(&mutex_);
-  new_jobs_.push_back({std::move(workspace), now + options_->hook_job_timeout});
-  if (poller_ == nullptr) {
-    poller_ = std::make_unique<storage::Worker>();
-    poller_->Start([this, poller = poller_.get()] { Poll(poller); });
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (poller_ == nullptr) poller_ = std::make_unique<storage::Worker>();
+    if (poller_->Start([this, poller = poller_.get()] { Poll(poller); }).ok()) {
+      new_jobs_.push_back({std::move(workspace), now + options_->hook_job_timeout});
+      return poller_->Wake();
+    }
   }
-  poller_->Wake();
+  // Nobody can wait for the job, so its time is over at once.
+  std::deque<Job> jobs;
+  jobs.push_back({std::move(workspace), now});
+  Sweep(&jobs, now);
 }
 
 void HookJobs::Shutdown() {

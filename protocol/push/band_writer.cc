@@ -28,7 +28,8 @@ void BandWriter::StartTicking() {
   AppendKeepAlive(&frame);
   if (out_.SetKeepAlive(frame, interval_)) return;
   storage::Worker* const ticker = &ticker_.emplace();
-  ticker->Start([this, ticker, frame] {
+  // Without a thread, the push goes on without keep-alives.
+  ticker->StartIfPossible([this, ticker, frame] {
     while (ticker->Sleep(interval_)) {
       const storage::MutexLock lock(&mutex_);
       Send(frame);

@@ -64,7 +64,7 @@ void BackupService::Watch(const std::string& directory, absl::Duration age_max) 
 
 void BackupService::StartWorker() {
   if (!source_.root()->options().background_thread) return;
-  worker_.Start([this] {
+  worker_.StartAtOpening([this] {
     for (absl::Duration left; worker_.Wait(left);) {
       RunRound();
       const storage::MutexLock lock(&mutex_);

@@ -45,9 +45,9 @@ absl::StatusOr<std::unique_ptr<BucketLease>> BucketLease::Take(storage::Bucket* 
   lease->may_exist_ = !absl::IsPermissionDenied(put) && !absl::IsFailedPrecondition(put);
   REPOTXN_RETURN_IF_ERROR(put);
   REPOTXN_RETURN_IF_ERROR(lease->ExcludeOthers());
-  lease->renewer_.Start([self = lease.get(), renewal_period] {
+  REPOTXN_RETURN_IF_ERROR(lease->renewer_.Start([self = lease.get(), renewal_period] {
     while (self->renewer_.Wait(renewal_period)) self->Renew();
-  });
+  }));
   return lease;
 }
 
@@ -57,7 +57,8 @@ BucketLease::~BucketLease() {
   if (!may_exist_) return;
   storage::CancellationSource too_slow;
   storage::Worker timer;
-  timer.Start([&] {
+  // Without a thread, only the bucket's own timeouts apply.
+  timer.StartIfPossible([&] {
     if (timer.Sleep(kLeaseReleaseTime)) too_slow.request_stop();
   });
   absl::Status released = bucket_->Delete(LeaseObject(session_), too_slow.get_token());

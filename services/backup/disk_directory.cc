@@ -16,6 +16,7 @@
 #include "services/backup/directory_session.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "storage/base/thread.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -163,14 +164,15 @@ absl::Status DiskSession::NoteWritten(FileId id, size_t bytes) {
   unsynced_.insert(id);
   unsynced_bytes_ += bytes;
   if (unsynced_bytes_ < kWriteBehindBytes) return absl::OkStatus();
-  if (syncing_.valid() && syncing_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+  if (syncing_.valid() &&
+      syncing_.wait_for(std::chrono::seconds(0)) == std::future_status::timeout) {
     return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(AwaitSync());
   std::vector<storage::StorePath> paths;
   for (const FileId each : std::exchange(unsynced_, {})) paths.push_back(TemporaryPath(each));
   unsynced_bytes_ = 0;
-  syncing_ = std::async(std::launch::async, [fs = fs_, paths] { return fs->SyncFiles(paths); });
+  syncing_ = storage::StartOrDefer([fs = fs_, paths] { return fs->SyncFiles(paths); });
   return absl::OkStatus();
 }
 

@@ -11,6 +11,7 @@
 #include "objects/read/file_check.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
+#include "storage/base/thread.h"
 #include "storage/bucket/bucket_file.h"
 #include "storage/bucket/long_command.h"
 #include "storage/fs/file_digest.h"
@@ -280,7 +281,9 @@ absl::Status ForEachInParallel(size_t count, size_t threads,
   };
   {
     std::vector<std::jthread> helpers;
-    while (helpers.size() + 1 < std::min(count, threads)) helpers.emplace_back(help);
+    while (helpers.size() + 1 < std::min(count, threads)) {
+      if (!storage::AddThread(&helpers, help).ok()) break;
+    }
     run();
   }
   for (const absl::Status& result : results) REPOTXN_RETURN_IF_ERROR(result);

@@ -173,11 +173,11 @@ absl::Status CachePeers::FillFrom(wal::Lsn lsn, const wal::ByteSink& reply) {
   // A link ends a call that is silent for long, and a failed write shows that the caller has left.
   storage::CancellationSource left;
   storage::Worker heartbeat;
-  heartbeat.Start([&] {
+  REPOTXN_RETURN_IF_ERROR(heartbeat.Start([&] {
     while (heartbeat.Sleep(absl::Seconds(1))) {
       if (!reply(".").ok()) left.request_stop();
     }
-  });
+  }));
   while (records_->state().committed_lsn() < lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
     if (applied == 0 && records_->state().committed_lsn() < lsn)

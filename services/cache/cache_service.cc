@@ -92,17 +92,27 @@ void CacheService::RunLoop(storage::Worker& worker, absl::FunctionRef<absl::Stat
 }
 
 void CacheService::StartIfInUse() {
-  if (!is_in_use() || has_started_.exchange(true)) return;
-  records_.state().set_gate(this);
-  materializer_->copy_views()->set_gate(this);
-  if (!records_.has_rounds()) return;
-  disk_worker_.Start([this] {
+  if (!is_in_use()) return;
+  if (!has_started_.exchange(true)) {
+    records_.state().set_gate(this);
+    materializer_->copy_views()->set_gate(this);
+    has_gates_.store(true);
+  }
+  if (!records_.has_rounds() || !has_gates_.load()) return;
+  // Each round of background work comes here, and starts those that have got no thread so far.
+  disk_worker_.StartIfPossible([this] {
     RunLoop(disk_worker_, [this] {
       if (!meter_.has_passed()) disk_worker_.Wake();
       return TendDisk(/*is_paced=*/true, closing_.get_token());
     });
   });
-  bucket_worker_.Start([this] {
+  bucket_worker_.StartIfPossible([this] {
+    // A cluster attaches its bucket only while all members are up, so its first owner must not wait
+    // for the next round.
+    while (peers_.is_cluster() && !records_.refusal().ok() &&
+           records_.state().committed_lsn() == wal::Lsn::Zero()) {
+      if (!bucket_worker_.Sleep(absl::Milliseconds(10))) return;
+    }
     RunLoop(bucket_worker_, [this] {
       tags_.PackSettled();
       return keeper_.RunRound(/*is_paced=*/true, closing_.get_token());
@@ -111,7 +121,7 @@ void CacheService::StartIfInUse() {
   if (!peers_.is_cluster()) return;
   // A member that has restarted needs the claim before the next one stops, so this waits for no
   // transfer.
-  grant_worker_.Start([this] {
+  grant_worker_.StartIfPossible([this] {
     while (grant_worker_.Sleep(records_.options().interval))
       keeper_.ShareGrant(closing_.get_token());
   });

@@ -96,6 +96,7 @@ class CacheService final : public BucketCache, public PackGate {
   Downloader downloader_{&records_, &bucket_, table_.get(), &meter_, &evictor_, &peers_};
   DownloadQueue downloads_{&records_, &bucket_, table_, &downloader_, closing_.get_token()};
   BucketKeeper keeper_;
+  std::atomic<bool> has_gates_{false};
   std::atomic<bool> has_started_{false};
   std::atomic<int64_t> hits_{0}, misses_{0}, unmeasured_bytes_{0};
   storage::Mutex mutex_{storage::MutexRank::kLeaf};

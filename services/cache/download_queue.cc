@@ -84,9 +84,9 @@ std::shared_ptr<DownloadQueue::Job> DownloadQueue::Join(const RepositoryId& id) 
       return job;
     }
     if (const auto [known, is_new] = jobs_.try_emplace(id, job); !is_new) return known->second;
-    if (records_->root().options().background_thread) {
+    if (records_->root().options().background_thread &&
+        workers_[std::min(jobs_.size(), workers_.size()) - 1].Start([this] { Work(); }).ok()) {
       queued_.push_back(job);
-      workers_[std::min(jobs_.size(), workers_.size()) - 1].Start([this] { Work(); });
       changed_.SignalAll();
       return job;
     }

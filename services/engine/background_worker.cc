@@ -19,7 +19,7 @@ constexpr int kBusyPauseFactor = 4;
 }  // namespace
 
 void BackgroundWorker::Start(std::function<absl::Status()> round) {
-  worker_.Start([this, round = std::move(round)] { Loop(round); });
+  worker_.StartAtOpening([this, round = std::move(round)] { Loop(round); });
 }
 
 void BackgroundWorker::Loop(const std::function<absl::Status()>& round) {

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "services/backup.h"
 #include "services/bucket_cache.h"
+#include "storage/base/thread.h"
 #include "txn/activity.h"
 #include "txn/calls/job_room.h"
 #include "txn/store.h"
@@ -49,6 +50,18 @@ void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
                                     metrics.discrepancies, "; see `reconcile --dry-run`"),
                        true});
   }
+}
+
+void CheckTaskLimit(std::vector<HealthReason>& reasons) {
+  // Git's own failures to start a task are not counted, so this tries about what one request needs.
+  const bool has_room = storage::ProbeThreads(6).ok();
+  const storage::FailedStarts failed = storage::RecentFailedStarts();
+  if (failed.count == 0) return;
+  reasons.push_back(
+      {"task_limit",
+       absl::StrCat("threads or processes that could not be started lately: ", failed.count,
+                    "; raise the limit on tasks (pids), or admit fewer requests at once"),
+       has_room || failed.span < absl::Seconds(5)});
 }
 
 void CheckScrubHealth(const ScrubOverview& scrub, std::vector<HealthReason>& reasons) {
@@ -175,6 +188,7 @@ void CheckPutOffTasks(const HousekeepingOverview& housekeeping, int64_t free_byt
 std::vector<HealthReason> CheckHealth(Store& store) {
   std::vector<HealthReason> reasons;
   CheckWriteHealth(store, reasons);
+  CheckTaskLimit(reasons);
   CheckScrubHealth(store.ScrubStatus(), reasons);
   if (const auto unreadable = store.activity()->RepositoriesGitCannotRead(); unreadable.count > 0) {
     reasons.push_back(

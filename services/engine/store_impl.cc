@@ -10,6 +10,7 @@
 #include "services/engine/store_open.h"
 #include "services/replica/node_directory.h"
 #include "storage/base/errno_status.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
@@ -32,6 +33,12 @@ constexpr int kIdleRoundsMax = 20;
 constexpr size_t kEmptyCommitsBufferedMax = 16'384;
 // On a full disk, the second attempt has the reserve, and each later one more space of the log.
 constexpr int kOpeningsMax = 4;
+
+// The work that needs the room goes on, and reports its own failure.
+void WarnUnlessFreed(const absl::Status& status) {
+  if (!status.ok())
+    storage::LogWarning(absl::StrCat("cannot make room on the full disk: ", status.message()));
+}
 
 }  // namespace
 
@@ -73,17 +80,19 @@ absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     const StoreOptions& options) {
   objects::WarnUnlessCollisionsAreDetected();
   for (int attempt = 1;; ++attempt) {
+    storage::StartupThreads threads;
     std::unique_ptr<Impl> store(new Impl(environment, owned, options));
     REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
     const absl::Status recovered = store->Recover(environment, /*shrinks_log=*/attempt > 2);
     if (recovered.ok()) {
       store->Start(environment.replication);
+      REPOTXN_RETURN_IF_ERROR(threads.status());
       return store;
     }
     if (!storage::IsOutOfSpace(recovered) || options.reserve_bytes == 0 || attempt == kOpeningsMax)
       return recovered;
     store->root_.space()->NoteFailure(recovered);
-    IgnoreBecause(store->root_.WipeTemporary(), "the next attempt does it too");
+    WarnUnlessFreed(store->root_.WipeTemporary());
     store->root_.space()->PrepareToFree();
   }
 }
@@ -262,9 +271,8 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
 void Store::Impl::Start(const Replication* replication) {
   root_.space()->set_last_resort([this](bool lacks_bytes) {
     if (root_.is_closed()) return;
-    absl::Status status = lacks_bytes ? pipeline_->log()->GiveUpSpace() : absl::OkStatus();
-    status.Update(checkpointer_->ResumeMetadata());
-    IgnoreBecause(status, "the call that needs the room reports its lack");
+    if (lacks_bytes) WarnUnlessFreed(pipeline_->log()->GiveUpSpace());
+    WarnUnlessFreed(checkpointer_->ResumeMetadata());
   });
   root_.space()->Update();
   root_.MarkOpen();

@@ -7,12 +7,13 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "objects/repack/index_coverage.h"
+#include "services/housekeeping/after_repack.h"
 #include "services/housekeeping/job_transaction.h"
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
-#include "storage/base/errno_status.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
@@ -21,7 +22,6 @@
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/file_hold.h"
 
@@ -79,13 +79,6 @@ absl::StatusOr<FileHold> HoldIfCached(CommittedState& state, const RepositoryId&
   return state.Hold(ids, {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .since = kCurrentFiles});
 }
 
-StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
-  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
-  transaction.SetActor("repotxn", "housekeeping");
-  changes->pack_use = PackUse::kUpkeep;
-  return changes;
-}
-
 bool HasPile(const RepositoryState& repository, const HousekeepingRules& rules) {
   return repository.packs_added() >= std::min<int64_t>(kMergesPerPile * rules.packs_added_max, PackPressure::kPacksWaitingMin);
 }
@@ -127,10 +120,12 @@ void Housekeeper::Start() {
     const int64_t round = (root_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
     next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
   }
-  for (int i = 0; i < options.housekeeping_concurrency; ++i) workers_.emplace_back([this] { WorkerLoop(); });
+  for (int i = 0; i < options.housekeeping_concurrency; ++i) {
+    storage::StartupThreads::Require(storage::AddThread(&workers_, [this] { WorkerLoop(); }));
+  }
   if (options.packs_added_max == 0) return;
   for (const PackJob::Scope scope : {PackJob::Scope::kSmallPacks, PackJob::Scope::kFreePacks}) {
-    workers_.emplace_back([this, scope] { ReliefLoop(scope); });
+    storage::StartupThreads::Require(storage::AddThread(&workers_, [this, scope] { ReliefLoop(scope); }));
   }
 }
 
@@ -605,9 +600,6 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   repack.expire_now = run.expire_now;
   repack.aggressive = run.aggressive;
   const storage::WaitLimit limit = LimitOf(run);
-  RunOptions options;
-  options.begin.deadline = limit.deadline;
-  options.begin.cancellation = limit.cancellation;
   const absl::Duration begun = root_->clock()->Monotonic();
   absl::Status put_off;
   const CommitResult committed = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
@@ -643,29 +635,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   if (!committed.committed() || result->task != HousekeepingTask::kRepack) return;
   result->status = put_off;
   // Sharing must wait until the garbage is apart from the rest.
-  if (!put_off.ok()) return;
-  const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
-  if (!pools.ok() || !pools->empty()) {
-    // It moves all packs, so it keeps its turn and no merge begins meanwhile.
-    const CommitResult shared = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob*) {
-      MarkAsHousekeeping(transaction);
-      return transaction.SharePacks(id).status();
-    });
-    // A repository that was deleted since its repack has nothing left to do. On a full disk, the next repack shares.
-    if (!absl::IsNotFound(shared.status) && !storage::IsOutOfSpace(shared.status)) result->status = shared.status;
-    result->did_work |= shared.committed() && shared.lsn != wal::Lsn::Zero();
-  }
-  // This conflicts with any push, so it must not be part of the long transaction above.
-  const CommitResult trimmed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
-    StagedChanges* const changes = MarkAsHousekeeping(transaction);
-    REPOTXN_ASSIGN_OR_RETURN(const auto content, ShallowWithoutStaleLines(*state_, changes, id));
-    if (!content) return absl::OkStatus();
-    return content->empty() ? transaction.RemoveFile(id, "shallow") : transaction.PutFile(id, "shallow", {.content = *content});
-  });
-  // A stale line does no harm until the next repack, for example in a read-only repository.
-  if (!trimmed.committed()) {
-    storage::LogInfo(absl::StrCat("cannot remove stale lines from the shallow file of repository ", id.ToHex(), ": ", trimmed.status.message()));
-  }
+  if (put_off.ok()) FollowUpRepack(*state_, *transactions_, repository, terms, limit, result);
 }
 
 void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen,

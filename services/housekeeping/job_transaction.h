@@ -8,6 +8,13 @@
 
 namespace repotxn::txn {
 
+inline StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
+  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+  transaction.SetActor("repotxn", "housekeeping");
+  changes->pack_use = PackUse::kUpkeep;
+  return changes;
+}
+
 // Waits for the job's turn, and then is like TransactionManager::Run().
 inline CommitResult RunAsJob(TransactionManager& transactions, PackJobs& jobs,
                              const RepositoryId& id, PackJob::Terms terms,

@@ -89,8 +89,8 @@ ScrubWorker::ScrubWorker(const Options& options, storage::FileSystem* fs, storag
       inventories_(inspector_->state()->inventories()),
       scrubber_(fs, clock, metadata, inspector_.get()) {
   if (!options_.has_threads) return;
-  worker_.Start([this] { Loop(); });
-  repairer_.Start([this] { RepairLoop(); });
+  worker_.StartAtOpening([this] { Loop(); });
+  repairer_.StartAtOpening([this] { RepairLoop(); });
   inventories_->SetRepairer([this] { repairer_.Wake(); },
                             peers_ != nullptr ? kRepairPatience : absl::ZeroDuration());
 }

@@ -18,6 +18,7 @@
 #include "services/scan/scrub_records.h"
 #include "services/scan/twin_packs.h"
 #include "storage/base/sync.h"
+#include "storage/base/thread.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
@@ -110,7 +111,8 @@ class RepositoryCopier {
     {
       std::vector<std::jthread> threads;
       for (int stream = 1; stream < options_.streams; ++stream) {
-        threads.emplace_back([this, stream] { RunStream(stream); });
+        if (!storage::AddThread(&threads, [this, stream] { RunStream(stream); }).ok())
+          RunStream(stream);
       }
       RunStream(0);
     }

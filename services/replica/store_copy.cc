@@ -98,12 +98,12 @@ class Receiver {
     REPOTXN_ASSIGN_OR_RETURN(copied_.position, source_.Begin());
     const std::vector<FileCopier::Witness> present = BeginWitnesses(witnesses, is_source_chosen);
     storage::Worker keep_alive;
-    keep_alive.Start([&] {
+    REPOTXN_RETURN_IF_ERROR(keep_alive.Start([&] {
       while (keep_alive.Sleep(kKeepAlivePeriod) && !source_.IsSessionLost()) {
         // A witness that has forgotten the session is asked for a new one when it is needed.
         for (const FileCopier::Witness& witness : present) static_cast<void>(witness.session->IsSessionLost());
       }
-    });
+    }));
     const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, rows));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, rows));

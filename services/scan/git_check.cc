@@ -3,7 +3,6 @@
 #include <chrono>
 #include <future>
 #include <iterator>
-#include <system_error>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -13,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "objects/child/git_errors.h"
 #include "services/scan/fsck_verdict.h"
+#include "storage/base/thread.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 
@@ -100,13 +100,8 @@ absl::StatusOr<objects::GitResult> RunGitForScan(const std::string& directory,
                                      .output_bytes_max = kFsckOutputBytesMax,
                                      .error_bytes_max = kFsckOutputBytesMax};
   REPOTXN_RETURN_IF_ERROR(pacer(0));
-  std::future<absl::StatusOr<objects::GitResult>> result;
-  try {
-    result =
-        std::async(std::launch::async, [&] { return objects::RunGit(command, nullptr, limits); });
-  } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("cannot start a thread for a Git process");
-  }
+  const auto run = [&] { return objects::RunGit(command, nullptr, limits); };
+  REPOTXN_ASSIGN_OR_RETURN(auto result, storage::StartTask(run));
   while (result.wait_for(kGitPacerInterval) != std::future_status::ready) {
     if (absl::Status paced = pacer(0); !paced.ok()) {
       stop.request_stop();

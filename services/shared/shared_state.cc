@@ -84,7 +84,7 @@ void SharedState::Start() {
                [this](const wal::PeerRequest& request, const wal::ByteSource&,
                       const wal::ByteSink&) { return AnswerMerge(request.header); });
   if (root_->options().background_thread) {
-    worker_.Start([this] { Run(); });
+    worker_.StartAtOpening([this] { Run(); });
   } else {
     TrySync();
   }

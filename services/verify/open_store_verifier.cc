@@ -10,6 +10,7 @@
 #include "services/verify/layout_check.h"
 #include "services/verify/repository_check.h"
 #include "services/verify/repository_list.h"
+#include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 #include "txn/state/file_hold.h"
@@ -22,10 +23,8 @@ absl::Status ReportFailure(const absl::Status& status, absl::string_view check,
                            absl::string_view subject, Findings& findings) {
   if (status.ok() || absl::IsCancelled(status)) return status;
   if (absl::IsResourceExhausted(status)) {
-    absl::Status named(status.code(), absl::StrCat(subject, ": ", status.message()));
-    status.ForEachPayload(
-        [&named](auto type, const auto& value) { named.SetPayload(type, value); });
-    return named;
+    return storage::WithPayloadsOf({status.code(), absl::StrCat(subject, ": ", status.message())},
+                                   status);
   }
   findings.Add(check, subject, status.message());
   return absl::OkStatus();

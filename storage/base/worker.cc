@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/thread.h"
 #include "storage/clock.h"
 
 namespace repotxn::storage {
@@ -13,11 +14,16 @@ Worker::~Worker() {
   REPOTXN_DCHECK(!thread_.joinable());
 }
 
-void Worker::Start(std::function<void()> body) {
+absl::Status Worker::Start(std::function<void()> body) {
   const MutexLock lock(&mutex_);
-  if (stop_requested_ || thread_.joinable()) return;
-  thread_ = std::thread(std::move(body));
+  if (stop_requested_ || thread_.joinable()) return absl::OkStatus();
+  absl::Status started = StartThread(&thread_, std::move(body));
   thread_id_ = thread_.get_id();
+  return started;
+}
+
+void Worker::StartAtOpening(std::function<void()> body) {
+  StartupThreads::Require(Start(std::move(body)));
 }
 
 void Worker::Wake() {

@@ -1,6 +1,6 @@
 // A background thread with the means to wake it, pause it and stop it.
 //
-//   worker_.Start([this] {
+//   return worker_.Start([this] {
 //     while (worker_.Wait(kPeriod)) RunRound();
 //   });
 //
@@ -17,8 +17,10 @@
 #include <functional>
 #include <mutex>
 #include <thread>
+#include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
@@ -33,7 +35,12 @@ class Worker {
   ~Worker();
 
   // Runs `body` on a new thread. Does nothing if the worker was started or asked to stop before.
-  void Start(std::function<void()> body) ABSL_LOCKS_EXCLUDED(mutex_);
+  // After an error of StartThread() it may be called again.
+  absl::Status Start(std::function<void()> body) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for a thread without which the opening must fail (StartupThreads).
+  void StartAtOpening(std::function<void()> body) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for one that the owner can do without. A failure shows only in the store's health.
+  bool StartIfPossible(std::function<void()> body) { return Start(std::move(body)).ok(); }
 
   // Ends the current Wait(), or else the next one. Several calls count as one. It may be called
   // before Start().

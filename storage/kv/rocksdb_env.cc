@@ -17,6 +17,8 @@
 #include "rocksdb/table.h"
 #include "rocksdb/version.h"
 #include "storage/base/check.h"
+#include "storage/base/thread.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::storage {
 namespace {
@@ -31,7 +33,9 @@ class RocksdbJobs {
     thread_.join();
   }
 
-  void Start() { thread_ = std::thread(&RocksdbJobs::Run, this); }
+  absl::Status Start() {
+    return storage::StartThread(&thread_, [this] { Run(); });
+  }
 
   // An empty job ends the thread.
   void Add(std::function<void()> job) {
@@ -68,9 +72,9 @@ class EnvWithOwnThreads final : public rocksdb::EnvWrapper {
     system_clock_ = target()->GetSystemClock();
   }
 
-  void StartThreads() {
-    flushes_.Start();
-    compactions_.Start();
+  absl::Status StartThreads() {
+    REPOTXN_RETURN_IF_ERROR(flushes_.Start());
+    return compactions_.Start();
   }
 
   const char* Name() const override { return "repotxn"; }
@@ -118,16 +122,12 @@ __attribute__((constructor(101))) void ConstructRocksdbStatics() {
 absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
     const std::shared_ptr<rocksdb::FileSystem>& file_system, bool is_read_only) {
   auto env = std::make_unique<EnvWithOwnThreads>(rocksdb::NewCompositeEnv(file_system));
-  try {
-    if (!is_read_only) env->StartThreads();
-  } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("cannot start a thread for the metadata store");
-  }
+  if (!is_read_only) REPOTXN_RETURN_IF_ERROR(env->StartThreads());
   return std::unique_ptr<rocksdb::Env>(std::move(env));
 }
 
 rocksdb::Status OpenRocksdb(const rocksdb::Options& options, const std::string& name,
-                            bool is_read_only, std::unique_ptr<rocksdb::DB>* db) {
+                            bool is_read_only, std::unique_ptr<rocksdb::DB>* db) try {
 #if ROCKSDB_MAJOR >= 11
   return is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, db)
                       : rocksdb::DB::Open(options, name, db);
@@ -138,6 +138,9 @@ rocksdb::Status OpenRocksdb(const rocksdb::Options& options, const std::string& 
   db->reset(opened);
   return status;
 #endif
+} catch (const std::system_error&) {
+  // RocksDB starts a timer thread by itself.
+  return rocksdb::Status::Busy(std::string(NoteFailedStart().message()));
 }
 
 }  // namespace repotxn::storage

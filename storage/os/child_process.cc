@@ -1,3 +1,4 @@
+#include "storage/base/thread.h"
 #include "storage/child_process.h"
 
 #include <fcntl.h>
@@ -295,6 +296,7 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
   request.supervisor = supervisor.get();
 
   SpawnOnSpawnerThread(&request);
+  if (request.error == EAGAIN) return NoteFailedStart("a process");
   if (request.error != 0) return ErrnoStatus(request.error, request.failed_step);
   std::unique_ptr<ChildProcess> child(
       new ChildProcess(request.pid, OwnedDescriptor(request.pid_fd), std::move(supervisor),

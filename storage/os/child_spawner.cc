@@ -18,12 +18,12 @@
 #include <cstdint>
 #include <deque>
 #include <mutex>
-#include <system_error>
 #include <thread>
 
 #include "storage/base/check.h"
 #include "storage/base/fork_count.h"
 #include "storage/base/sync.h"
+#include "storage/base/thread.h"
 
 namespace repotxn::storage {
 namespace {
@@ -298,12 +298,9 @@ class Spawner {
     sigset_t old_mask;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &old_mask);
-    bool is_started = true;
-    try {
-      std::thread([this] { Run(); }).detach();
-    } catch (const std::system_error&) {
-      is_started = false;
-    }
+    std::thread thread;
+    const bool is_started = storage::StartThread(&thread, [this] { Run(); }).ok();
+    if (is_started) thread.detach();
     pthread_sigmask(SIG_SETMASK, &old_mask, nullptr);
     return is_started;
   }

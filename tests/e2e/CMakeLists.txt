@@ -72,6 +72,10 @@ repotxn_e2e(ReftablesAreServedAndMigrated git/reftable --clients 3 --rounds 6 --
 repotxn_e2e(ReadmeExampleWorksAsTyped server/first_use --source-dir ${PROJECT_SOURCE_DIR} LABELS smoke)
 repotxn_e2e(HistoryBenchmarkReportsEveryRow server/history_benchmark LABELS slow)
 repotxn_e2e(TlsWorksDirectlyAndThroughNginx server/network)
+if(NOT REPOTXN_SANITIZE)
+  # A sanitizer has a pthread_create of its own, which must be loaded first.
+  repotxn_e2e(ServerOutlivesItsLimitOnTasks server/task_limits --stride 3 LABELS slow)
+endif()
 repotxn_e2e(LongCommandsCanBeInterrupted server/long_commands)
 repotxn_e2e(StatusPageAndAbortsWork server/status_page)
 repotxn_e2e(ForceAndMirrorPushesAreUndone server/undo_pushes)

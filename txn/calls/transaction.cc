@@ -621,6 +621,12 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
     REPOTXN_DCHECK(!result.status.ok());
     return AsyncCommits::Call(done, RefusedCommit(*outcomes_, *changes_, result.status));
   }
+  if (const absl::Status started = async->StartThreads(); !started.ok()) {
+    result = RefusedCommit(*outcomes_, *changes_, started);
+    if (!changes_->has_ended) changes_->result = result;
+    Abort();
+    return AsyncCommits::Call(done, result);
+  }
   std::unique_ptr<PendingCommit> commit;
   {
     const ActiveCall call(outcomes_, changes_.get());

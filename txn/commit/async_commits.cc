@@ -4,7 +4,9 @@
 
 #include "storage/base/check.h"
 #include "storage/base/guarded_call.h"
+#include "storage/base/thread.h"
 #include "storage/log.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 
@@ -23,20 +25,26 @@ AsyncCommits::~AsyncCommits() {
   for (std::thread& thread : threads_) thread.join();
 }
 
-void AsyncCommits::StartThreads() {
+absl::Status AsyncCommits::StartThreads() {
+  constexpr size_t kWriters = 2;
+  if (!options_.has_threads || is_started_.load()) return absl::OkStatus();
   const storage::MutexLock lock(&mutex_);
-  if (is_started_.load()) return;
-  threads_.emplace_back([this] { WriterLoop(); });
-  threads_.emplace_back([this] { WriterLoop(); });
-  threads_.emplace_back([this] { CallbackLoop(); });
+  while (threads_.size() <= kWriters) {
+    const auto loop =
+        threads_.size() < kWriters ? &AsyncCommits::WriterLoop : &AsyncCommits::CallbackLoop;
+    REPOTXN_RETURN_IF_ERROR(storage::AddThread(&threads_, [this, loop] { (this->*loop)(); }));
+  }
   is_started_.store(true);
+  return absl::OkStatus();
 }
 
 void AsyncCommits::Enter(const storage::WaitLimit& limit) {
   REPOTXN_DCHECK(!is_abandoned());
   outstanding_.fetch_add(1);
   if (!options_.has_threads) return committer_->NoteUnattendedCommits();
-  if (!is_started_.load()) StartThreads();
+  // A caller that can refuse the commit has started them already.
+  if (const absl::Status started = StartThreads(); !started.ok())
+    storage::LogError(started.message());
   if (due_count_.load() < options_.due_max || IsInCallback()) return;
   const storage::CancellationWaker waker(limit, &mutex_, &changed_);
   const storage::MutexLock lock(&mutex_);

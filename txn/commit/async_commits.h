@@ -42,6 +42,8 @@ class AsyncCommits {
   AsyncCommits(const AsyncCommits&) = delete;
   AsyncCommits& operator=(const AsyncCommits&) = delete;
 
+  // Starts the threads that are not running yet. After an error, no commit may be announced.
+  absl::Status StartThreads() ABSL_LOCKS_EXCLUDED(mutex_);
   // Announces a commit, and waits within `limit` if the callbacks have fallen behind. Exactly one
   // Submit() or Complete() follows.
   void Enter(const storage::WaitLimit& limit) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -71,7 +73,6 @@ class AsyncCommits {
 
   void Enqueue(Completion&& completion);
   bool IsInCallback() const { return runner_.load() == std::this_thread::get_id(); }
-  void StartThreads() ABSL_LOCKS_EXCLUDED(mutex_);
   void WriterLoop() ABSL_LOCKS_EXCLUDED(writer_mutex_);
   void CallbackLoop() ABSL_LOCKS_EXCLUDED(mutex_);
   // Runs the callbacks that are due now, with the mutex released.

@@ -31,6 +31,11 @@ absl::Status DiskFullError() {
       ENOSPC, "the disk is full; only reads and deletions are accepted until space is freed");
 }
 
+void WarnOfInodes(const absl::Status& kept) {
+  if (!kept.ok())
+    storage::LogWarning(absl::StrCat("cannot change the reserve of inodes: ", kept.message()));
+}
+
 }  // namespace
 
 void DiskSpace::Update() {
@@ -67,8 +72,7 @@ void DiskSpace::Update() {
     retry_at_ = clock_->Monotonic() + absl::Seconds(1);
     return;
   }
-  if (free_inodes < INT64_MAX)
-    IgnoreBecause(KeepInodes(kReservedInodes, kReservedInodes), "fewer inodes still help");
+  if (free_inodes < INT64_MAX) WarnOfInodes(KeepInodes(kReservedInodes, kReservedInodes));
   has_reserve_ = true;
   if (is_full_.exchange(false)) storage::LogInfo("the disk has space again; writes resume");
 }
@@ -120,7 +124,7 @@ std::shared_ptr<const void> DiskSpace::PrepareToFree() {
     };
     if (has_bytes() && has_inodes()) return freer;
     Release();
-    if (!has_inodes()) IgnoreBecause(KeepInodes(0, 0), "the caller's work reports the lack");
+    if (!has_inodes()) WarnOfInodes(KeepInodes(0, 0));
     lacks_bytes = !has_bytes();
   }
   if (last_resort_) last_resort_(lacks_bytes);
@@ -135,7 +139,7 @@ int64_t DiskSpace::released_bytes() const {
 bool DiskSpace::Release() {
   if (!is_full_.exchange(true)) storage::LogError(DiskFullError().message());
   has_reserve_ = false;
-  IgnoreBecause(KeepInodes(0, kReservedInodes / 2), "the next call tries again");
+  WarnOfInodes(KeepInodes(0, kReservedInodes / 2));
   const auto found = fs_->Stat(layout::ReserveFile());
   if (found.ok())
     reserve_bytes_ =

@@ -4,11 +4,12 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/thread.h"
 
 namespace repotxn::wal {
 
 PeerCalls::PeerCalls(const Options& options) : options_(options) {
-  for (int i = 0; i < options.threads; ++i) threads_.emplace_back([this] { Run(); });
+  for (int i = 0; i < options.threads; ++i) storage::StartupThreads::Require(storage::AddThread(&threads_, [this] { Run(); }));
 }
 
 PeerCalls::~PeerCalls() {
@@ -37,7 +38,7 @@ bool PeerCalls::Enqueue(const NodeName& node, const TransactionId& id, Lane lane
   const storage::MutexLock lock(&mutex_);
   Queue& queue = queues_[{lane, node}];
   queue.is_batched = lane == Lane::kBatched;
-  if (queue.waiting.size() >= options_.waiting_per_node_max) return false;
+  if (threads_.empty() || queue.waiting.size() >= options_.waiting_per_node_max) return false;
   call.turns = turns_.try_emplace({node, id}).first;
   call.turn = call.turns->second.added++;
   queue.waiting.push_back(std::move(call));

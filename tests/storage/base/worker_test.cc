@@ -27,7 +27,8 @@ bool WaitTimesOut(Worker& worker) {
 TEST(WorkerTest, RunsOnlyTheFirstBodyAndOnAnotherThread) {
   std::vector<std::thread::id> runs;
   Worker worker;
-  for (int i = 0; i < 2; ++i) worker.Start([&] { runs.push_back(std::this_thread::get_id()); });
+  for (int i = 0; i < 2; ++i)
+    EXPECT_TRUE(worker.Start([&] { runs.push_back(std::this_thread::get_id()); }).ok());
   worker.Stop();
   ASSERT_EQ(runs.size(), 1u);
   EXPECT_NE(runs.front(), std::this_thread::get_id());
@@ -37,7 +38,7 @@ TEST(WorkerTest, DoesNotStartAfterAStop) {
   bool has_run = false;
   Worker worker;
   worker.Stop();
-  worker.Start([&] { has_run = true; });
+  EXPECT_TRUE(worker.Start([&] { has_run = true; }).ok());
   worker.Stop();
   EXPECT_FALSE(has_run);
 }
@@ -79,12 +80,13 @@ TEST(WorkerTest, LosesNoWakeUpBetweenTwoThreads) {
   int turns = 0;  // The wake-ups alone order the accesses.
   Worker caller;
   Worker echo;
-  echo.Start([&] {
-    while (echo.Wait()) {
-      ++turns;
-      caller.Wake();
-    }
-  });
+  EXPECT_TRUE(echo.Start([&] {
+                    while (echo.Wait()) {
+                      ++turns;
+                      caller.Wake();
+                    }
+                  })
+                  .ok());
   for (int turn = 1; turn <= kTurns; ++turn) {
     echo.Wake();
     ASSERT_TRUE(caller.Wait());
@@ -94,7 +96,7 @@ TEST(WorkerTest, LosesNoWakeUpBetweenTwoThreads) {
 
 TEST(WorkerTest, AStopRequestEndsEveryWaitAndOutranksAWakeUp) {
   Worker worker;
-  worker.Start([&] { EXPECT_FALSE(worker.Sleep(absl::InfiniteDuration())); });
+  EXPECT_TRUE(worker.Start([&] { EXPECT_FALSE(worker.Sleep(absl::InfiniteDuration())); }).ok());
   worker.Wake();
   EXPECT_FALSE(worker.stop_requested());
   EXPECT_TRUE(worker.RequestStop());
@@ -106,11 +108,13 @@ TEST(WorkerTest, AStopRequestEndsEveryWaitAndOutranksAWakeUp) {
 TEST(WorkerTest, EveryCallerOfStopWaitsForTheBody) {
   std::atomic<bool> has_ended{false};
   Worker worker;
-  worker.Start([&] {
-    worker.Wait();
-    Worker().Sleep(kShortWait);
-    has_ended = true;
-  });
+  EXPECT_TRUE(worker
+                  .Start([&] {
+                    worker.Wait();
+                    Worker().Sleep(kShortWait);
+                    has_ended = true;
+                  })
+                  .ok());
   const auto stop = [&] {
     worker.Stop();
     EXPECT_TRUE(has_ended);
@@ -124,10 +128,12 @@ TEST(WorkerTest, TheBodyMayStopItsOwnWorker) {
   std::promise<bool> goes_on;
   std::future<bool> answer = goes_on.get_future();
   Worker worker;
-  worker.Start([&] {
-    worker.Stop();
-    goes_on.set_value(worker.Wait());
-  });
+  EXPECT_TRUE(worker
+                  .Start([&] {
+                    worker.Stop();
+                    goes_on.set_value(worker.Wait());
+                  })
+                  .ok());
   EXPECT_FALSE(answer.get());
 }
 
@@ -135,7 +141,7 @@ TEST(WorkerTest, TheDestructorLetsTheBodyFinish) {
   bool has_finished = false;
   {
     Worker worker;
-    worker.Start([&] { has_finished = !worker.Wait(); });
+    EXPECT_TRUE(worker.Start([&] { has_finished = !worker.Wait(); }).ok());
   }
   EXPECT_TRUE(has_finished);
 }
@@ -144,7 +150,7 @@ TEST(WorkerTest, MayBeStartedAndWokenUnderALeafMutex) {
   Mutex mutex(MutexRank::kLeaf);
   Worker worker;
   const MutexLock lock(&mutex);
-  worker.Start([&] { worker.Wait(); });
+  EXPECT_TRUE(worker.Start([&] { worker.Wait(); }).ok());
   worker.Wake();
   EXPECT_TRUE(worker.RequestStop());
 }
