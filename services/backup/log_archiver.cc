@@ -391,7 +391,9 @@ absl::Status LogArchiver::LimitLag() {
       MeasurePayload(committed.lsn);
     }
     // On a full disk, commits matter more than a complete archive.
-    if (source_->root()->space()->is_full()) limit = std::min(limit, options.segment_bytes);
+    const bool holds_space =
+        payload_bytes_.load() > 0 || source_->log()->HasSegmentsBelow(committed.lsn);
+    if (holds_space && source_->root()->space()->is_full()) limit = 0;
   }
   if (held >= committed.lsn || LagBytes() <= limit) return absl::OkStatus();
   NoteGap(held.Next(), committed.lsn, GapReason::kLag);

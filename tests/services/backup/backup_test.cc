@@ -377,6 +377,27 @@ TEST(BackupArchive, ALongOutageLeavesANamedGapAndANewBackup) {
   EXPECT_EQ(Restored(&scene.directory), scene.now());
 }
 
+TEST(BackupArchive, AStalledArchiveKeepsNoPayloadOnAFullDisk) {
+  Scene scene;
+  scene.Backup();
+  scene.world.Drop();
+  StoreOptions options = ArchivingOptions();
+  options.reserve_bytes = 4096;
+  options.segment_bytes = 256 << 10;
+  scene.Open(options);
+  scene.faulty.AddRule({.status = absl::UnavailableError("down"), .is_sticky = true});
+  scene.PutFile(70'000);
+  for (const bool is_full : {false, true}) {
+    if (is_full) scene.world.fs().SetFreeBytes(0);
+    for (int i = 0; i < 3; ++i) {
+      scene.world.clock().Advance(absl::Minutes(1));
+      ASSERT_OK(scene.world.store().RunBackgroundWork());
+    }
+    EXPECT_EQ(scene.backups().Status().archive_gap.has_value(), is_full);
+    EXPECT_EQ(FilesBelow(scene.world.fs(), layout::Payload()).empty(), is_full);
+  }
+}
+
 // Two backups, with archived entries between and after them.
 class BackupSweep : public ::testing::Test {
  protected:
