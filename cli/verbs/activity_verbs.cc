@@ -99,7 +99,7 @@ void WriteLargestRepositories(const Json& disk, std::ostream& out) {
     rows.push_back({ActivityCell(each, "path") + (each.value("deleted", false) ? deleted : ""),
                     ActivityBytes(each.at("bytes")), ActivityCell(each, "inodes")});
   }
-  if (rows.size() == 1) return;
+  if (!disk.contains("largest")) return;
   rows.push_back({"(free)",
                   disk.at("free_bytes").is_null() ? "-" : ActivityBytes(disk.at("free_bytes")),
                   ActivityCell(disk, "free_inodes")});

@@ -54,8 +54,9 @@ absl::StatusOr<std::optional<DiskUsage>> DiskMeter::Measure(absl::Duration patie
   bool is_due = false;
   {
     const storage::MutexLock lock(&mutex_);
-    is_due = clock_->Monotonic() >= (is_urgent ? urgently_due_at_ : due_at_);
+    is_due = clock_->Monotonic() >= (is_urgent || was_urgent_ ? urgently_due_at_ : due_at_);
     if (is_due) {
+      was_urgent_ = is_urgent;
       walk_ = std::make_unique<Walk>(fs_);
       due_at_ = urgently_due_at_ = absl::InfiniteDuration();
     }

@@ -51,6 +51,7 @@ class DiskMeter {
   std::unique_ptr<Walk> walk_ ABSL_GUARDED_BY(mutex_);
   // Monotonic. Infinite during a walk.
   absl::Duration due_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
+  bool was_urgent_ ABSL_GUARDED_BY(mutex_) = false;  // Then much has probably been freed since.
   absl::Duration urgently_due_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
   absl::StatusOr<std::optional<DiskUsage>> last_ ABSL_GUARDED_BY(mutex_) =
       std::optional<DiskUsage>();

@@ -211,9 +211,11 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
   REPOTXN_RETURN_IF_ERROR(feed_->table()->LoadOptions());
   if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
   REPOTXN_RETURN_IF_ERROR(root_.RemoveCleanMarker());
+  if (pipeline_->log()->HasSpareSpace()) return absl::OkStatus();
   // The background work makes the spare segment once there is room.
   absl::Status prepared = root_.space()->CheckRoomFor(root_.options().segment_bytes);
   if (!storage::IsOutOfSpace(prepared)) prepared = pipeline_->log()->PrepareSpace();
+  root_.space()->NoteFailure(prepared, root_.options().segment_bytes);
   return storage::IsOutOfSpace(prepared) ? absl::OkStatus() : prepared;
 }
 
