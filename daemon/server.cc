@@ -14,7 +14,6 @@
 #include "absl/strings/str_cat.h"
 #include "admin/base/retention_record.h"
 #include "daemon/base/authorizer.h"
-#include "daemon/base/first_process.h"
 #include "daemon/base/metrics.h"
 #include "daemon/events/event_delivery.h"
 #include "daemon/events/event_file.h"
@@ -33,6 +32,7 @@
 #include "storage/lock_order.h"
 #include "storage/log.h"
 #include "storage/os/descriptor.h"
+#include "storage/os/first_process.h"
 #include "storage/os/host_checks.h"
 #include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
@@ -404,7 +404,7 @@ int RunDaemon(int argc, char** argv) {
   sigemptyset(&signals);
   for (const int number : {SIGTERM, SIGINT, SIGHUP, kRestartSignal}) sigaddset(&signals, number);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  if (const absl::Status forked = LeaveReaperIfFirstProcess(signals); !forked.ok()) {
+  if (const absl::Status forked = storage::LeaveReaperIfFirstProcess(signals); !forked.ok()) {
     complain(forked);
     return 1;
   }

@@ -309,6 +309,7 @@ TEST_P(RepackEdgesTest, UnlinkedPacksAreGoneForGoodBeforeTheirRowsAre) {
 // The Git child that is to begin then is ended with it; and the task can simply be run again.
 TEST_P(RepackEdgesTest, ATaskIsCalledOffWithItsChildWhenHousekeepingStops) {
   LeaveBehind();
+  Push(3, "refs/heads/next", 2);  // With two live packs, Git has one to write.
   OpenWatched();
   InterruptAt([](FileOperation, absl::string_view path) { return absl::StrContains(path, "packed-objects"); },
               [&] { store().StopHousekeeping(); });
@@ -324,7 +325,7 @@ TEST_P(RepackEdgesTest, ATaskIsCalledOffWithItsChildWhenHousekeepingStops) {
   EXPECT_TRUE(Exists(4));
   world_.Close();
   world_.Open();
-  EXPECT_EQ(RepackNow().removed, 8);
+  EXPECT_EQ(RepackNow().removed, 4);
   ExpectSoundAtRest();
 }
 

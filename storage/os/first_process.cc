@@ -1,4 +1,4 @@
-#include "daemon/base/first_process.h"
+#include "storage/os/first_process.h"
 
 #include <sys/wait.h>
 #include <unistd.h>
@@ -7,7 +7,7 @@
 
 #include "storage/base/errno_status.h"
 
-namespace repotxn::daemon {
+namespace repotxn::storage {
 
 absl::Status LeaveReaperIfFirstProcess(sigset_t signals) {
   if (getpid() != 1) return absl::OkStatus();
@@ -15,7 +15,7 @@ absl::Status LeaveReaperIfFirstProcess(sigset_t signals) {
   const struct sigaction by_default = {};
   sigaction(SIGCHLD, &by_default, nullptr);
   const pid_t server = fork();
-  if (server < 0) return storage::ErrnoStatus(errno, "start the server's process");
+  if (server < 0) return ErrnoStatus(errno, "start the server's process");
   if (server == 0) return absl::OkStatus();
   sigaddset(&signals, SIGCHLD);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
@@ -29,4 +29,4 @@ absl::Status LeaveReaperIfFirstProcess(sigset_t signals) {
   }
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::storage
