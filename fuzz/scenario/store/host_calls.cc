@@ -71,9 +71,11 @@ absl::StatusOr<std::string> PerformHostCall(txn::Store& store, txn::Transaction&
       return SetRefWithGit(txn, id, a[1], a[2]);
     case Verb::kCombine:
       return Combine(txn, id, RefValueOf(a[1]).oid(), RefValueOf(a[2]).oid());
-    case Verb::kCopyCommits:
-      status = txn::CopyCommits(txn, names.IdOf(a[1]), id, {RefValueOf(a[2]).oid()}).status();
-      break;
+    case Verb::kCopyCommits: {
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t commits, txn::CopyCommits(txn, names.IdOf(a[1]), id,
+                                                                       {RefValueOf(a[2]).oid()}));
+      return commits > 0 ? "ok" : "ok unchanged";
+    }
     case Verb::kSetQuota:
       status = txn::SetQuota(txn, id, a[1] == "on" ? std::optional<int64_t>(1) : std::nullopt);
       break;

@@ -76,7 +76,10 @@ std::string ModelTransaction::CopyCommits(const Context& c) {
     const std::string state = view_.Peek(key);
     if (state.empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
   }
-  for (const char* row : {":pushed", ":rewritten"}) view_.Put(c[0] + row, c.Stamp());
+  view_.Put(c[0] + ":rewritten", c.Stamp());
+  // Where no commit is missing, there is a pack only if a tag is.
+  if (c.call.result == "ok unchanged") return c.call.result;
+  view_.Put(c[0] + ":pushed", c.Stamp());
   return "ok";
 }
 
