@@ -75,6 +75,8 @@ repotxn_e2e(TlsWorksDirectlyAndThroughNginx server/network)
 if(NOT REPOTXN_SANITIZE)
   # A sanitizer has a pthread_create of its own, which must be loaded first.
   repotxn_e2e(ServerOutlivesItsLimitOnTasks server/task_limits --stride 3 LABELS slow)
+else()
+  repotxn_test_files(server/task_limits)
 endif()
 repotxn_e2e(LongCommandsCanBeInterrupted server/long_commands)
 repotxn_e2e(StatusPageAndAbortsWork server/status_page)
