@@ -33,10 +33,13 @@ repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program program
 repotxn_test(Upgrade.ReleasedForgeBuildsAndRuns released/check-program forge ${build} LABELS released)
 repotxn_test(Upgrade.ReleasedStoresOpen released/check-stores LABELS released)
 repotxn_test(Upgrade.ReleasedBackupsExportAndClusterOpen released/938f79d/check LABELS released)
-repotxn_test(Upgrade.ReleasedBucketsAndNetworksOpen released/75546c39/check LABELS released)
+repotxn_test(Upgrade.ReleasedBucketsAndNetworksOpen released/check-samples 75546c39 LABELS released)
+repotxn_test(Upgrade.SamplesOfRelease030Open released/check-samples c2d5e0ea LABELS released)
+repotxn_test(Upgrade.SamplesOfRelease040Open released/check-samples 5ac5830b LABELS released)
 repotxn_test(Upgrade.ReleasedCAndGoProgramsRun released/75546c39/check-programs ${PROJECT_BINARY_DIR}
   LABELS released TIMEOUT 600)
 set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
+  Upgrade.SamplesOfRelease030Open Upgrade.SamplesOfRelease040Open
   PROPERTIES RESOURCE_LOCK released_cluster_ports)
 
 # The unit tests need assertions, probes and planted bugs.
