@@ -218,24 +218,25 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
   const storage::DirectoryScope directories;
   const auto state = state_->repositories()->Find(pack.id);
   if (state != nullptr) {
-    auto before = RepositoryState::PackBefore::kNone;
     bool was_condemned = false;
     // Redone or owed, it has been settled already.
     const bool is_published = lsn <= state_->committed_lsn();
     if (!is_published && !state_->condemned().PardonAhead(pack.id, pack.name)) {
       // Whoever unlinks it holds the latch, and looks again under it.
       const storage::MutexLock latch(state->latch());
-      was_condemned = state_->condemned().Pardon(pack.id, pack.name);
+      const wal::Lsn removal = state_->condemned().RemovalOf(pack.id, pack.name);
+      was_condemned = removal != wal::Lsn::Zero();
+      // The pardon shows the pack to listings, which must not take it for an old one.
+      if (was_condemned) state->NotePackRestored(pack.name, lsn, removal);
+      state_->condemned().Pardon(pack.id, pack.name);
     }
-    if (was_condemned) {
-      before = RepositoryState::PackBefore::kCondemned;
-    } else if (root_->file_system()
-                   ->Stat(layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex))
-                   .ok()) {
-      before = RepositoryState::PackBefore::kLive;
+    if (!was_condemned) {
+      using PackBefore = RepositoryState::PackBefore;
+      const auto index = layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex);
+      const bool is_live = root_->file_system()->Stat(index).ok();
+      // Before the file is there: who lists the directory asks since when.
+      state->NotePackAdded(pack.name, lsn, is_live ? PackBefore::kLive : PackBefore::kNone);
     }
-    // Before the file is there: who lists the directory asks since when.
-    state->NotePackAdded(pack.name, lsn, before);
     state_->repositories()->MarkKeeping(pack.id);
   }
   const auto payload = role_->is_replica() ? nullptr : payloads_->Of(id);

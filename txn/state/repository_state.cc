@@ -660,6 +660,12 @@ void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBe
   Lock(&versions_)->AddPack(name, lsn, before);
 }
 
+void RepositoryState::NotePackRestored(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) {
+  NotePacksChanged(lsn);
+  CountAddedPack();
+  Lock(&versions_)->RestorePack(name, lsn, removal);
+}
+
 void RepositoryState::NotePackInPlace(const wal::AddPack& pack) {
   std::shared_ptr<objects::ObjectLookup> objects;
   {

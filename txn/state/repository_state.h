@@ -157,6 +157,8 @@ class RepositoryState : public PackCounts {
   absl::Status CheckNotPurged() const;
   // A pack is about to be linked into the live object directory. `lsn`: of the entry, which may not be published yet.
   void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for a pack that the entry at `removal` has condemned.
+  void NotePackRestored(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
   // Its files are there.
   void NotePackInPlace(const wal::AddPack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
   // Null unless a reader has left the pack open.

@@ -70,7 +70,7 @@ std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefKeptA
 absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
   const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
   if (young == young_packs_.end() || young->second.lsn <= at) return true;
-  if (young->second.was_condemned) {
+  if (young->second.absent_since > at) {
     return absl::AbortedError("a pack was removed and added again concurrently");
   }
   return false;

@@ -114,9 +114,14 @@ class RepositoryVersions {
       // Two entries that add the same pack may do their directory work in either order.
       young->second.lsn = std::min(young->second.lsn, lsn);
     } else if (before != PackBefore::kLive) {
-      young_packs_.insert_or_assign(std::string(name.data(), name.size()),
-                                    YoungPack{lsn, before == PackBefore::kCondemned});
+      young_packs_.insert_or_assign(
+          std::string(name.data(), name.size()),
+          YoungPack{lsn, before == PackBefore::kCondemned ? lsn : wal::Lsn::Zero()});
     }
+  }
+  // The entry at `lsn` adds a pack again that the entry at `removal` has removed.
+  void RestorePack(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) {
+    young_packs_.insert_or_assign(std::string(name), YoungPack{lsn, removal});
   }
   void RemovePack(absl::string_view name) { young_packs_.erase(std::string(name)); }
   // kAborted: the pack may have been there, and was removed and added again since.
@@ -160,7 +165,7 @@ class RepositoryVersions {
   static constexpr int64_t kLooseRefsUnknown = INT32_MAX;
   struct YoungPack {
     wal::Lsn lsn;
-    bool was_condemned = false;
+    wal::Lsn absent_since;  // Before this, a pack of the same name may have been there.
   };
 
   std::shared_ptr<const refs::RefImage> disk_;
