@@ -75,7 +75,9 @@ absl::Status CacheMeter::Measure(const RepositoryId& id) {
   if (will_change || !holdings.ok() ||
       (holdings->inventory && std::ranges::any_of(holdings->inventory->items(), is_owed)))
     table_->NoteChanged(id, wal::Lsn::Zero(), 0);
+  if (!holdings.ok()) unmeasured_.insert(id);
   REPOTXN_RETURN_IF_ERROR(holdings.status());
+  unmeasured_.erase(id);
   NotePacks(id, *holdings);
   const absl::Duration settle_time = records_->options().settle_time;
   Usage usage = UsageOf(*holdings, settle_time);
@@ -109,6 +111,12 @@ absl::StatusOr<std::set<RepositoryId>> CacheMeter::TwinsOf(const RepositoryId& i
     for (auto each = by_pack_.lower_bound({pack, {}});
          each != by_pack_.end() && each->first == pack; ++each)
       twins.insert(each->second);
+    // A twin that is overlooked would leave a second copy in the bucket for good.
+    for (const RepositoryId& other : unmeasured_) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto its,
+                               state.RowOf(other, ScopedSnapshot(state.registry()).lsn()));
+      if (its && its->partition == row->partition) twins.insert(other);
+    }
   }
   twins.erase(id);
   return twins;

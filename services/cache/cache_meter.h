@@ -34,7 +34,8 @@ class CacheMeter {
   bool has_passed() const { return has_passed_.load(); }
 
   // The other repositories of the partition that may have the pack of `bundle`: the holders of its
-  // object, and those that had a pack of that name when they were measured.
+  // object, those that had a pack of that name when they were measured, and those that could not be
+  // measured.
   absl::StatusOr<std::set<RepositoryId>> TwinsOf(const RepositoryId& id, const Bundle& bundle)
       ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -53,6 +54,7 @@ class CacheMeter {
   // The same pairs in both orders. To save memory, a pack is a hash of its partition and stem.
   absl::btree_set<std::pair<uint64_t, RepositoryId>> by_pack_ ABSL_GUARDED_BY(mutex_);
   absl::btree_set<std::pair<RepositoryId, uint64_t>> by_repository_ ABSL_GUARDED_BY(mutex_);
+  std::set<RepositoryId> unmeasured_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn::cache
