@@ -143,7 +143,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kLink:
       return Link(c[0], c[1]);
     case kUnlink:
-      return Unlink(c[0], c[1]);
+      return Unlink(c);
     case kAlternates:
       return NamesResult(PoolsOf(view_, c[0]));
     case kMembers:
@@ -381,12 +381,18 @@ std::string ModelTransaction::Link(const std::string& member, const std::string&
   return "ok";
 }
 
-std::string ModelTransaction::Unlink(const std::string& member, const std::string& pool) {
+std::string ModelTransaction::Unlink(const Context& c) {
+  const std::string &member = c[0], &pool = c[1];
   std::vector<std::string> pools = PoolsOf(view_, member);
   if (std::erase(pools, pool) == 0) return "not-found";
   if (HasWritten(member + ":pools")) return "refused";
   ReadUses(member);
-  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member))) {
+  Rows seen;
+  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member)))
+    seen[object] = kOptionalObject;
+  // The copy is made from the packs of the snapshot, so it may have objects that were pruned since.
+  seen.merge(Rows(c.Take(seen)));
+  for (const auto& [object, state] : seen) {
     const std::string key = absl::StrCat(member, ":object:", object);
     if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
   }

@@ -93,7 +93,7 @@ class ModelTransaction {
   void Place(const std::string& repository, const std::string& path);
 
   std::string Link(const std::string& member, const std::string& pool);
-  std::string Unlink(const std::string& member, const std::string& pool);
+  std::string Unlink(const Context& c);
   std::string Fork(const Context& c);
   std::string Pool(const Context& c);
 
