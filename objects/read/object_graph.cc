@@ -1,11 +1,8 @@
 #include "objects/read/object_graph.h"
 
-#include <queue>
-#include <tuple>
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -13,85 +10,9 @@
 #include "objects/format/input_errors.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_reader.h"
-#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
-namespace {
-
-// Searches from a commit for `target`, and walks the history of `target` alongside. A commit in
-// that history cannot lead to `target`, so the search ends where the two meet. Commit times only
-// order the work: a wrong clock cannot change the answer.
-class AncestorSearch {
- public:
-  AncestorSearch(ObjectSource* source, const ObjectId& target) : source_(source), target_(target) {}
-
-  absl::StatusOr<bool> From(const ObjectId& start) {
-    if (start == target_) return true;
-    REPOTXN_RETURN_IF_ERROR(Enqueue(start, false));
-    REPOTXN_RETURN_IF_ERROR(Enqueue(target_, true));
-    while (candidates_ > 0) {
-      REPOTXN_DCHECK(!queue_.empty());
-      Node& node = nodes_.at(std::get<ObjectId>(queue_.top()));
-      queue_.pop();
-      node.is_queued = false;
-      // Copies, because Enqueue() moves the nodes.
-      const bool is_excluded = node.is_excluded;
-      const std::vector<ObjectId> parents = node.parents;
-      if (!is_excluded) --candidates_;
-      for (const ObjectId& parent : parents) {
-        if (parent == target_) return true;
-        REPOTXN_RETURN_IF_ERROR(Enqueue(parent, is_excluded));
-      }
-    }
-    return false;
-  }
-
- private:
-  // Long parent lists compress well, so a small pack could otherwise fill memory.
-  static constexpr size_t kEdgesMax = 10000000;
-
-  struct Node {
-    std::vector<ObjectId> parents;
-    int64_t time = 0;
-    bool is_excluded = false;  // in the history of the target
-    bool is_queued = false;
-  };
-
-  absl::Status Enqueue(const ObjectId& oid, bool is_excluded) {
-    const auto [at, is_new] = nodes_.try_emplace(oid);
-    Node& node = at->second;
-    if (is_new) {
-      REPOTXN_ASSIGN_OR_RETURN(Commit commit, MustExist(LoadCommitInHistory(*source_, oid)));
-      edges_ += commit.parents.size();
-      if (edges_ > kEdgesMax) {
-        return absl::OutOfRangeError(absl::StrCat(
-            "history is too large to search: expected at most ", kEdgesMax, " parent links"));
-      }
-      node.parents = std::move(commit.parents);
-      node.time = commit.committer.time;
-      if (!is_excluded) ++candidates_;
-    } else if (node.is_excluded || !is_excluded) {
-      return absl::OkStatus();
-    } else if (node.is_queued) {
-      --candidates_;
-    }
-    node.is_excluded = is_excluded;
-    if (!std::exchange(node.is_queued, true)) queue_.emplace(node.time, --rank_, oid);
-    return absl::OkStatus();
-  }
-
-  ObjectSource* const source_;
-  const ObjectId target_;
-  absl::flat_hash_map<ObjectId, Node> nodes_;
-  // Newest first, then in order of arrival.
-  std::priority_queue<std::tuple<int64_t, int64_t, ObjectId>> queue_;
-  size_t edges_ = 0;
-  int64_t rank_ = 0;
-  int64_t candidates_ = 0;  // queued and not excluded
-};
-
-}  // namespace
 
 absl::Status CheckObjectType(const ObjectId& oid, ObjectType found, ObjectType expected) {
   if (found == expected) return absl::OkStatus();
@@ -183,13 +104,6 @@ absl::StatusOr<TreeEntry> FindTreeEntry(ObjectSource& source, const ObjectId& ro
   }
   if (path.back() == '/' && entry.mode != EntryMode::kDirectory) return not_found();
   return entry;
-}
-
-absl::StatusOr<bool> IsAncestorOf(ObjectSource& source, const ObjectId& ancestor,
-                                  const ObjectId& descendant) {
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId target, PeelTo(source, ancestor, ObjectType::kCommit));
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId start, PeelTo(source, descendant, ObjectType::kCommit));
-  return AncestorSearch(&source, target).From(start);
 }
 
 }  // namespace repotxn::objects

@@ -58,10 +58,6 @@ absl::StatusOr<std::vector<absl::string_view>> SplitTreePath(absl::string_view p
 absl::StatusOr<TreeEntry> FindTreeEntry(ObjectSource& source, const ObjectId& root,
                                         absl::string_view path);
 
-// Whether `descendant` is or reaches `ancestor`. Both are peeled to commits.
-absl::StatusOr<bool> IsAncestorOf(ObjectSource& source, const ObjectId& ancestor,
-                                  const ObjectId& descendant);
-
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_OBJECT_GRAPH_H_

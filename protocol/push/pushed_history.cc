@@ -121,7 +121,7 @@ absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(NewCommitWalk::Refs wh
 
 absl::StatusOr<bool> PushedHistory::IsAncestor(const ObjectId& ancestor,
                                                const ObjectId& descendant) {
-  const absl::StatusOr<bool> is_ancestor = objects::IsAncestorOf(*this, ancestor, descendant);
+  const absl::StatusOr<bool> is_ancestor = ancestry_.IsAncestor(*this, ancestor, descendant);
   REPOTXN_RETURN_IF_ERROR(MissingFromPush(is_ancestor.status()));
   return *is_ancestor;
 }

@@ -14,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "objects/read/ancestry.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
@@ -65,6 +66,7 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   std::shared_ptr<objects::ObjectLookup> objects_;  // The pushed ones, then the stored ones.
   objects::ShallowCommits shallow_;
   bool has_listed_packs_ = false;
+  objects::Ancestry ancestry_;
   NewCommitWalk walk_{this, this};
 };
 

@@ -7,10 +7,12 @@
 #include "absl/strings/str_split.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/config/served_settings.h"
+#include "objects/read/ancestry.h"
 #include "refs/ref_error.h"
 #include "services/intake/import_check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {
@@ -137,7 +139,10 @@ class UpdateMerge {
       REPOTXN_ASSIGN_OR_RETURN(const auto info, objects->Info(value->oid()));
       if (info.type != objects::ObjectType::kCommit) return false;
     }
-    return objects->IsAncestor(ancestor.oid(), descendant.oid());
+    REPOTXN_ASSIGN_OR_RETURN(const auto parts, TransactionParts::Of(transaction_, id_));
+    return parts.WithView(id_, [&](ObjectView& view) {
+      return ancestry_.IsAncestor(view, ancestor.oid(), descendant.oid());
+    });
   }
 
   absl::Status StageRef(const refs::RefName& name, const refs::RefValue& value) {
@@ -264,6 +269,7 @@ class UpdateMerge {
   }
 
   Transaction& transaction_;
+  objects::Ancestry ancestry_;
   const RepositoryId id_;
   const ImportedState& source_;
   const ImportOptions& options_;

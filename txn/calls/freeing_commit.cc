@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <variant>
 
-#include "objects/read/object_graph.h"
+#include "objects/read/ancestry.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_view.h"
 #include "wal/format/delta_key.h"
@@ -21,7 +21,7 @@ bool IsDeletionOrRewind(CommittedState& committed, StagedChanges* changes,
   const auto to = ObjectId::FromBytes(change.new_value.bytes);
   ObjectView view(&committed, changes, &changes->repositories.at(change.id));
   return from.ok() && to.ok() && view.Open().ok() &&
-         objects::IsAncestorOf(view, *to, *from).value_or(false);
+         objects::Ancestry().IsAncestor(view, *to, *from).value_or(false);
 }
 
 // The operations that write refs pass here, and are judged by the note.

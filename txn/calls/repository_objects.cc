@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
+#include "objects/read/ancestry.h"
 #include "objects/read/revision.h"
 #include "objects/write/object_batch.h"
 #include "objects/write/tree_editor.h"
@@ -133,7 +134,7 @@ class TransactionObjects final : public StoredObjects {
     return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
       REPOTXN_RETURN_IF_ERROR(view.Require(ancestor).status());
       REPOTXN_RETURN_IF_ERROR(view.Require(descendant).status());
-      return objects::IsAncestorOf(view, ancestor, descendant);
+      return objects::Ancestry().IsAncestor(view, ancestor, descendant);
     });
   }
 
