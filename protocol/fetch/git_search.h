@@ -20,7 +20,8 @@ bool HasJoinedPacks(absl::Span<const txn::PackDeltas> packs);
 // Whether even a clone is worth a search, and costs in proportion to the unsearched objects.
 bool IsMostlyUnsearched(absl::Span<const txn::PackDeltas> packs);
 
-// Whether the client has a commit that is newer than the last search, and asks for no older ones.
+// Whether the client has a commit that is newer than the last search, and all the commits that it
+// lacks are unsearched. False if that would take long to find out.
 bool AsksOnlyForUnsearched(const FetchRequest& request, absl::Span<const txn::PackDeltas> packs,
                            objects::ObjectLookup& lookup);
 
