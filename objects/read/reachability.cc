@@ -104,6 +104,7 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
     if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
     // A submodule's commit is stored elsewhere.
     if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
+    if (is_partial_ && !table_->Find(entry.id)) continue;
     REPOTXN_ASSIGN_OR_RETURN(
         const uint32_t child,
         Resolve(entry.id, entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob));
@@ -111,6 +112,30 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
     absl::StrAppend(&path_, depth == 0 ? "" : "/", entry.name);
     REPOTXN_RETURN_IF_ERROR(AddAtPath(child, depth + 1, bits));
     path_.resize(path_bytes);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ReachabilityWalk::VisitPartialHistory() {
+  is_partial_ = true;
+  std::vector<std::tuple<int64_t, uint32_t, std::optional<uint32_t>>> commits;
+  for (uint32_t object = 0; object < table_->count(); ++object) {
+    if (table_->TypeOf(object) != ObjectType::kCommit) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content content, table_->Read(object));
+    RawCommit raw;
+    REPOTXN_RETURN_IF_ERROR(
+        ParseRawCommit(*content, table_->format(), &raw, [](const ObjectId&) {}));
+    commits.emplace_back(raw.CommitterTime(), object, table_->Find(raw.tree.bytes()));
+  }
+  std::ranges::stable_sort(commits, std::greater(),
+                           [](const auto& commit) { return std::get<0>(commit); });
+  ObjectBits bits(table_->count());
+  for (const auto& [time, object, tree] : commits) {
+    visit_(object, "");
+    bits.Add(object);
+  }
+  for (const auto& [time, object, tree] : commits) {
+    if (tree) REPOTXN_RETURN_IF_ERROR(AddContents(*tree, &bits));
   }
   return absl::OkStatus();
 }
@@ -129,12 +154,13 @@ absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
   };
   std::vector<uint32_t> tags;
   std::vector<uint32_t> roots;
+  std::vector<uint32_t> pathless;
   for (const ObjectId& tip : tips) {
     REPOTXN_ASSIGN_OR_RETURN(const uint32_t object, Peel(tip, &tags));
     if (table_->TypeOf(object) == ObjectType::kCommit) {
       REPOTXN_RETURN_IF_ERROR(enqueue(object));
     } else {
-      roots.push_back(object);
+      pathless.push_back(object);
     }
   }
   while (!queue.empty()) {
@@ -149,6 +175,8 @@ absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
     if (!bits.Has(tag)) visit_(tag, "");
     bits.Add(tag);
   }
+  // These come last, because Git pairs the versions of a file by the paths that commits give them.
+  roots.insert(roots.end(), pathless.begin(), pathless.end());
   for (const uint32_t root : roots) REPOTXN_RETURN_IF_ERROR(AddContents(root, &bits));
   return absl::OkStatus();
 }

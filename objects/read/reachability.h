@@ -41,6 +41,9 @@ class ReachabilityWalk {
 
   // Visits everything that `tips` reach, once, with the commits in the order of `git rev-list`.
   absl::Status VisitAll(const std::vector<ObjectId>& tips);
+  // Visits all commits of the table, newest first, and what their trees reach within it. Missing
+  // objects are no error here, so it finds paths and proves nothing. No other call may follow.
+  absl::Status VisitPartialHistory();
 
   // The object behind `tip` and any tags, which are appended to `tags`.
   absl::StatusOr<uint32_t> Peel(const ObjectId& tip, std::vector<uint32_t>* tags);
@@ -64,6 +67,7 @@ class ReachabilityWalk {
   PackTable* const table_;
   const Visitor visit_;
   absl::flat_hash_map<uint32_t, Commit> commits_;
+  bool is_partial_ = false;
   std::string path_;
   absl::flat_hash_map<std::string, SeenTree> last_trees_;  // By path.
   size_t last_trees_bytes_ = 0;

@@ -14,6 +14,8 @@ namespace {
 // Git reads a pack of any name, and this one cannot clash with that of a real pack.
 constexpr absl::string_view kScratchPackPrefix = "scratch";
 
+}  // namespace
+
 absl::Status WriteScratchPack(storage::FileSystem& fs, const storage::StorePath& snapshot,
                               const IdFile& ids, const ObjectPackingOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, fs.AbsolutePath(snapshot));
@@ -29,8 +31,6 @@ absl::Status WriteScratchPack(storage::FileSystem& fs, const storage::StorePath&
   // The repack meets the same damage and reports it.
   return LocalGitFailureOr(result, "pack objects", absl::OkStatus());
 }
-
-}  // namespace
 
 absl::StatusOr<PackedObjects> WithFreshDeltas(
     storage::FileSystem& fs, const storage::StorePath& snapshot, const IdFile& ids,

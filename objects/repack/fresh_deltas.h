@@ -18,6 +18,10 @@
 
 namespace repotxn::objects {
 
+// The first step of WithFreshDeltas(), for a caller whose snapshot goes after its packing.
+absl::Status WriteScratchPack(storage::FileSystem& fs, const storage::StorePath& snapshot,
+                              const IdFile& ids, const ObjectPackingOptions& options);
+
 // Packs `ids` with new deltas into a scratch pack of `snapshot`, and returns the result of
 // `repack`. Git prefers the pack that it used last, so `repack` must list `ids` first. The scratch
 // pack is not verified, and is left out if Git cannot write it. It is removed on success, and

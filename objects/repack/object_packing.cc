@@ -116,6 +116,7 @@ GitCommand PackCommand(const std::string& snapshot, const std::string& destinati
   GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
   command.settings = {"pack.windowMemory=256m", "pack.writeReverseIndex=true"};
   if (options.uses_one_core || objects < kThreadedSearchObjectsMin) command.settings.emplace_back("pack.threads=1");
+  if (options.big_file_threshold >= 0) command.settings.push_back(absl::StrCat("core.bigFileThreshold=", options.big_file_threshold));
   if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
   if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
   return command;

@@ -43,6 +43,10 @@ struct ObjectPackingOptions {
   // Without it Git compares and compresses every object anew.
   bool reuses_entries = true;
   bool uses_one_core = false;
+  // The snapshot has `info/attributes`, for which Git needs whole paths.
+  bool has_attributes = false;
+  // Git searches no deltas for larger files. Negative for Git's default.
+  int64_t big_file_threshold = -1;
 };
 
 // A pack that was made, or none.

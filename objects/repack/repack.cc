@@ -23,6 +23,7 @@
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
 #include "objects/repack/index_coverage.h"
+#include "objects/repack/path_hints.h"
 #include "objects/repack/repack_writer.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
@@ -43,8 +44,6 @@ constexpr int64_t kKeptPackGrowth = 2;
 constexpr int64_t kKeptGarbageDivisor = 8;
 // Up to so many objects are cheaper to hash one by one than the packs that hold them.
 constexpr size_t kHashedCopiesMax = 10'000;
-// pack-objects uses only the end of a path.
-constexpr size_t kPathSuffixBytes = 32;
 
 bool Goes(Fate fate) { return fate == Fate::kExpired || fate == Fate::kBorrowed; }
 
@@ -106,14 +105,15 @@ class Repacking {
     return absl::OkStatus();
   }
 
+  std::shared_ptr<ObjectLookup> LookupOf(const StorePath& directory, std::shared_ptr<ObjectLookup> next) const {
+    return ObjectLookup::WithQuarantine(std::move(next), &fs_, directory, {.format = options_.format, .is_condemned = options_.is_condemned});
+  }
+
   // False also if it cannot tell.
   bool AreIntactInAlternates(const std::vector<ObjectId>& ids) const {
     if (!request_.stays_out_of_alternates || ids.size() > kHashedCopiesMax) return false;
     std::shared_ptr<ObjectLookup> lookup;
-    for (const StorePath& pool : request_.alternates) {
-      lookup = ObjectLookup::WithQuarantine(std::move(lookup), &fs_, pool,
-                                            {.format = options_.format, .is_condemned = options_.is_condemned});
-    }
+    for (const StorePath& pool : request_.alternates) lookup = LookupOf(pool, std::move(lookup));
     return std::all_of(ids.begin(), ids.end(), [&](const ObjectId& oid) {
       const auto object = lookup->Read(oid);
       return object.ok() && HashObject(options_.format, object->type, object->content).value_or(ObjectId()) == oid;
@@ -177,7 +177,6 @@ class Repacking {
 
   // Step 1; the names go with the ids to the packer.
   absl::Status MarkReachable() {
-    std::string lines;
     const bool walks_all = request_.is_chain_shallow || has_young_borrowed_;
     for (const ObjectId& tip : request_.tips) {
       const bool is_own = own_.Find(tip).has_value();
@@ -189,15 +188,35 @@ class Repacking {
       if (is_borrowed && !walks_all) continue;
       if (is_borrowed && !is_own && request_.stays_out_of_alternates && !request_.is_chain_shallow) continue;
       if (!is_own && !is_borrowed) return WithDetail(absl::DataLossError("a referenced object is missing"), "oid", tip.ToHex());
-      AddRevision(tip, /*is_excluded=*/false, &lines);
       roots_.push_back(tip);
     }
-    if (lines.empty()) return absl::OkStatus();
+    if (roots_.empty()) return absl::OkStatus();
     if (request_.alternates.empty() && !request_.is_chain_shallow) {
       absl::Status walked = WalkInProcess();
       if (walked.ok() || absl::IsCancelled(walked)) return walked;
-      // What was marked so far is reachable, so Git only adds to it.
+      // What was marked so far is reachable, so Git only adds to it. But the walk has not finished the trees that it met.
+      own_.is_met.assign(own_.ids.size(), false);
     }
+    return WalkWithGit();
+  }
+
+  // Git would list the trees and files that borrowers name first and without their paths, so they get a walk of their own.
+  absl::Status WalkWithGit() {
+    const auto lookup = LookupOf(request_.objects, nullptr);
+    std::vector<ObjectId> history, contents;
+    for (const ObjectId& root : roots_) {
+      const ObjectType type = own_.Find(root) ? lookup->Type(root).value_or(ObjectType::kCommit) : ObjectType::kCommit;
+      (type == ObjectType::kTree || type == ObjectType::kBlob ? contents : history).push_back(root);
+    }
+    REPOTXN_RETURN_IF_ERROR(WalkFrom(history));
+    std::erase_if(contents, [this](const ObjectId& oid) -> bool { return own_.is_met[*own_.Find(oid)]; });
+    return WalkFrom(contents);
+  }
+
+  absl::Status WalkFrom(const std::vector<ObjectId>& roots) {
+    if (roots.empty()) return absl::OkStatus();
+    std::string lines;
+    for (const ObjectId& root : roots) AddRevision(root, /*is_excluded=*/false, &lines);
     lines += exclusions_;
     return WalkObjects(snapshot_, TextSource(std::move(lines)), options_, [&](const ObjectId& oid, absl::string_view path) {
       if (const auto at = own_.Find(oid)) Meet(*at, path);
@@ -221,8 +240,7 @@ class Repacking {
     if (own_.fates[at] != Fate::kUnreachable) return;
     own_.fates[at] = Fate::kReachable;
     reachable_.push_back(at);
-    path = path.substr(0, path.find('\n'));
-    absl::StrAppend(&paths_, path.substr(path.size() - std::min(path.size(), kPathSuffixBytes)), "\n");
+    absl::StrAppend(&paths_, PathHint(path, options_), "\n");
   }
 
   // The bytes of the unreachable objects in an ordinary pack. Nothing if the pack has to be rewritten: it holds an object

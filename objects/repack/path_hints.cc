@@ -1,0 +1,43 @@
+#include "objects/repack/path_hints.h"
+
+#include <algorithm>
+
+#include "objects/read/reachability.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+
+absl::string_view PathHint(absl::string_view path, const ObjectPackingOptions& options) {
+  // Git's hash of a path depends only on its end.
+  const size_t bytes = options.has_attributes ? 1024 : 32;
+  path = path.substr(0, path.find('\n'));
+  return path.substr(path.size() - std::min(path.size(), bytes));
+}
+
+absl::Status ListWithPaths(storage::FileSystem& fs, const PacksInDirectory& packs,
+                           const std::vector<ObjectId>& ids, const ObjectPackingOptions& options,
+                           IdFile* list) {
+  std::vector<bool> is_listed(ids.size());
+  absl::Status appended;
+  const auto append = [&](size_t at, absl::string_view path) {
+    if (!is_listed[at] && appended.ok()) appended = list->Append(ids[at], PathHint(path, options));
+    is_listed[at] = true;
+  };
+  const auto walk = [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto table,
+        PackTable::Open(fs, packs.directory, packs.names, options.format, options.cancellation));
+    const auto visit = [&](uint32_t object, absl::string_view path) {
+      const auto [found, end] = std::equal_range(ids.begin(), ids.end(), table->IdOf(object));
+      if (found != end) append(static_cast<size_t>(found - ids.begin()), path);
+    };
+    return ReachabilityWalk(table.get(), visit).VisitPartialHistory();
+  };
+  if (options.searches_deltas) {
+    if (absl::Status walked = walk(); absl::IsCancelled(walked)) return walked;
+  }
+  for (size_t at = 0; at < ids.size(); ++at) append(at, "");
+  return appended;
+}
+
+}  // namespace repotxn::objects
