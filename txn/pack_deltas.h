@@ -17,7 +17,8 @@ class Transaction;
 inline constexpr int64_t kSearchedPerUnsearchedMax = 4;
 
 enum class PackOrigin : uint8_t {
-  // A repack has searched it, or it has arrived whole in a large push or an import.
+  // A repack has searched it, it has arrived whole in a large push or an import, or it was merged
+  // from such packs.
   kSearched,
   // The store has put it together without a search. Git would wrongly assume that its objects have
   // been compared with each other.
@@ -38,6 +39,14 @@ struct PackDeltas {
     return origin == PackOrigin::kJoined || origin == PackOrigin::kSmall;
   }
 };
+
+// Whether a copy of these packs would be noticeably too large without a search.
+inline bool NeedSearchWhenCopied(const std::vector<PackDeltas>& packs) {
+  int64_t joined = 0, others = 0;
+  for (const PackDeltas& pack : packs)
+    (pack.origin == PackOrigin::kJoined ? joined : others) += pack.bytes;
+  return joined > others / 16;
+}
 
 // Describes the present packs of a repository and its pools. The reads are not declared.
 absl::StatusOr<std::vector<PackDeltas>> ListPackDeltas(Transaction& transaction,

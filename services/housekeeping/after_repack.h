@@ -8,8 +8,9 @@
 
 namespace repotxn::txn {
 
-// Gives the packs of a sharing member to its network, and removes stale lines from `shallow`.
-// Adds the outcome to that of the repack, in `result`.
+// Gives the packs of a sharing member to its network, or links those of the pool into a large
+// member, and removes stale lines from `shallow`. Adds the outcome to that of the repack, in
+// `result`.
 void FollowUpRepack(CommittedState& state, TransactionManager& transactions,
                     RepositoryState* repository, PackJob::Terms terms,
                     const storage::WaitLimit& limit, TaskResult* result);

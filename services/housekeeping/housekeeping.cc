@@ -10,6 +10,7 @@
 #include "services/housekeeping/after_repack.h"
 #include "services/housekeeping/job_transaction.h"
 #include "services/housekeeping/loose_objects.h"
+#include "services/housekeeping/outgrown_pool.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
@@ -592,6 +593,8 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     result->did_work = result->refs_packed > 0;
     return;
   }
+  // Whoever wants objects gone at once must not find them in a link after the pool has pruned them.
+  if (!run.grace && run.expire_now.empty()) terms.linked_pool = OutgrownPool(*state_, *transactions_, repository);
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);

@@ -191,8 +191,8 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
   }
   for (const std::string& name : survey.packs) staged.operations.push_back(OriginRecord(staged, name, PackOrigin::kSearched));
   for (const wal::AddPack& pack : adoptee->packs) {
-    staged.packs.push_back(pack);
-    staged.packs.back().id = adoptee->id;
+    // Those that only got a reverse index have their record already.
+    StagePack(pack, PackOrigin::kUnknown, &staged);
   }
   return absl::OkStatus();
 }

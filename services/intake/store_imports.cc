@@ -377,6 +377,13 @@ class StoreImports::Job {
                               objects::FormatAlternates(own, directories));
   }
 
+  PackOrigin OriginOf(const UnpackedRepository::Pack& pack, const StagedObjects& staged) const {
+    if (IsSmallPack(staged.AddPackTo({}), unpacked_.format())) return PackOrigin::kSmall;
+    if (pack.is_joined) return PackOrigin::kJoined;
+    // The packs of a backup may be of any origin.
+    return options_.is_restore ? PackOrigin::kUnknown : PackOrigin::kSearched;
+  }
+
   absl::Status StagePacks(const std::vector<ObjectId>& not_copied) {
     REPOTXN_ASSIGN_OR_RETURN(const auto packs, unpacked_.CollectPacks(not_copied));
     for (const UnpackedRepository::Pack& pack : packs) {
@@ -393,7 +400,8 @@ class StoreImports::Job {
       // The commit proves the links again if objects were pruned or unlinked since.
       if (report_.is_update) staged->NoteLinksChecked(borrowed_at_, chain_);
       REPOTXN_RETURN_IF_ERROR(staged->Seal());
-      packs_.push_back(std::move(staged));
+      const PackOrigin origin = OriginOf(pack, *staged);
+      packs_.emplace_back(std::move(staged), origin);
     }
     return absl::OkStatus();
   }
@@ -410,15 +418,8 @@ class StoreImports::Job {
   }
 
   absl::Status AddPacks(StagedRepository* repository) const {
-    for (const std::shared_ptr<StagedObjects>& pack : packs_) {
-      REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, repository));
-      // The packs of a backup may be merged ones. Without a record, the next full repack searches
-      // them.
-      if (options_.is_restore || IsSmallPack(repository->packs.back(), repository->format()))
-        continue;
-      repository->operations.emplace_back(
-          OriginRecord(*repository, pack->pack_name(), PackOrigin::kSearched));
-    }
+    for (const auto& [pack, origin] : packs_)
+      REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, origin, repository));
     return absl::OkStatus();
   }
 
@@ -591,7 +592,7 @@ class StoreImports::Job {
   std::vector<RepositoryId> lenders_;
   wal::Lsn borrowed_at_;
   FileHold borrowed_packs_;
-  std::vector<std::shared_ptr<StagedObjects>> packs_;
+  std::vector<std::pair<std::shared_ptr<StagedObjects>, PackOrigin>> packs_;
   RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;
   RepositoryId updated_;

@@ -35,6 +35,7 @@
 #include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/pack_deltas.h"
 
 namespace repotxn::txn {
 namespace {
@@ -363,6 +364,7 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
   }
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> rest,
                            objects::ListLooseObjects(*fs_, directory_ / "objects", format()));
+  const int64_t loose = std::ssize(rest);
   std::map<std::string, Pack> kept;
   for (const auto& [size, stem] : by_size) {
     REPOTXN_ASSIGN_OR_RETURN(
@@ -392,7 +394,8 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
                            objects::PackObjects(*fs_, work_, rest, packing_));
   if (!packed.pack_name.empty()) {
     kept.emplace(packed.pack_name,
-                 Pack{packed.pack_name, work_ / "objects/pack" / packed.pack_name});
+                 Pack{packed.pack_name, work_ / "objects/pack" / packed.pack_name,
+                      packed.objects - loose <= kSearchedPerUnsearchedMax * loose});
   }
   std::vector<Pack> packs;
   packs.reserve(kept.size());

@@ -30,6 +30,7 @@ class UnpackedRepository {
   struct Pack {
     std::string name;         // "pack-<checksum>"
     storage::StorePath stem;  // The path of its files without their suffixes.
+    bool is_joined = false;   // Much of it is loose objects, which were packed without their paths.
   };
 
   // The format in `packing` is ignored.

@@ -28,6 +28,7 @@
 #include "txn/staging/long_step.h"
 #include "txn/staging/network_staging.h"
 #include "txn/staging/object_stager.h"
+#include "txn/staging/pool_links.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
@@ -106,7 +107,10 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
   // The indexes describe the committed packs, which depend on the committed links whatever is staged.
   REPOTXN_RETURN_IF_ERROR(transaction.Alternates(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const bool needs_no_pool, HoldWholePool(committed, *changes, *live, request.packs));
+  // Git then cannot see the pool, so the indexes name only what the member has itself.
+  if (needs_no_pool) alternates.clear();
   for (const RepositoryId& pool : alternates) {
     request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
   }
@@ -114,7 +118,7 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
   const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
   // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
-  // through the link. One bitmap in a network of forks: of two, Git takes one and warns the client.
+  // through the link.
   request.has_commit_graph = is_whole;
   request.has_bitmap = is_whole && !request.tips.empty();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, changes->snapshot_lsn));

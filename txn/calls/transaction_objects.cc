@@ -24,6 +24,7 @@
 #include "objects/repack/pack_copy.h"
 #include "objects/repack/pack_join.h"
 #include "objects/repack/pack_merge.h"
+#include "objects/repack/path_hints.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
@@ -37,6 +38,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"
+#include "txn/staging/pool_links.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
@@ -57,7 +59,7 @@ constexpr int64_t kTieredPackBytesMin = 4 << 20;
 constexpr int64_t kPacksInTier = 16;
 // A routine merge of more objects is streamed, and leaves the search for deltas to a repack.
 constexpr int64_t kSearchedObjectsMax = 250'000;
-// A routine merge would undo the record of a searched pack, so it leaves up to this many of them to the next repack.
+// Searched packs are costly to merge, so a routine merge leaves up to this many of them to the next repack.
 constexpr size_t kSearchedPacksLeftMax = 8;
 // Joined packs of this size, and of this share of the other packs, make a clone noticeably larger.
 constexpr int64_t kBloatingBytesMin = 512 << 10;
@@ -67,6 +69,7 @@ struct ChosenPacks {
   std::vector<std::string> names;
   int64_t objects = 0;
   int64_t bytes = 0;
+  bool are_searched = false;
 };
 
 // Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
@@ -114,12 +117,21 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     if (may_be_long || pack->size() < kTieredPackBytesMin) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
     objects_and_bytes[name] = {pack->count(), pack->size()};
   }
+  const auto is_searched = [&](const std::string& name) { return RecordedOrigin(committed, live, name) == PackOrigin::kSearched; };
   if (is_incremental && !all) {
     std::ranges::stable_sort(sizes, std::greater(), [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
     size_t left = 0;
-    std::erase_if(sizes, [&](const objects::PackSize& pack) {
-      return RecordedOrigin(committed, live, pack.name) == PackOrigin::kSearched && ++left <= kSearchedPacksLeftMax;
-    });
+    std::vector<objects::PackSize> searched, others;
+    for (objects::PackSize& pack : sizes) {
+      if (!is_searched(pack.name)) {
+        others.push_back(std::move(pack));
+      } else if (++left > kSearchedPacksLeftMax) {
+        (changes.is_in_flood ? others : searched).push_back(std::move(pack));
+      }
+    }
+    // A pack of both kinds would be searched whole, so the kind with fewer packs waits for the next merge.
+    const auto count = [](const auto& packs) { return objects::PacksToMerge(packs, kPackGrowth).size(); };
+    sizes = std::move(count(searched) > count(others) ? searched : others);
   }
   if (bytes_max < INT64_MAX) {
     std::ranges::stable_sort(sizes, {}, [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
@@ -134,6 +146,7 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
     chosen.objects += objects_and_bytes[name].first;
     chosen.bytes += objects_and_bytes[name].second;
   }
+  chosen.are_searched = std::ranges::all_of(chosen.names, is_searched);
   return chosen;
 }
 
@@ -184,7 +197,7 @@ absl::StatusOr<objects::PackedObjects> MergeWithGit(storage::FileSystem& fs, con
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   REPOTXN_ASSIGN_OR_RETURN(const auto list, objects::IdFile::Create(&fs, staged.directory() / "merged-objects"));
-  for (const ObjectId& oid : std::exchange(ids, {})) REPOTXN_RETURN_IF_ERROR(list->Append(oid));
+  REPOTXN_RETURN_IF_ERROR(objects::ListWithPaths(fs, {live.directory() / objects::kPackDirectory, packs}, std::exchange(ids, {}), options, list.get()));
   REPOTXN_RETURN_IF_ERROR(list->Finish());
   return objects::RewritePacks(fs, staged.directory(), *list, live.directory() / objects::kPackDirectory, packs, options);
 }
@@ -247,9 +260,10 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   // case A7].
   PackJob* const job = changes->job;
   const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
+  REPOTXN_RETURN_IF_ERROR(LeaveOutPoolLinks(committed, changes, id, &names));
   const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
   REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
   const std::vector<std::string>& chosen = input.names;
@@ -272,12 +286,14 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   merge.loose_objects = static_cast<int64_t>(loose.size());
   const bool searches_all =
       changes->is_incremental && may_be_long && !changes->is_in_flood && WouldBloatClones(committed, *live, names, input);
+  // Git compares the whole objects of different packs by their paths, which is all that a repack would do for these.
+  const bool stays_searched = input.are_searched && loose.empty() && may_be_long && !changes->is_in_flood;
   const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
-  const bool is_long = searches_all || !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  const bool is_long = searches_all || stays_searched || !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, stager.pack_jobs(), changes, id, chosen));
   std::optional<objects::IndexedPack> copied;
-  if (loose.empty() && !searches_all) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  if (loose.empty() && !searches_all && !stays_searched) copied = CopySmallPacks(*fs, *live, input, bytes_max);
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
   // verified them in memory, which is enough for a routine merge.
   if (!copied || !changes->is_incremental) {
@@ -297,8 +313,9 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
+    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live, changes->snapshot_lsn, *staged, &packing));
     packing.searches_deltas =
-        !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
+        stays_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
     packing.reuses_entries = !searches_all;
     const auto rewrite = [&] {
       if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);
@@ -306,8 +323,9 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     };
     REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
   }
+  const PackOrigin origin = stays_searched ? PackOrigin::kSearched : PackOrigin::kJoined;
   REPOTXN_RETURN_IF_ERROR(
-      validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), repository); }));
+      validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), origin, repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   repository->merges_packs = !removed.empty();
@@ -315,8 +333,6 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     repository->operations.push_back(wal::RemovePack{id, name});
     if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
   }
-  // Even if Git has merged them, it knew no paths, so a repack will find better deltas.
-  if (!packed.pack_name.empty()) repository->operations.push_back(OriginRecord(*repository, packed.pack_name, PackOrigin::kJoined));
   // A job beside this one may have changed the multi-pack-index, which is read only now.
   if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removed));

@@ -34,6 +34,7 @@
 #include "txn/staging/network_staging.h"
 #include "txn/staging/object_looks.h"
 #include "txn/staging/object_stager.h"
+#include "txn/staging/pool_links.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
@@ -141,7 +142,6 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
-    StageOrigins(packed);
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
     return result;
@@ -159,6 +159,8 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
     if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
     REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
+    all_packs_ = request_.packs;
+    REPOTXN_RETURN_IF_ERROR(LeaveOutPoolLinks(committed_, changes_, id_, &request_.packs));
     for (const std::string& name : request_.packs) {
       const PackDeltas pack = DeltasOf(committed_, *live_, name);
       const bool is_unknown = pack.origin == PackOrigin::kUnknown;
@@ -178,7 +180,7 @@ class RepackStaging {
     removal_->format = live_->format();
     WatchedUser& own = removal_->watched[id_];
     own.live = live_;
-    own.packs.insert(request_.packs.begin(), request_.packs.end());
+    own.packs.insert(all_packs_.begin(), all_packs_.end());
     own.refs_seen = changes_->snapshot_lsn;
     REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
@@ -233,13 +235,14 @@ class RepackStaging {
 
   absl::StatusOr<objects::RepackedObjects> Rewrite() {
     objects::ObjectPackingOptions packing = PackingOptions(committed_, live_->format(), changes_->limit);
+    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live_, changes_->snapshot_lsn, *staged_, &packing));
     packing.uses_one_core = changes_->is_in_flood;
     request_.before_writing = [this](int64_t bytes, int64_t count) { return SetRoomAsideForJob(committed_, *changes_, bytes, count); };
     auto repacked = validator_.RunLongStep(changes_, [&] { return objects::RepackObjects(fs_, request_, packing); });
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed_, id_));
-      if (now != request_.packs) {
+      if (now != all_packs_) {
         return LostToPackChange("packs of the repository changed concurrently", id_);
       }
     }
@@ -270,6 +273,11 @@ class RepackStaging {
   }
 
   absl::Status StageNewPacks(const objects::RepackedObjects& packed) {
+    const PackOrigin searched = packed.has_left_out_search ? PackOrigin::kJoined : PackOrigin::kSearched;
+    for (const std::string& name : packed.searched_packs) repository_->operations.push_back(OriginRecord(*repository_, name, searched));
+    // A new pack that has taken in one of unknown origin is of unknown origin itself.
+    for (const std::string& name : packed.kept_packs) trusted_unknown_.erase(name);
+    const PackOrigin origin = trusted_unknown_.empty() ? searched : PackOrigin::kUnknown;
     std::vector<std::string> cruft_packs = packed.linked_cruft_packs;
     if (!packed.cruft_pack.empty()) cruft_packs.push_back(packed.cruft_pack);
     for (const std::string& cruft_pack : cruft_packs) {
@@ -279,24 +287,15 @@ class RepackStaging {
         REPOTXN_RETURN_IF_ERROR(fs_.Rename(staged_->directory() / name, cruft->directory() / name));
       }
       REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
-        return StagePacked({cruft_pack, packed.cruft}, std::move(cruft), repository_, /*is_cruft=*/true);
+        // A linked pack keeps its record.
+        const PackOrigin of_cruft = cruft_pack == packed.cruft_pack ? origin : PackOrigin::kUnknown;
+        return StagePacked({cruft_pack, packed.cruft}, std::move(cruft), of_cruft, repository_, /*is_cruft=*/true);
       }));
     }
     REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
-      return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged_), repository_);
+      return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged_), origin, repository_);
     }));
     return absl::OkStatus();
-  }
-
-  void StageOrigins(const objects::RepackedObjects& packed) {
-    std::vector<std::string> searched = packed.searched_packs;
-    // A new pack that has taken in one of unknown origin is of unknown origin itself.
-    for (const std::string& name : packed.kept_packs) trusted_unknown_.erase(name);
-    if (trusted_unknown_.empty()) searched.insert(searched.end(), {packed.reachable_pack, packed.cruft_pack});
-    const PackOrigin origin = packed.has_left_out_search ? PackOrigin::kJoined : PackOrigin::kSearched;
-    for (const std::string& name : searched) {
-      if (!name.empty()) repository_->operations.push_back(OriginRecord(*repository_, name, origin));
-    }
   }
 
   absl::Status StageRemovals(objects::RepackedObjects packed) {
@@ -341,6 +340,7 @@ class RepackStaging {
   storage::FileSystem& fs_ = *committed_.file_system();
   const StagingOptions staging_{.keeps_replaced_packs = changes_->job == nullptr};
 
+  std::vector<std::string> all_packs_;  // With the links to packs of the pool.
   objects::RepackRequest request_;
   std::set<std::string> trusted_unknown_;  // Packs without a record whose deltas are reused.
   std::set<RepositoryId> borrowers_;

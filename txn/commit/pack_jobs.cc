@@ -36,7 +36,11 @@ std::set<std::string> PackJobs::ClaimedIn(const RepositoryId& id) const {
 }
 
 PackJob::PackJob(PackJobs* jobs, const RepositoryId& id, Terms terms)
-    : table_(jobs), id_(id), scope_(terms.scope), is_background_(terms.is_background) {
+    : table_(jobs),
+      id_(id),
+      scope_(terms.scope),
+      linked_pool_(terms.linked_pool),
+      is_background_(terms.is_background) {
   const storage::MutexLock lock(&table_->mutex_);
   table_->jobs_.push_back(this);
 }

@@ -1,6 +1,7 @@
 #include "txn/staging/delta_records.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -8,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "txn/staging/live_objects.h"
 #include "wal/format/delta_key.h"
 
 namespace repotxn::txn {
@@ -57,6 +59,35 @@ PackDeltas DeltasOf(CommittedState& committed, const RepositoryState& live,
       count < kWholePackObjectsMin ? PackOrigin::kSmall : PackOrigin::kUnknown;
   return {pack, RecordedOrigin(committed, live, pack).value_or(unrecorded), count,
           size_of(objects::PathKind::kPack)};
+}
+
+absl::StatusOr<std::vector<PackDeltas>> DeltasOfAll(CommittedState& committed,
+                                                    const RepositoryState& live) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksFrom(committed, live, wal::Lsn::Max()));
+  std::vector<PackDeltas> packs;
+  packs.reserve(names.size());
+  for (const std::string& name : names) packs.push_back(DeltasOf(committed, live, name));
+  return packs;
+}
+
+absl::StatusOr<std::vector<PackDeltas>> DeltasOfChain(CommittedState& committed,
+                                                      const RepositoryId& id, wal::Lsn at) {
+  std::vector<PackDeltas> packs;
+  absl::Status failure;
+  for (const RepositoryId& each : committed.ChainOf(id, at, &failure)) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto live, committed.StateOf(each, at));
+    REPOTXN_ASSIGN_OR_RETURN(const auto own, DeltasOfAll(committed, *live));
+    packs.insert(packs.end(), own.begin(), own.end());
+  }
+  REPOTXN_RETURN_IF_ERROR(failure);
+  return packs;
+}
+
+void StagePack(wal::AddPack pack, PackOrigin origin, StagedRepository* repository) {
+  if (origin == PackOrigin::kSearched || origin == PackOrigin::kJoined)
+    repository->operations.emplace_back(OriginRecord(*repository, pack.name, origin));
+  pack.id = repository->id;
+  repository->packs.push_back(std::move(pack));
 }
 
 bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format) {

@@ -8,6 +8,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "txn/pack_deltas.h"
 #include "txn/staging/staged_changes.h"
@@ -21,6 +22,14 @@ std::optional<PackOrigin> RecordedOrigin(CommittedState& committed, const Reposi
                                          const std::string& pack);
 PackDeltas DeltasOf(CommittedState& committed, const RepositoryState& live,
                     const std::string& pack);
+// The same for the present packs of a repository, and for those of its whole chain at `at`.
+absl::StatusOr<std::vector<PackDeltas>> DeltasOfAll(CommittedState& committed,
+                                                    const RepositoryState& live);
+absl::StatusOr<std::vector<PackDeltas>> DeltasOfChain(CommittedState& committed,
+                                                      const RepositoryId& id, wal::Lsn at);
+
+// Stages a pack with the record of its origin. All packs but that of a push are staged here.
+void StagePack(wal::AddPack pack, PackOrigin origin, StagedRepository* repository);
 
 // Whether a new pack would count as kSmall without a record.
 bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format);

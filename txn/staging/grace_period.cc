@@ -51,7 +51,7 @@ absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
     const auto* const removal = std::get_if<wal::RemovePack>(&operation);
     return removal != nullptr && removal->name == packed->pack_name;
   });
-  return StagePacked(*packed, std::move(staged), repository);
+  return StagePacked(*packed, std::move(staged), PackOrigin::kSmall, repository);
 }
 
 // False if neither the repository nor one that it borrows from has a cruft pack.

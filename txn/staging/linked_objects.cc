@@ -47,13 +47,12 @@ class ObjectLinker {
         REPOTXN_ASSIGN_OR_RETURN(directories, ObjectDirectories(*changes_, {id}));
       }
       for (const storage::StorePath& directory : directories) {
-        REPOTXN_RETURN_IF_ERROR(ChoosePacks(directory / "pack"));
+        REPOTXN_RETURN_IF_ERROR(ChoosePacks(id, directory / "pack"));
       }
     }
     if (!chosen_.empty()) {
       REPOTXN_RETURN_IF_ERROR(ReplaceDirectory());
       REPOTXN_RETURN_IF_ERROR(Step([this] { return LinkPacks(); }));
-      REPOTXN_RETURN_IF_ERROR(CopyOrigins());
     }
     for (const auto& [id, objects] : loose) REPOTXN_RETURN_IF_ERROR(PackLoose(id, objects));
     return absl::OkStatus();
@@ -101,12 +100,16 @@ class ObjectLinker {
     return is_held;
   }
 
-  absl::Status ChoosePacks(const storage::StorePath& packs) {
+  absl::Status ChoosePacks(const RepositoryId& id, const storage::StorePath& packs) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(packs));
     for (const std::string& name : names) {
       if (IsStaged(name)) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name));
-      if (!is_held) chosen_.emplace(name, packs);
+      if (is_held) continue;
+      const auto origin =
+          row ? RecordedOrigin(committed_, *committed_.OpenState(id, *row), name) : std::nullopt;
+      chosen_.try_emplace(name, packs, origin.value_or(PackOrigin::kUnknown));
     }
     return absl::OkStatus();
   }
@@ -130,10 +133,10 @@ class ObjectLinker {
 
   absl::Status LinkPacks() {
     const storage::StorePath target = to_->pooled_packs->directory() / objects::kPackDirectory;
-    for (const auto& [name, packs] : chosen_) {
+    for (const auto& [name, source] : chosen_) {
+      const auto& [packs, origin] = source;
       REPOTXN_DCHECK(!IsStaged(name));
-      wal::AddPack& pack = to_->packs.emplace_back();
-      pack.id = to_->id;
+      wal::AddPack pack;
       pack.name = name;
       for (const objects::PathKind kind : objects::kPackFiles) {
         REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
@@ -144,20 +147,7 @@ class ObjectLinker {
                                  changes_->payload->AddLinked(packs / file));
         REPOTXN_RETURN_IF_ERROR(fs_.Link(packs / file, target / file));
       }
-    }
-    return absl::OkStatus();
-  }
-
-  absl::Status CopyOrigins() {
-    for (const RepositoryId& id : request_.from) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
-      if (!row) continue;
-      const auto source = committed_.OpenState(id, *row);
-      for (const auto& [name, packs] : chosen_) {
-        if (!packs.IsWithin(source->directory())) continue;
-        if (const auto origin = RecordedOrigin(committed_, *source, name))
-          to_->operations.emplace_back(OriginRecord(*to_, name, *origin));
-      }
+      StagePack(std::move(pack), origin, to_);
     }
     return absl::OkStatus();
   }
@@ -183,7 +173,7 @@ class ObjectLinker {
     }));
     // One entry may name a pack only once.
     if (IsStaged(packed.pack_name)) return absl::OkStatus();
-    return StagePacked(packed, std::move(staged), to_);
+    return StagePacked(packed, std::move(staged), PackOrigin::kJoined, to_);
   }
 
   CommittedState& committed_;
@@ -195,8 +185,9 @@ class ObjectLinker {
   StagedRepository* const to_;
   const objects::ObjectLookup::CondemnedPredicate is_removed_;
   std::vector<storage::StorePath> excepted_;
-  std::unique_ptr<objects::ObjectSet> held_;          // Those of `excepted_`, opened on demand.
-  std::map<std::string, storage::StorePath> chosen_;  // Packs to link, with their directories.
+  std::unique_ptr<objects::ObjectSet> held_;  // Those of `excepted_`, opened on demand.
+  // Packs to link, with their directories.
+  std::map<std::string, std::pair<storage::StorePath, PackOrigin>> chosen_;
 };
 
 }  // namespace

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "objects/config/parsed_config.h"
 #include "objects/format/git_path.h"
 #include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
+#include "txn/staging/delta_records.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -19,6 +21,19 @@ objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, Ob
   options.lock_fd = committed.root().lock_descriptor();
   options.cancellation = limit.cancellation;
   return options;
+}
+
+absl::Status FollowDeltaSettings(RepositoryState& live, wal::Lsn at, const StagedObjects& staged, objects::ObjectPackingOptions* options) {
+  if (const auto text = live.ReadFile("config", at).value_or(FileState()).content) {
+    const auto config = objects::ParsedConfig::Parse(*text);
+    if (config.ok()) options->big_file_threshold = config->Number("core.bigfilethreshold", -1).value_or(-1);
+  }
+  const auto attributes = live.ReadFile("info/attributes", at).value_or(FileState()).content;
+  if (attributes == nullptr) return absl::OkStatus();
+  options->has_attributes = true;
+  storage::FileSystem& fs = *staged.context().fs;
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, staged.directory() / "info"));
+  return storage::WriteFile(fs, staged.directory() / "info/attributes", *attributes);
 }
 
 absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id) {
@@ -89,13 +104,13 @@ absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at
   return tips;
 }
 
-absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged,
+absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged, PackOrigin origin,
                          StagedRepository* repository, bool is_cruft) {
   if (packed.pack_name.empty()) return absl::OkStatus();
   // UsePack() would drop a pack that is held in memory.
   if (is_cruft || staged->pack_name() != packed.pack_name) staged->UsePack(packed.pack_name, is_cruft);
   REPOTXN_RETURN_IF_ERROR(staged->Seal());
-  repository->packs.push_back(staged->AddPackTo(repository->id));
+  StagePack(staged->AddPackTo(repository->id), origin, repository);
   repository->more_objects.push_back(std::move(staged));
   return absl::OkStatus();
 }

@@ -16,6 +16,7 @@
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "storage/wait_limit.h"
+#include "txn/pack_deltas.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"
 #include "wal/lsn.h"
@@ -25,6 +26,9 @@ namespace repotxn::txn {
 // Children end when `limit` is cancelled.
 objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, ObjectFormat format,
                                              const storage::WaitLimit& limit = {});
+// Makes the packing in `staged` follow the repository's `info/attributes` and core.bigFileThreshold. They only steer the search
+// for deltas, so the reads are not declared, and a file that cannot be read counts as absent.
+absl::Status FollowDeltaSettings(RepositoryState& live, wal::Lsn at, const StagedObjects& staged, objects::ObjectPackingOptions* options);
 
 // Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/read/pack_list.h). Removed ones are left out.
 absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id);
@@ -61,7 +65,7 @@ absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at
 void AddReadsOfUses(const RepositoryId& id, locks::DeclaredReads* reads);
 
 // Stages a pack that was made in the directory of `staged`; none when it has no name. `is_cruft`: it has a list of times.
-absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged,
+absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged, PackOrigin origin,
                          StagedRepository* repository, bool is_cruft = false);
 
 }  // namespace repotxn::txn

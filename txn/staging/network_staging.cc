@@ -319,6 +319,22 @@ absl::Status NetworkStaging::RemovePacks(const std::vector<std::string>& packs,
   return StageDropOfCommitGraph(committed_, changes_, member);
 }
 
+absl::Status NetworkStaging::LinkPoolPacks(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const member, Change(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pool, PoolOf(id));
+  if (!pool) return absl::OkStatus();
+  for (const RepositoryId& each : {id, *pool}) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, IsShallow(each));
+    if (is_shallow) return absl::OkStatus();
+  }
+  // A pack that the pool prunes or expunges meanwhile must not come back as a link.
+  changes_->reads.directories.push_back({*pool, std::string(objects::kPackDirectory)});
+  REPOTXN_RETURN_IF_ERROR(
+      Link(id, {.from = {*pool}, .except = {id}, .is_long_step = true}, member));
+  member->has_unproved_links = !member->packs.empty();
+  return absl::OkStatus();
+}
+
 absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const member, Change(id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pool_id, PoolOf(id));

@@ -13,6 +13,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/borrower_needs.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
@@ -141,12 +142,16 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   REPOTXN_RETURN_IF_ERROR(
       storage::WriteFile(fs, own / "info/alternates", objects::FormatAlternates(own, directories)));
 
+  // The copy keeps the stored deltas. Without a record, only a full repack searches it.
+  const auto lent = DeltasOfChain(committed, pool, changes->snapshot_lsn);
+  const PackOrigin origin =
+      lent.ok() && NeedSearchWhenCopied(*lent) ? PackOrigin::kJoined : PackOrigin::kUnknown;
   return validator.RunLongStep(changes, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::PackedObjects packed,
         objects::PackBorrowedObjects(fs, request,
                                      PackingOptions(committed, member->format(), changes->limit)));
-    return StagePacked(packed, std::move(staged), member);
+    return StagePacked(packed, std::move(staged), origin, member);
   });
 }
 

@@ -34,9 +34,10 @@ absl::Status SealWrittenPack(StagedObjects& pack, StagedRepository* repository) 
     return removal != nullptr && removal->name == name;
   });
   REPOTXN_RETURN_IF_ERROR(pack.Seal());
-  repository->packs.push_back(pack.AddPackTo(repository->id));
-  if (!IsSmallPack(repository->packs.back(), repository->format()))
-    repository->operations.emplace_back(OriginRecord(*repository, name, PackOrigin::kJoined));
+  const wal::AddPack added = pack.AddPackTo(repository->id);
+  StagePack(added,
+            IsSmallPack(added, repository->format()) ? PackOrigin::kSmall : PackOrigin::kJoined,
+            repository);
   return absl::OkStatus();
 }
 

@@ -1,0 +1,174 @@
+// A founder that does not share, and has outgrown the pool of its network.
+#include <array>
+#include <functional>
+#include <random>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "gtest/gtest.h"
+#include "services/expunge.h"
+#include "tests/txn/git_store.h"
+#include "txn/calls/transaction_parts.h"
+#include "txn/commit/pack_jobs.h"
+#include "txn/fork_network.h"
+#include "txn/quota.h"
+
+namespace repotxn::txn {
+namespace {
+
+class PoolLinksTest : public ::testing::TestWithParam<ObjectFormat> {
+ protected:
+  using GitStore = repotxn::testing::GitStore;
+
+  // The pool gets a short main and the branch `side`, and the founder 400 more commits.
+  void SetUp() override {
+    world_.git().Run(absl::StrCat(
+        "git init -q -b main work --object-format=", ObjectFormatName(GetParam()), R"sh(
+        commit() {
+          printf 'commit refs/heads/%s\ncommitter A <a@example.org> %d +0000\ndata 0\n' $1 $2
+          printf 'M 644 inline file\ndata <<END\n%d\nEND\n' $2
+        }
+        { commit side 999; for n in $(seq 460); do commit main $n; done; } |
+          git -C work fast-import --quiet)sh"));
+    ASSERT_OK(world_.Push("work", "main~420", "r", "refs/heads/main"));
+    ASSERT_OK(world_.Push("work", "side", "r", "refs/side"));
+    ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(fork_,
+                               txn.ForkRepository(id_, GitStore::Path("fork"), {.network = true}));
+      pool_ = NetworkOf(txn, id_)->value_or(RepositoryId());
+      return absl::OkStatus();
+    }));
+    ASSERT_OK(world_.Push("work", "main~20", "r", "refs/heads/main", "^main~420"));
+  }
+
+  std::string pool() const { return absl::StrCat(kNetworkPoolPrefix, pool_.ToHex()); }
+  // Returns whether the repository has a bitmap afterwards.
+  bool Tend(const std::string& path, const HousekeepingRun& run = {.all = true}) {
+    const auto results = world_.store().RunHousekeeping(GitStore::Path(path), run).value();
+    for (const TaskResult& result : results) EXPECT_OK(result.status);
+    return results.back().indexes.has_bitmap;
+  }
+  ObjectId Oid(const std::string& revision) {
+    return world_.git().Oid("git -C work rev-parse " + revision);
+  }
+  bool Sees(const RepositoryId& id, const std::string& revision) {
+    return world_.store().Begin({}).value()->ObjectExists(id, Oid(revision)).value();
+  }
+  void DeleteSide() {
+    ASSERT_OK(world_.Do([&](Transaction& txn) {
+      return txn.UpdateRef(
+          id_, {.name = refs::RefName::Literal("refs/side"), .value = refs::RefValue::Absent()});
+    }));
+  }
+  // Stock Git finds no fault, and has no warning about two bitmaps.
+  void ExpectWhole() {
+    world_.Close();
+    for (const RepositoryId& id : {id_, fork_}) {
+      EXPECT_EQ(world_.Fsck(id), "");
+      EXPECT_EQ(world_.git().Run("rm -rf clone; git clone -q --mirror --no-local " +
+                                 GitStore::Directory(id) + " clone 2>&1"),
+                "");
+    }
+    world_.Open();
+  }
+
+  static HousekeepingRun Prune() { return {.all = true, .grace = absl::ZeroDuration()}; }
+  static HousekeepingRun Routine() {
+    using enum HousekeepingTask;
+    return {.tasks = {kMergePacks, kRepack, kIndexes}};
+  }
+
+  GitStore world_{GetParam()};
+  const RepositoryId id_ = world_.Create("r");
+  RepositoryId fork_, pool_;
+};
+
+TEST_P(PoolLinksTest, TheFounderGetsABitmapWithoutACopyAndGivesNothingAway) {
+  EXPECT_TRUE(Tend(pool()));
+  EXPECT_TRUE(Tend("r"));
+  const wal::Lsn settled = world_.store().committed_lsn();
+  EXPECT_TRUE(Tend("r"));
+  EXPECT_EQ(world_.store().committed_lsn(), settled);
+  EXPECT_FALSE(Tend("fork"));
+  EXPECT_FALSE(Sees(pool_, "main~419"));
+  ExpectWhole();
+  EXPECT_EQ(world_.git().Run(absl::StrCat(
+                "for p in ", GitStore::Directory(pool_), "/objects/pack/*.pack; do [ $p -ef ",
+                GitStore::Directory(id_), "/objects/pack/${p##*/} ] && echo linked; done")),
+            "linked\n");
+}
+
+TEST_P(PoolLinksTest, LinksGiveWayToAQuota) {
+  EXPECT_TRUE(Tend("r"));
+  const int64_t used = ReadQuotaUsage(world_.store(), id_)->used_bytes;
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return SetQuota(txn, id_, used); }));
+  EXPECT_FALSE(Tend("r"));
+  EXPECT_LT(ReadQuotaUsage(world_.store(), id_)->used_bytes, used);
+}
+
+TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorPrunes) {
+  EXPECT_TRUE(Tend("r"));
+  DeleteSide();
+  Tend("r", Prune());
+  Tend(pool(), Prune());
+  EXPECT_FALSE(Sees(id_, "side"));
+  ExpectWhole();
+}
+
+TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorExpunges) {
+  EXPECT_TRUE(Tend("r"));
+  DeleteSide();
+  ASSERT_OK_AND_ASSIGN(const auto report, world_.store().expunger()->Expunge(
+                                              GitStore::Path("r"), {Oid("side:file")}, {}));
+  EXPECT_TRUE(report.is_gone);
+  ExpectWhole();
+}
+
+// The pool keeps nothing for a member that has its own copy, so only the link has `side` then.
+TEST_P(PoolLinksTest, ARepackLosesIfThePoolDropsAPackThatItLeftOut) {
+  EXPECT_TRUE(Tend("r"));
+  ASSERT_OK(world_.Push("work", "main", "r", "refs/heads/main", "^main~20"));
+  {
+    const auto repack = world_.store().Begin({}).value();
+    const auto parts = TransactionParts::Of(*repack, id_).value();
+    PackJob job(parts.stager->pack_jobs(), id_, {.linked_pool = pool_});
+    ASSERT_OK(job.AwaitTurn({}));
+    parts.changes->job = &job;
+    ASSERT_OK(repack->RepackObjects(id_, {}));
+    Tend(pool(), Prune());
+    EXPECT_THAT(repack->Commit().status, StatusIs(absl::StatusCode::kAborted));
+  }
+  EXPECT_FALSE(Sees(pool_, "side"));
+  EXPECT_TRUE(Tend("r"));
+  ExpectWhole();
+}
+
+TEST_P(PoolLinksTest, MembersStayWholeUnderAnyOrderOfUpkeep) {
+  int behind = 20;
+  std::array<std::function<void()>, 8> steps = {
+      [&] { EXPECT_TRUE(Tend("r")); }, [&] { EXPECT_TRUE(Tend("r", Routine())); },
+      [&] { Tend("r", Prune()); }, [&] { Tend("r", {.tasks = {HousekeepingTask::kIndexes}}); },
+      [&] { Tend(pool(), Routine()); }, [&] { Tend(pool(), Prune()); },
+      [&] {
+        ASSERT_OK(world_.Push("work", absl::StrCat("main~", --behind), "r", "refs/heads/main",
+                              "^main~20"));
+      },
+      // The fork goes back, so the pool prunes what the founder still needs.
+      [&] {
+        ASSERT_OK(world_.Push("work", absl::StrCat("main~", 445 - behind), "fork",
+                              "refs/heads/main", "^main"));
+      }};
+  std::mt19937 random(static_cast<unsigned>(GetParam()));
+  for (int round = 0; round < 3; ++round) {
+    std::ranges::shuffle(steps, random);
+    for (const auto& step : steps) step();
+    ExpectWhole();
+    EXPECT_FALSE(Sees(pool_, "main~419"));
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Formats, PoolLinksTest,
+                         ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
+
+}  // namespace
+}  // namespace repotxn::txn
