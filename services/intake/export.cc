@@ -10,6 +10,7 @@
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
 #include "refs/ref_backend.h"
+#include "services/intake/export_search.h"
 #include "services/intake/source_directory.h"
 #include "services/intake/stored_export.h"
 #include "services/intake/stream_format.h"
@@ -71,6 +72,7 @@ class SnapshotExport final : public RepositoryExport {
         encoder_([this] { return Next(); }) {}
 
   absl::Status Scan() { return files_.Scan(); }
+  void set_search(std::optional<ExportSearch> search) { search_ = std::move(search); }
   // Makes Git run in `staging`, which has the objects but none of the files of the repository.
   void PackIn(std::shared_ptr<ObjectStaging> staging, const RepositoryId& id) {
     staging_ = std::move(staging);
@@ -115,6 +117,7 @@ class SnapshotExport final : public RepositoryExport {
     command.settings = snapshot_->GitSettings();
     command.lock_fd = lock_descriptor_;
     command.cancellation = options_.cancellation;
+    if (search_ && staging_ == nullptr) return search_->OpenPack(command, RevisionLines(tips));
     absl::StatusOr<ByteSource> pack = OpenStreamedPack(command, RevisionLines(tips));
     if (staging_ == nullptr || !absl::IsDataLoss(pack.status())) return pack;
 
@@ -134,6 +137,7 @@ class SnapshotExport final : public RepositoryExport {
   const ExportOptions options_;
   SourceDirectory files_;
   std::shared_ptr<ObjectStaging> staging_;
+  std::optional<ExportSearch> search_;
   RepositoryId id_;
   bool has_pack_ = false;
   StreamEncoder encoder_;
@@ -231,6 +235,8 @@ absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenExport(Store& store,
   auto exported = std::make_unique<SnapshotExport>(std::move(snapshot), std::move(fs),
                                                    store.lock_descriptor(), options);
   REPOTXN_RETURN_IF_ERROR(exported->Scan());
+  // The snapshot stays valid if the repository has been moved or deleted since.
+  exported->set_search(ExportSearch::Plan(store, path).value_or(std::nullopt));
   return std::unique_ptr<RepositoryExport>(std::move(exported));
 }
 

@@ -2,12 +2,14 @@
 // size.
 #include "txn/staging/delta_records.h"
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/export.h"
 #include "tests/txn/git_store.h"
 #include "txn/calls/transaction_parts.h"
 
@@ -28,6 +30,13 @@ class DeltaRecordsTest : public ::testing::Test {
   void Push(int from, int to) {
     ASSERT_OK(world_.Push("work", absl::StrCat("main~", to), "r", "refs/heads/main",
                           from == 0 ? "" : absl::StrCat("^main~", from)));
+  }
+  RepositoryId Fork(const RepositoryId& source, const std::string& path) {
+    const auto transaction = world_.store().Begin({}).value();
+    const auto fork =
+        transaction->ForkRepository(source, repotxn::testing::GitStore::Path(path), {});
+    EXPECT_OK(transaction->Commit().status);
+    return fork.value();
   }
   // Returns whether the task has committed anything.
   bool Run(HousekeepingTask task, HousekeepingRun run = {}) {
@@ -104,6 +113,93 @@ TEST_F(DeltaRecordsTest, AMergeSearchesWhatWouldBloatTheClonesOfASearchedHistory
   const int64_t of_two = merge();
   for (const int version : {3, 4}) push_version(version);
   EXPECT_LT(merge(), of_two);
+}
+
+TEST_F(DeltaRecordsTest, AMergeKeepsSearchedPacksApartAndRemembersTheirSearch) {
+  world_.git().Run(R"sh(for n in $(seq 1200); do
+        printf 'commit refs/heads/main\ncommitter A <a@example.org> %d +0000\ndata 0\n' $n
+        [ $n != 1 ] || echo 'from main^0'
+      done | git -C work fast-import --quiet)sh");
+  Push(0, 1200);
+  for (int from = 1200; from > 100; from -= 100) Push(from, from - 100);
+  for (const int from : {100, 99}) Push(from, from - 1);
+  const auto count = [&](PackOrigin origin) {
+    return std::ranges::count(Packs(id_), origin, &PackDeltas::origin);
+  };
+  EXPECT_TRUE(Run(kMerge));
+  EXPECT_EQ(count(PackOrigin::kSearched), 9);
+  EXPECT_EQ(count(PackOrigin::kSmall), 2);
+  EXPECT_TRUE(Run(kMerge));
+  EXPECT_EQ(count(PackOrigin::kSearched), 9);
+  EXPECT_EQ(count(PackOrigin::kJoined), 1);
+}
+
+TEST_F(DeltaRecordsTest, AnExportSearchesAMergedPackAndTrustsTheOthers) {
+  const auto exported_bytes = [&](const std::string& name) {
+    EXPECT_OK(ExportRepository(world_.store(), repotxn::testing::GitStore::Path("r"),
+                               world_.git().path() + "/" + name, {}));
+    return std::stoll(world_.git().Run("cat " + name + "/objects/pack/*.pack | wc -c"));
+  };
+  Push(0, 10);
+  const int64_t trusted = OnlyPack().bytes;
+  Push(10, 5);
+  Push(5, 0);
+  EXPECT_TRUE(Run(kMerge));
+  EXPECT_THAT(exported_bytes("copy"),
+              ::testing::AllOf(::testing::Gt(trusted / 2), ::testing::Lt(trusted * 11 / 10)));
+}
+
+TEST_F(DeltaRecordsTest, AnUnlinkedForkSearchesWhatItsSourceHadNot) {
+  Push(0, 22);
+  Push(22, 0);
+  EXPECT_TRUE(Run(kMerge));
+  const RepositoryId fork = Fork(id_, "fork");
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.UnlinkAlternate(fork, id_); }));
+  EXPECT_EQ(Packs(fork).at(0).origin, PackOrigin::kJoined);
+}
+
+TEST_F(DeltaRecordsTest, ARepackObeysTheThresholdForBigFiles) {
+  Push(0, 0);
+  const int64_t whole = OnlyPack().bytes;
+  ASSERT_OK(world_.Do([&](Transaction& txn) {
+    return txn.PutFile(
+        id_, "config",
+        {.content = txn.ReadFile(id_, "config")->content + "[core]\nbigFileThreshold = 4k\n"});
+  }));
+  Run(kRepack, {.all = true, .aggressive = true});
+  EXPECT_GT(OnlyPack().bytes, whole * 9 / 10);
+}
+
+// Git applies `-delta` only to a file whose whole path it is told, so no delta means that the
+// versions which a fork names had their paths too. Git does the walk of a borrower.
+TEST_F(DeltaRecordsTest, ARepackKnowsThePathsOfFilesThatAForkNames) {
+  const RepositoryId middle = Fork(id_, "middle");
+  const std::string folder(40, 'd');
+  world_.git().Run("d=" + folder + R"sh(; cd work && git checkout -q --orphan deep && mkdir $d
+      for n in 1 2 3; do
+        seq $n 3000 >$d/file && git add $d && git commit -qm $n
+        echo >$d/note && git add $d && git commit -qm note && git tag note$n
+        git reset -q --hard HEAD^
+      done)sh");
+  for (const auto& each : {std::pair(middle, "middle"), std::pair(id_, "r")}) {
+    const std::string path = each.second;
+    ASSERT_OK(world_.Push("work", "deep", path, "refs/heads/main"));
+    const int64_t whole = Packs(each.first).at(0).bytes;
+    Fork(each.first, path + "-fork");
+    for (const std::string tag : {"note1", "note2", "note3"})
+      ASSERT_OK(world_.Push("work", tag, path + "-fork", "refs/tags/" + tag, "^deep"));
+    const auto repacked_bytes = [&](const std::string& attributes) {
+      EXPECT_OK(world_.Do([&](Transaction& txn) {
+        return txn.PutFile(each.first, "info/attributes", {.content = attributes});
+      }));
+      EXPECT_OK(world_.Do([&](Transaction& txn) {
+        return txn.RepackObjects(each.first, {.aggressive = true}).status();
+      }));
+      return Packs(each.first).at(0).bytes;
+    };
+    EXPECT_GT(repacked_bytes("/" + folder + "/file -delta\n"), whole * 9 / 10) << path;
+    EXPECT_LT(repacked_bytes("other -delta\n"), whole / 2) << path;
+  }
 }
 
 TEST_F(DeltaRecordsTest, APackWithoutARecordIsSearchedByTheNextFullRepackOnly) {
