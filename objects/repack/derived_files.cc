@@ -240,7 +240,7 @@ class Writer {
     std::vector<std::string> arguments = {"multi-pack-index", "write", "--no-progress"};
     if (request_.has_bitmap) {
       const auto built = BuildBitmappedIndex(fs_, request_.snapshot / kPackDirectory, request_.packs, request_.tips,
-                                             request_.format, request_.cancellation);
+                                             request_.format, request_.cancellation, request_.has_bitmap_of_all_commits);
       if (built.ok()) return WriteBuiltPackIndex(*built);
       if (absl::IsCancelled(built.status())) return built.status();
       const std::string name = "tips-of-bitmap";

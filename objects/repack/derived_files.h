@@ -58,6 +58,8 @@ struct DerivedFilesRequest {
   std::string program = "git";
   // Keeps a multi-pack-index that leaves out few objects (objects/repack/index_coverage.h).
   bool is_incremental = false;
+  // The bitmap also covers the commits outside cruft packs that no tip reaches.
+  bool has_bitmap_of_all_commits = false;
 };
 
 struct DerivedChange {

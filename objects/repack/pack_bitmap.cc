@@ -158,6 +158,22 @@ class BitmapBuilder {
           path_hashes_[object] = PathHash(path);
         }) {}
 
+  absl::Status AddHeads(const std::vector<bool>& is_cruft_pack, std::vector<ObjectId>* tips) {
+    std::vector<uint32_t> commits;
+    ObjectBits parents(table_.count());
+    for (const PackTable::Entry& entry : table_.entries()) {
+      if (entry.type != ObjectType::kCommit || is_cruft_pack[entry.pack]) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const ReachabilityWalk::Commit commit,
+                               walk_.ReadCommit(entry.object));
+      commits.push_back(entry.object);
+      for (const uint32_t parent : commit.parents) parents.Add(parent);
+    }
+    for (const uint32_t commit : commits) {
+      if (!parents.Has(commit)) tips->push_back(table_.IdOf(commit));
+    }
+    return absl::OkStatus();
+  }
+
   // Returns the file without its trailer.
   absl::StatusOr<std::string> Build(const std::vector<ObjectId>& tips,
                                     const std::vector<uint32_t>& rows,
@@ -270,12 +286,10 @@ class BitmapBuilder {
 
 }  // namespace
 
-absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(storage::FileSystem& fs,
-                                                   const storage::StorePath& directory,
-                                                   std::vector<std::string> packs,
-                                                   const std::vector<ObjectId>& tips,
-                                                   ObjectFormat format,
-                                                   const storage::CancellationToken& cancellation) {
+absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(
+    storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string> packs,
+    const std::vector<ObjectId>& tips, ObjectFormat format,
+    const storage::CancellationToken& cancellation, bool adds_heads) {
   std::sort(packs.begin(), packs.end(), [](const std::string& a, const std::string& b) {
     return PackFileName(a, PathKind::kPackIndex) < PackFileName(b, PathKind::kPackIndex);
   });
@@ -302,7 +316,19 @@ absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(storage::FileSystem& fs,
   built.index = FormatMultiPackIndex(*table, packs, preferred, rows);
   REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, AppendTrailer(format, &built.index));
   built.checksum = absl::BytesToHexString(checksum);
-  REPOTXN_ASSIGN_OR_RETURN(built.bitmap, BitmapBuilder(table.get()).Build(tips, rows, checksum));
+  BitmapBuilder builder(table.get());
+  std::vector<ObjectId> all_tips = tips;
+  if (adds_heads) {
+    std::vector<bool> is_cruft;
+    for (const std::string& pack : in_bit_order) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          const bool has_times,
+          storage::Exists(fs, directory / PackFileName(pack, PathKind::kCruftTimes)));
+      is_cruft.push_back(has_times);
+    }
+    REPOTXN_RETURN_IF_ERROR(builder.AddHeads(is_cruft, &all_tips));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(built.bitmap, builder.Build(all_tips, rows, checksum));
   REPOTXN_RETURN_IF_ERROR(AppendTrailer(format, &built.bitmap).status());
   return built;
 }

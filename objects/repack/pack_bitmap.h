@@ -26,13 +26,12 @@ struct BitmappedIndex {
 };
 
 // Indexes `packs` ("pack-<hex>") in `directory`. Fails like PackTable and ReachabilityWalk, in
-// particular if `tips` reach an object outside the packs.
-absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(storage::FileSystem& fs,
-                                                   const storage::StorePath& directory,
-                                                   std::vector<std::string> packs,
-                                                   const std::vector<ObjectId>& tips,
-                                                   ObjectFormat format,
-                                                   const storage::CancellationToken& cancellation);
+// particular if `tips` reach an object outside the packs. With `adds_heads`, the commits without
+// children outside cruft packs count as tips too.
+absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(
+    storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string> packs,
+    const std::vector<ObjectId>& tips, ObjectFormat format,
+    const storage::CancellationToken& cancellation, bool adds_heads = false);
 
 }  // namespace repotxn::objects
 

@@ -120,7 +120,9 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
   // through the link.
   request.has_commit_graph = is_whole;
-  request.has_bitmap = is_whole && !request.tips.empty();
+  // The refs of all members may have moved on to commits of their own.
+  request.has_bitmap_of_all_commits = is_network;
+  request.has_bitmap = is_whole && (is_network || !request.tips.empty());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, changes->snapshot_lsn));
   request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
 
