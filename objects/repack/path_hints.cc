@@ -7,11 +7,14 @@
 
 namespace repotxn::objects {
 
-absl::string_view PathHint(absl::string_view path, const ObjectPackingOptions& options) {
+std::string PathHint(absl::string_view path, const ObjectPackingOptions& options) {
   // Git's hash of a path depends only on its end.
   const size_t bytes = options.has_attributes ? 1024 : 32;
   path = path.substr(0, path.find('\n'));
-  return path.substr(path.size() - std::min(path.size(), bytes));
+  std::string hint(path.substr(path.size() - std::min(path.size(), bytes)));
+  // Git would take the end of the line for part of the path, which then matches no pattern.
+  if (options.has_attributes) hint += '\0';
+  return hint;
 }
 
 absl::Status ListWithPaths(storage::FileSystem& fs, const PacksInDirectory& packs,

@@ -12,7 +12,7 @@
 namespace repotxn::objects {
 
 // As much of `path` as Git uses, and as fits in a line of its input.
-absl::string_view PathHint(absl::string_view path, const ObjectPackingOptions& options);
+std::string PathHint(absl::string_view path, const ObjectPackingOptions& options);
 
 // Appends `ids`, which are sorted, to `list`. Those that the commits of `packs` lead to come first
 // and with their paths. Damage only costs paths. Errors: kCancelled, and those of `list`.

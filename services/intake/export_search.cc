@@ -63,9 +63,9 @@ absl::StatusOr<ByteSource> ExportSearch::OpenWithScratchPack(objects::GitCommand
   std::string first, rest;
   const auto visit = [&](const ObjectId& oid, absl::string_view path) {
     const bool is_fresh = !is_searched(oid);
-    path = objects::PathHint(path, packing_);
-    absl::StrAppend(is_fresh ? &first : &rest, oid.ToHex(), " ", path, "\n");
-    return is_fresh ? fresh->Append(oid, path) : absl::OkStatus();
+    const std::string hint = objects::PathHint(path, packing_);
+    absl::StrAppend(is_fresh ? &first : &rest, oid.ToHex(), " ", hint, "\n");
+    return is_fresh ? fresh->Append(oid, hint) : absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(
       objects::WalkObjects(command.repository, objects::TextSource(revisions), packing_, visit));
