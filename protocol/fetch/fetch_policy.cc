@@ -106,14 +106,15 @@ std::vector<std::string> FetchPolicy::DefaultsFor(FetchStep step) const {
   return settings;
 }
 
-std::string FetchPolicy::PackObjectsHook(bool searches_deltas) const {
-  if (!searches_deltas && !has_packfile_uris_) return "";
+std::string FetchPolicy::PackObjectsHook(PackerOptions packer) const {
+  if (!packer.searches_deltas && !packer.is_silent && !has_packfile_uris_) return "";
   // Only the first option makes Git compare the objects of one pack. With a bitmap, it would still
   // copy a whole pack and ignore the client's versions.
   const absl::string_view options =
-      searches_deltas ? R"(set -- "$@" --no-reuse-delta --no-use-bitmap-index; )" : "";
+      packer.searches_deltas ? R"(set -- "$@" --no-reuse-delta --no-use-bitmap-index; )" : "";
   // The shell gets this text, followed by the command line of pack-objects.
   return absl::StrCat("uploadpack.packObjectsHook=run() { ", options,
+                      packer.is_silent ? "exec 2>/dev/null; " : "",
                       has_packfile_uris_ ? kPackfileUriScript : R"(exec "$@")", "; }; run");
 }
 

@@ -22,6 +22,11 @@ namespace repotxn::protocol {
 // What one `git upload-pack` child does.
 enum class FetchStep : uint8_t { kAdvertise, kOneRequest, kSession };
 
+struct PackerOptions {
+  bool searches_deltas = false;  // pack-objects disregards the stored deltas.
+  bool is_silent = false;        // The client gets none of its messages.
+};
+
 class FetchPolicy {
  public:
   // kFailedPrecondition if a setting has an invalid value.
@@ -44,8 +49,7 @@ class FetchPolicy {
   // Settings for the child's command line. None overrides a setting of the repository.
   std::vector<std::string> DefaultsFor(FetchStep step) const;
   // The setting that changes how the child runs pack-objects, or empty if nothing has to change.
-  // `searches_deltas` makes it disregard the stored deltas.
-  std::string PackObjectsHook(bool searches_deltas) const;
+  std::string PackObjectsHook(PackerOptions packer) const;
   // The request's settings for the child's command line. A response may be reused only for a
   // request that has the same.
   const std::vector<std::string>& overrides() const { return overrides_; }

@@ -7,6 +7,7 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "objects/child/git_program.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/fetch/fetch_request.h"
 #include "protocol/fetch/git_search.h"
@@ -52,6 +53,16 @@ absl::StatusOr<bool> AreVisibleTips(txn::Transaction& transaction, const Reposit
     selection.refs.ForEach(visit);
   }
   return missing.empty();
+}
+
+// Before 2.40, Git tells the client that it ignores a pool's bitmap, and gives its path on the
+// server.
+bool WouldWarnOfSecondBitmap(const objects::ObjectLookup& lookup) {
+  const std::vector<storage::StorePath> pools = lookup.alternates();
+  if (pools.empty()) return false;
+  const auto first = objects::BitmappedPacks::Find(lookup).value_or(std::nullopt);
+  return first && !first->IsWithin(pools.back()) &&
+         !objects::RequireGit({2, 40}, "a second bitmap").ok();
 }
 
 // The server's own response, or Git's if that fails before its first byte. Nothing happens before
@@ -132,16 +143,19 @@ std::string FetchShortcuts::CurrentVersion(const Request& request) {
   return view.ok() ? view->version : "";
 }
 
-absl::StatusOr<bool> FetchShortcuts::NeedsDeltaSearch(const txn::RepositoryPath& path,
-                                                      Version version, absl::string_view input) {
+absl::StatusOr<PackerOptions> FetchShortcuts::PackerFor(const txn::RepositoryPath& path,
+                                                        Version version, absl::string_view input) {
   REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(path));
   REPOTXN_ASSIGN_OR_RETURN(const auto packs, txn::ListPackDeltas(*view.transaction, view.id));
-  if (!HasJoinedPacks(packs)) return false;
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());
+  PackerOptions packer{.is_silent = WouldWarnOfSecondBitmap(*lookup)};
+  if (!HasJoinedPacks(packs)) return packer;
   const FetchRequest request =
       ParseFetchRequest(input, version, view.objects->format(), /*accepts_session_id=*/true)
           .value_or(FetchRequest());
-  return IsMostlyUnsearched(packs) || AsksOnlyForUnsearched(request, packs, *lookup);
+  packer.searches_deltas =
+      IsMostlyUnsearched(packs) || AsksOnlyForUnsearched(request, packs, *lookup);
+  return packer;
 }
 
 std::string FetchShortcuts::DamageVersion() {

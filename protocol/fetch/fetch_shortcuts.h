@@ -22,6 +22,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "protocol/fetch/fetch_output.h"
+#include "protocol/fetch/fetch_policy.h"
 #include "protocol/fetch/own_fetches.h"
 #include "protocol/fetch/pack_cache.h"
 #include "protocol/options.h"
@@ -74,10 +75,10 @@ class FetchShortcuts {
   }
   void Close() { cache_.Close(); }
   FetchMetrics Metrics() const;
-  // Whether Git should disregard the stored deltas (protocol/fetch/git_search.h). `input` is the
+  // How Git should pack its answer (protocol/fetch/git_search.h). `input` is the
   // request, or empty if that is not known yet.
-  absl::StatusOr<bool> NeedsDeltaSearch(const txn::RepositoryPath& path, Version version,
-                                        absl::string_view input);
+  absl::StatusOr<PackerOptions> PackerFor(const txn::RepositoryPath& path, Version version,
+                                          absl::string_view input);
 
  private:
   struct View;

@@ -49,7 +49,7 @@ absl::StatusOr<std::string> ReadAll(Stream& stream, RequestMemory::Share& memory
 
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
     const txn::SnapshotDirectory& snapshot, const FetchPolicy& policy, FetchStep mode,
-    Version version, bool searches_deltas, int lock_descriptor) {
+    Version version, PackerOptions packer, int lock_descriptor) {
   objects::GitCommand git;
   git.repository = snapshot.absolute_path();
   git.arguments = {"upload-pack", "--strict"};
@@ -62,7 +62,7 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
   git.settings = snapshot.GitSettings();
   for (std::string& setting : policy.DefaultsFor(mode)) git.settings.push_back(std::move(setting));
   git.settings.insert(git.settings.end(), policy.overrides().begin(), policy.overrides().end());
-  if (std::string hook = policy.PackObjectsHook(searches_deltas); !hook.empty()) git.settings.push_back(std::move(hook));
+  if (std::string hook = policy.PackObjectsHook(packer); !hook.empty()) git.settings.push_back(std::move(hook));
   git.lock_fd = lock_descriptor;
   storage::ChildOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.argv, objects::ClosedArguments(git));
@@ -224,8 +224,9 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
   return std::make_unique<ChildFetchOutput>(
       [this, place = std::move(snapshot), policy, mode, wants = has_wants ? *command : std::string(), path = request.path,
        version = request.version] {
-        const bool searches_deltas = !wants.empty() && shortcuts_.NeedsDeltaSearch(path, version, wants).value_or(false);
-        return StartChild(*place, policy, mode, version, searches_deltas, store_->lock_descriptor());
+        const PackerOptions packer =
+            wants.empty() ? PackerOptions() : shortcuts_.PackerFor(path, version, wants).value_or(PackerOptions());
+        return StartChild(*place, policy, mode, version, packer, store_->lock_descriptor());
       },
       command == nullptr ? "" : *command);
 }
@@ -307,9 +308,9 @@ absl::Status UploadPack::Negotiate(const Request& request, const Source& source,
   const auto packs = AwaitPacks(*store_, request, nullptr, /*is_quiet=*/true);
   const auto snapshot = packs.ok() ? WithPacks(source) : packs.status();
   if (!snapshot.ok()) return SendError(snapshot.status(), stream);
-  const bool searches_deltas = shortcuts_.NeedsDeltaSearch(request.path, request.version, "").value_or(false);
+  const PackerOptions packer = shortcuts_.PackerFor(request.path, request.version, "").value_or(PackerOptions());
   const auto child = StartChild(**snapshot, source.policy, FetchStep::kSession,
-                                request.version, searches_deltas, store_->lock_descriptor());
+                                request.version, packer, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
   FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
   const std::stop_callback on_cancel(request.cancellation, [&child] { (*child)->KillGroup(); });
