@@ -1,6 +1,7 @@
 #include "objects/read/pack_table.h"
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <numeric>
 #include <tuple>
@@ -20,6 +21,8 @@ constexpr size_t kTableCacheBytes = 64 << 20;
 constexpr size_t kTableCacheOverhead = 128;
 constexpr int64_t kTableHeaderBytesMax = 42;
 constexpr int64_t kTableWindowBytes = 16 << 10;
+constexpr int64_t kTableBlockBytes = 4 << 10;
+constexpr size_t kTableBlocksMax = 256;
 
 absl::Status MalformedPack() { return absl::DataLossError("pack does not match its index"); }
 
@@ -53,6 +56,15 @@ absl::StatusOr<int64_t> MatchPackWithIndex(const storage::ReadableFile& file,
   REPOTXN_RETURN_IF_ERROR(ReadRange(file, end, size, &bytes));
   if (bytes != checksum) return MalformedPack();
   return end;
+}
+
+absl::StatusOr<std::string> DecodeEntry(const PackTable::Entry& entry, absl::string_view packed,
+                                        absl::string_view base, int64_t bytes_max) {
+  size_t used = 0;
+  std::optional<std::string> content = InflateWhole(packed, static_cast<size_t>(entry.size), &used);
+  if (!content || used != packed.size()) return MalformedPack();
+  if (entry.is_delta) return ApplyDelta(base, *content, bytes_max);
+  return *std::move(content);
 }
 
 }  // namespace
@@ -217,11 +229,28 @@ absl::StatusOr<std::string> PackTable::Reader::ReadEntry(const Entry& entry, abs
   std::string packed;
   REPOTXN_RETURN_IF_ERROR(
       ReadRange(file(entry.pack), entry.offset + entry.header_bytes, entry.end, &packed));
-  size_t used = 0;
-  std::optional<std::string> content = InflateWhole(packed, static_cast<size_t>(entry.size), &used);
-  if (!content || used != packed.size()) return MalformedPack();
-  if (entry.is_delta) return ApplyDelta(base, *content, bytes_max);
-  return *std::move(content);
+  return DecodeEntry(entry, packed, base, bytes_max);
+}
+
+absl::StatusOr<std::string> PackTable::Reader::ReadNearOthers(const Entry& entry,
+                                                              absl::string_view base,
+                                                              int64_t bytes_max) {
+  const int64_t begin = entry.offset / kTableBlockBytes * kTableBlockBytes;
+  if (entry.end > begin + kTableBlockBytes || entry.size > bytes_max)
+    return ReadEntry(entry, base, bytes_max);
+  REPOTXN_RETURN_IF_ERROR(table_->limit_.Check());
+  if (blocks_.size() > kTableBlocksMax) blocks_.clear();
+  std::string& block = blocks_[{entry.pack, begin}];
+  if (block.empty()) {
+    std::array<char, kTableBlockBytes> buffer;
+    REPOTXN_ASSIGN_OR_RETURN(const size_t got,
+                             file(entry.pack).ReadAt(begin, absl::MakeSpan(buffer)));
+    block.assign(buffer.data(), got);
+  }
+  if (begin + std::ssize(block) < entry.end) return MalformedPack();
+  const int64_t from = entry.offset + entry.header_bytes;
+  return DecodeEntry(entry, {block.data() + (from - begin), static_cast<size_t>(entry.end - from)},
+                     base, bytes_max);
 }
 
 PackTable::Content PackTable::Reader::Remember(uint32_t entry, std::string content) {
@@ -236,6 +265,17 @@ PackTable::Content PackTable::Reader::Remember(uint32_t entry, std::string conte
 
 absl::StatusOr<PackTable::Content> PackTable::Read(uint32_t object) {
   return reader_.Read(object, kTableObjectBytesMax);
+}
+
+absl::Status PackTable::VisitLinks(bool with_trees, const LinkVisitor& visit) {
+  for (uint32_t object = 0; object < count(); ++object) {
+    const ObjectType type = TypeOf(object);
+    if (type == ObjectType::kBlob || (type == ObjectType::kTree && !with_trees)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const Content content, Read(object));
+    REPOTXN_ASSIGN_OR_RETURN(const auto links, ParseObjectLinks(type, *content, format_));
+    REPOTXN_RETURN_IF_ERROR(visit(IdOf(object), type, links));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> PackTable::ReadWithBase(uint32_t object, absl::string_view base) const {
@@ -256,7 +296,8 @@ absl::StatusOr<PackTable::Content> PackTable::Reader::Read(uint32_t object, int6
   }
   for (; !chain.empty(); chain.pop_back()) {
     const absl::string_view base = content != nullptr ? *content : absl::string_view();
-    REPOTXN_ASSIGN_OR_RETURN(std::string bytes, ReadEntry(entries[chain.back()], base, bytes_max));
+    REPOTXN_ASSIGN_OR_RETURN(std::string bytes,
+                             ReadNearOthers(entries[chain.back()], base, bytes_max));
     content = Remember(chain.back(), std::move(bytes));
   }
   return content;

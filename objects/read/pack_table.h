@@ -22,6 +22,7 @@
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
 #include "objects/object_type.h"
+#include "objects/read/object_links.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 #include "storage/wait_limit.h"
@@ -65,6 +66,9 @@ class PackTable {
 
    private:
     Content Remember(uint32_t entry, std::string content);
+    // As ReadEntry(), through `blocks_`.
+    absl::StatusOr<std::string> ReadNearOthers(const Entry& entry, absl::string_view base,
+                                               int64_t bytes_max);
 
     const PackTable* table_;
     size_t cache_bytes_max_;
@@ -72,6 +76,9 @@ class PackTable {
     absl::flat_hash_map<uint32_t, Content> cache_;  // By entry.
     std::deque<uint32_t> cache_order_;
     size_t cache_bytes_ = 0;
+    // By pack and offset. Commits and trees are small and lie together, so a block saves many
+    // reads.
+    absl::flat_hash_map<std::pair<uint32_t, int64_t>, std::string> blocks_;
   };
 
   // Reads the indexes and entry headers of `packs` ("pack-<hex>") in `directory`. Checksums are
@@ -105,6 +112,9 @@ class PackTable {
   absl::StatusOr<Content> Read(uint32_t object);
   // The same without the cache. `base` is the content of the delta base, if the object has one.
   absl::StatusOr<std::string> ReadWithBase(uint32_t object, absl::string_view base) const;
+  // Calls `visit` with each commit and tag, and each tree if `with_trees`. Errors: those of Read()
+  // and `visit`.
+  absl::Status VisitLinks(bool with_trees, const LinkVisitor& visit);
 
  private:
   PackTable();

@@ -27,6 +27,10 @@ absl::Status IrregularHistory() {
 
 absl::StatusOr<uint32_t> ReachabilityWalk::Resolve(absl::string_view id, ObjectType type) const {
   const std::optional<uint32_t> object = table_->Find(id);
+  if (!object && accept_) {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(id));
+    if (accept_(oid, type)) return kElsewhere;
+  }
   if (!object || table_->TypeOf(*object) != type) return IrregularHistory();
   return *object;
 }
@@ -35,7 +39,7 @@ absl::StatusOr<uint32_t> ReachabilityWalk::Peel(const ObjectId& tip, std::vector
   const std::optional<uint32_t> found = table_->Find(tip.bytes());
   if (!found) return IrregularHistory();
   uint32_t object = *found;
-  for (int depth = 0; table_->TypeOf(object) == ObjectType::kTag; ++depth) {
+  for (int depth = 0; object != kElsewhere && table_->TypeOf(object) == ObjectType::kTag; ++depth) {
     if (depth == kWalkDepthMax) return IrregularHistory();
     tags->push_back(object);
     REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content tag, table_->Read(object));
@@ -104,38 +108,13 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
     if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
     // A submodule's commit is stored elsewhere.
     if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
-    if (is_partial_ && !table_->Find(entry.id)) continue;
     REPOTXN_ASSIGN_OR_RETURN(
         const uint32_t child,
         Resolve(entry.id, entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob));
-    if (bits->Has(child)) continue;
+    if (child == kElsewhere || bits->Has(child)) continue;
     absl::StrAppend(&path_, depth == 0 ? "" : "/", entry.name);
     REPOTXN_RETURN_IF_ERROR(AddAtPath(child, depth + 1, bits));
     path_.resize(path_bytes);
-  }
-  return absl::OkStatus();
-}
-
-absl::Status ReachabilityWalk::VisitPartialHistory() {
-  is_partial_ = true;
-  std::vector<std::tuple<int64_t, uint32_t, std::optional<uint32_t>>> commits;
-  for (uint32_t object = 0; object < table_->count(); ++object) {
-    if (table_->TypeOf(object) != ObjectType::kCommit) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content content, table_->Read(object));
-    RawCommit raw;
-    REPOTXN_RETURN_IF_ERROR(
-        ParseRawCommit(*content, table_->format(), &raw, [](const ObjectId&) {}));
-    commits.emplace_back(raw.CommitterTime(), object, table_->Find(raw.tree.bytes()));
-  }
-  std::ranges::stable_sort(commits, std::greater(),
-                           [](const auto& commit) { return std::get<0>(commit); });
-  ObjectBits bits(table_->count());
-  for (const auto& [time, object, tree] : commits) {
-    visit_(object, "");
-    bits.Add(object);
-  }
-  for (const auto& [time, object, tree] : commits) {
-    if (tree) REPOTXN_RETURN_IF_ERROR(AddContents(*tree, &bits));
   }
   return absl::OkStatus();
 }
@@ -146,7 +125,7 @@ absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
   std::priority_queue<std::tuple<int64_t, int64_t, uint32_t>> queue;
   int64_t sequence = 0;
   const auto enqueue = [&](uint32_t object) -> absl::Status {
-    if (bits.Has(object)) return absl::OkStatus();
+    if (object == kElsewhere || bits.Has(object)) return absl::OkStatus();
     bits.Add(object);
     REPOTXN_ASSIGN_OR_RETURN(const Commit commit, ReadCommit(object));
     queue.emplace(commit.time, --sequence, object);
@@ -157,6 +136,7 @@ absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
   std::vector<uint32_t> pathless;
   for (const ObjectId& tip : tips) {
     REPOTXN_ASSIGN_OR_RETURN(const uint32_t object, Peel(tip, &tags));
+    if (object == kElsewhere) continue;
     if (table_->TypeOf(object) == ObjectType::kCommit) {
       REPOTXN_RETURN_IF_ERROR(enqueue(object));
     } else {
@@ -168,7 +148,7 @@ absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
     queue.pop();
     visit_(object, "");
     REPOTXN_ASSIGN_OR_RETURN(const Commit commit, ReadCommit(object));
-    roots.push_back(commit.tree);
+    if (commit.tree != kElsewhere) roots.push_back(commit.tree);
     for (const uint32_t parent : commit.parents) REPOTXN_RETURN_IF_ERROR(enqueue(parent));
   }
   for (const uint32_t tag : tags) {

@@ -39,11 +39,14 @@ class ReachabilityWalk {
 
   ReachabilityWalk(PackTable* table, Visitor visit) : table_(table), visit_(std::move(visit)) {}
 
+  // Lets the walk end at each object that the table lacks and `accept` is true for. It is told the
+  // type that the link gives. Such an object has the number kElsewhere. Only for VisitAll().
+  using Boundary = std::function<bool(const ObjectId&, ObjectType)>;
+  static constexpr uint32_t kElsewhere = UINT32_MAX;
+  void EndAt(Boundary accept) { accept_ = std::move(accept); }
+
   // Visits everything that `tips` reach, once, with the commits in the order of `git rev-list`.
   absl::Status VisitAll(const std::vector<ObjectId>& tips);
-  // Visits all commits of the table, newest first, and what their trees reach within it. Missing
-  // objects are no error here, so it finds paths and proves nothing. No other call may follow.
-  absl::Status VisitPartialHistory();
 
   // The object behind `tip` and any tags, which are appended to `tags`.
   absl::StatusOr<uint32_t> Peel(const ObjectId& tip, std::vector<uint32_t>* tags);
@@ -67,7 +70,7 @@ class ReachabilityWalk {
   PackTable* const table_;
   const Visitor visit_;
   absl::flat_hash_map<uint32_t, Commit> commits_;
-  bool is_partial_ = false;
+  Boundary accept_;
   std::string path_;
   absl::flat_hash_map<std::string, SeenTree> last_trees_;  // By path.
   size_t last_trees_bytes_ = 0;

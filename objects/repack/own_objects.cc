@@ -1,6 +1,7 @@
 #include "objects/repack/own_objects.h"
 
 #include <limits>
+#include <numeric>
 #include <utility>
 
 #include "objects/format/cruft_times.h"
@@ -82,6 +83,9 @@ absl::StatusOr<OwnObjects> CollectOwn(const std::vector<OldPack>& packs) {
   }
   std::sort(own.ids.begin(), own.ids.end());
   own.ids.erase(std::unique(own.ids.begin(), own.ids.end()), own.ids.end());
+  own.fanout.assign((1 << 16) + 1, 0);
+  for (const ObjectId& oid : own.ids) ++own.fanout[OwnObjects::PrefixOf(oid) + 1];
+  std::partial_sum(own.fanout.begin(), own.fanout.end(), own.fanout.begin());
   own.fates.assign(own.ids.size(), Fate::kUnreachable);
   own.times.assign(own.ids.size(), 0);
   own.is_met.assign(own.ids.size(), false);

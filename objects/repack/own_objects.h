@@ -12,6 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "objects/format/big_endian.h"
 #include "objects/format/pack_index.h"
 #include "storage/file_system.h"
 
@@ -50,10 +51,16 @@ struct OwnObjects {
   std::vector<bool> is_met;  // by the walk from the tips
   std::vector<bool> is_in_kept_pack;
   std::vector<bool> is_searched;  // A searched pack has it.
+  // For each value of an id's first two bytes, where such ids begin. One more marks the end.
+  std::vector<uint32_t> fanout;
 
+  static size_t PrefixOf(const ObjectId& oid) {
+    return oid.empty() ? 0 : LoadBigEndian32(oid.bytes().data()) >> 16;
+  }
   std::optional<size_t> Find(const ObjectId& oid) const {
-    const auto at = std::lower_bound(ids.begin(), ids.end(), oid);
-    if (at == ids.end() || *at != oid) return std::nullopt;
+    const auto end = ids.begin() + fanout[PrefixOf(oid) + 1];
+    const auto at = std::lower_bound(ids.begin() + fanout[PrefixOf(oid)], end, oid);
+    if (at == end || *at != oid) return std::nullopt;
     return static_cast<size_t>(at - ids.begin());
   }
   // How many objects of `pack` have this fate.

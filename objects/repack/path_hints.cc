@@ -34,7 +34,13 @@ absl::Status ListWithPaths(storage::FileSystem& fs, const PacksInDirectory& pack
       const auto [found, end] = std::equal_range(ids.begin(), ids.end(), table->IdOf(object));
       if (found != end) append(static_cast<size_t>(found - ids.begin()), path);
     };
-    return ReachabilityWalk(table.get(), visit).VisitPartialHistory();
+    std::vector<ObjectId> commits;
+    for (uint32_t object = 0; object < table->count(); ++object) {
+      if (table->TypeOf(object) == ObjectType::kCommit) commits.push_back(table->IdOf(object));
+    }
+    ReachabilityWalk partial(table.get(), visit);
+    partial.EndAt([](const ObjectId&, ObjectType) { return true; });
+    return partial.VisitAll(commits);
   };
   if (options.searches_deltas) {
     if (absl::Status walked = walk(); absl::IsCancelled(walked)) return walked;

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -19,7 +20,6 @@
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_links.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
 #include "objects/repack/index_coverage.h"
@@ -66,7 +66,6 @@ class Repacking {
     }
     REPOTXN_ASSIGN_OR_RETURN(own_, CollectOwn(packs_));
     REPOTXN_RETURN_IF_ERROR(MarkBorrowed());
-    REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
     REPOTXN_RETURN_IF_ERROR(MarkReachable());
     KeepYoungBorrowed();
     REPOTXN_RETURN_IF_ERROR(MarkExpired());
@@ -127,7 +126,6 @@ class Repacking {
     if (!request_.stays_out_of_alternates || request_.is_chain_shallow || borrowed_ == nullptr) return lines;
     absl::flat_hash_set<ObjectId> boundary;
     const auto visit = [&](const ObjectId&, ObjectType type, absl::Span<const ObjectId> links) -> absl::Status {
-      if (type == ObjectType::kTree) return absl::OkStatus();
       // The first link of a commit is its tree.
       for (const ObjectId& link : links.subspan(type == ObjectType::kCommit && !links.empty() ? 1 : 0)) {
         REPOTXN_ASSIGN_OR_RETURN(const bool is_borrowed, borrowed_->Holds(link));
@@ -135,11 +133,10 @@ class Repacking {
       }
       return storage::WaitLimit{.cancellation = options_.cancellation}.Check();
     };
-    for (const std::string& name : request_.packs) {
-      const absl::Status read = VisitPackLinks(fs_, request_.objects / "pack", name, options_.format, ShallowCommits(), visit);
-      // With fewer exclusions the walk only takes longer, and it gives the verdict on any damage.
-      if (absl::IsCancelled(read)) return read;
-    }
+    const auto table = PackTable::Open(fs_, request_.objects / "pack", request_.packs, options_.format, options_.cancellation);
+    const absl::Status read = table.ok() ? (*table)->VisitLinks(/*with_trees=*/false, visit) : table.status();
+    // With fewer exclusions the walk only takes longer, and it gives the verdict on any damage.
+    if (absl::IsCancelled(read)) return read;
     return lines;
   }
 
@@ -160,7 +157,7 @@ class Repacking {
       if (!is_borrowed) continue;
       if (std::binary_search(request_.never_borrowed.begin(), request_.never_borrowed.end(), own_.ids[i])) continue;
       if (IsYoung(i)) {
-        has_young_borrowed_ = true;
+        young_borrowed_.push_back(i);
         // If a ref leaves the object during this repack, only the alternate's older cruft time would remain.
         REPOTXN_ASSIGN_OR_RETURN(const bool is_ordinary, ordinary->Holds(own_.ids[i]));
         if (!is_ordinary) continue;
@@ -177,7 +174,7 @@ class Repacking {
 
   // Step 1; the names go with the ids to the packer.
   absl::Status MarkReachable() {
-    const bool walks_all = request_.is_chain_shallow || has_young_borrowed_;
+    const bool walks_all = request_.is_chain_shallow || !young_borrowed_.empty();
     for (const ObjectId& tip : request_.tips) {
       const bool is_own = own_.Find(tip).has_value();
       bool is_borrowed = false;
@@ -191,13 +188,25 @@ class Repacking {
       roots_.push_back(tip);
     }
     if (roots_.empty()) return absl::OkStatus();
-    if (request_.alternates.empty() && !request_.is_chain_shallow) {
+    if (!request_.is_chain_shallow) {
       absl::Status walked = WalkInProcess();
-      if (walked.ok() || absl::IsCancelled(walked)) return walked;
+      if (walked.ok()) return MeetCopiesOfBorrowed();
+      if (absl::IsCancelled(walked)) return walked;
       // What was marked so far is reachable, so Git only adds to it. But the walk has not finished the trees that it met.
       own_.is_met.assign(own_.ids.size(), false);
     }
+    REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
     return WalkWithGit();
+  }
+
+  // The walk has ended at the alternates. Beyond them it would find only copies of their objects, which are kept while they are
+  // young and seem unreachable. Most are the bases of thin pushes, and lie in the trees of the first borrowed commits.
+  absl::Status MeetCopiesOfBorrowed() {
+    const auto are_all_met = [this] { return std::ranges::all_of(young_borrowed_, [this](size_t at) -> bool { return own_.is_met[at]; }); };
+    std::string trees;
+    for (const ObjectId& commit : boundary_) absl::StrAppend(&trees, commit.ToHex(), "^{tree}\n");
+    if (!are_all_met() && !trees.empty()) REPOTXN_RETURN_IF_ERROR(WalkLines(std::move(trees)));
+    return request_.stays_out_of_alternates || are_all_met() ? absl::OkStatus() : WalkFrom(roots_);
   }
 
   // Git would list the trees and files that borrowers name first and without their paths, so they get a walk of their own.
@@ -217,7 +226,10 @@ class Repacking {
     if (roots.empty()) return absl::OkStatus();
     std::string lines;
     for (const ObjectId& root : roots) AddRevision(root, /*is_excluded=*/false, &lines);
-    lines += exclusions_;
+    return WalkLines(lines + exclusions_);
+  }
+
+  absl::Status WalkLines(std::string lines) {
     return WalkObjects(snapshot_, TextSource(std::move(lines)), options_, [&](const ObjectId& oid, absl::string_view path) {
       if (const auto at = own_.Find(oid)) Meet(*at, path);
       return absl::OkStatus();
@@ -231,8 +243,14 @@ class Repacking {
     // Both list the same ids in the same order.
     std::vector<uint32_t> places(table->count());
     for (uint32_t at = 0; at < table->count(); ++at) places[table->by_id()[at]] = at;
-    return ReachabilityWalk(table.get(), [&](uint32_t object, absl::string_view path) { Meet(places[object], path); })
-        .VisitAll(roots_);
+    ReachabilityWalk walk(table.get(), [&](uint32_t object, absl::string_view path) { Meet(places[object], path); });
+    walk.EndAt([this](const ObjectId& oid, ObjectType type) {
+      if (type == ObjectType::kCommit) boundary_.insert(oid);
+      return borrowed_ != nullptr && borrowed_->Holds(oid).value_or(false);
+    });
+    std::vector<ObjectId> own_roots = roots_;
+    std::erase_if(own_roots, [this](const ObjectId& root) { return !own_.Find(root); });
+    return walk.VisitAll(own_roots);
   }
 
   void Meet(size_t at, absl::string_view path) {
@@ -299,7 +317,9 @@ class Repacking {
 
   // Removing any one of them would remove the multi-pack-index and its bitmap.
   absl::Status KeepIndexedPacks() {
-    const std::vector<std::string> names = PacksOfCurrentIndex(fs_, request_.objects.Parent(), request_.packs, options_.format);
+    std::vector<std::string> all = request_.packs;
+    all.insert(all.end(), request_.linked_packs.begin(), request_.linked_packs.end());
+    const std::vector<std::string> names = PacksOfCurrentIndex(fs_, request_.objects.Parent(), all, options_.format);
     std::vector<OldPack*> indexed;
     for (OldPack& pack : packs_) {
       if (std::binary_search(names.begin(), names.end(), pack.name)) indexed.push_back(&pack);
@@ -324,9 +344,8 @@ class Repacking {
 
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
   void KeepYoungBorrowed() {
-    if (!has_young_borrowed_) return;
-    for (size_t i = 0; i < own_.ids.size(); ++i) {
-      if (own_.fates[i] == Fate::kBorrowed && !own_.is_met[i] && IsYoung(i)) own_.fates[i] = Fate::kUnreachable;
+    for (const size_t i : young_borrowed_) {
+      if (own_.fates[i] == Fate::kBorrowed && !own_.is_met[i]) own_.fates[i] = Fate::kUnreachable;
     }
   }
 
@@ -349,6 +368,9 @@ class Repacking {
     }
     if (!has_old || young.empty()) return absl::OkStatus();
     for (const ObjectId& root : roots_) AddRevision(root, /*is_excluded=*/true, &young);
+    if (exclusions_.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
+    }
     young += exclusions_;
     const absl::Status walked =
         WalkObjects(snapshot_, TextSource(std::move(young)), options_, [&](const ObjectId& oid, absl::string_view) {
@@ -492,8 +514,9 @@ class Repacking {
   std::vector<OldPack> packs_;
   repack::OwnObjects own_;
   std::unique_ptr<ObjectSet> borrowed_;  // null: nothing is
-  bool has_young_borrowed_ = false;
-  std::string exclusions_;               // for every walk
+  std::vector<size_t> young_borrowed_;   // places in own_
+  std::set<ObjectId> boundary_;          // borrowed commits at which the walk in this process has ended
+  std::string exclusions_;               // for Git's walks
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them

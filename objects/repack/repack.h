@@ -43,8 +43,8 @@ namespace repotxn::objects {
 struct RepackRequest {
   // Object snapshot (objects/write/quarantine.h) of the repository: Git runs there, and the packs are written to its objects/pack.
   storage::StorePath snapshot;
-  // The repository's own object directory (…/<id>.git/objects), and its packs ("pack-<hex>"): all that it has, and no loose
-  // objects.
+  // The repository's own object directory (…/<id>.git/objects), and its packs ("pack-<hex>"): all that it has but
+  // `linked_packs`, and no loose objects.
   storage::StorePath objects;
   std::vector<std::string> packs;
   // Object directories that it borrows from, its whole chain.
@@ -81,6 +81,8 @@ struct RepackRequest {
   bool does_what_fits = false;
   // The caller takes RepackedObjects::linked_cruft_packs.
   bool links_garbage = false;
+  // Packs of the repository that are not among `packs`, because an alternate has them too. They stay.
+  std::vector<std::string> linked_packs = {};
 };
 
 struct RepackedObjects {

@@ -1,6 +1,6 @@
 #include "objects/repack/rewrite_check.h"
 
-#include <zlib.h>
+#include <libdeflate.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -28,7 +28,7 @@ class EntryScanner {
 
   // Covers all that determines the entry's object, but not where the entry and its base lie.
   // Also computes the CRC of the entry unless `crc` is null.
-  absl::StatusOr<uint64_t> Fingerprint(const PackTable::Entry& entry, uLong* crc) {
+  absl::StatusOr<uint64_t> Fingerprint(const PackTable::Entry& entry, uint32_t* crc) {
     const auto type = static_cast<uint64_t>(entry.type.value_or(ObjectType{}));
     uint64_t hash = storage::Xxh3Seeded(table_.IdOf(entry.object).bytes(),
                                         static_cast<uint64_t>(entry.size) << 3 | type);
@@ -43,7 +43,7 @@ class EntryScanner {
       REPOTXN_ASSIGN_OR_RETURN(const absl::string_view piece, Read(entry.pack, at, end));
       hash = storage::Xxh3Seeded(piece.substr(skipped), hash);
       if (crc != nullptr) {
-        *crc = crc32_z(*crc, reinterpret_cast<const Bytef*>(piece.data()), piece.size());
+        *crc = libdeflate_crc32(*crc, piece.data(), piece.size());
       }
       at = end;
     }
@@ -115,7 +115,7 @@ absl::Status CheckRewrittenPacks(storage::FileSystem& fs, const PacksInDirectory
   EntryScanner scanner(*table, limit);
   for (const PackTable::Entry& entry : table->entries()) {
     const ObjectId& oid = table->IdOf(entry.object);
-    uLong crc = 0;
+    uint32_t crc = 0;
     REPOTXN_ASSIGN_OR_RETURN(const uint64_t fingerprint, scanner.Fingerprint(entry, &crc));
     bool is_intact = crc == entry.crc;
     if (is_intact && !known.contains(fingerprint)) {

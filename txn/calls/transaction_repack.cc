@@ -3,6 +3,7 @@
 // What may go is judged at the snapshot, from its refs and from everything that its borrowers have; what comes in between is met
 // at the commit (txn/staging/object_looks.h).
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <set>
 #include <string>
@@ -161,6 +162,7 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
     all_packs_ = request_.packs;
     REPOTXN_RETURN_IF_ERROR(LeaveOutPoolLinks(committed_, changes_, id_, &request_.packs));
+    std::ranges::set_difference(all_packs_, request_.packs, std::back_inserter(request_.linked_packs));
     for (const std::string& name : request_.packs) {
       const PackDeltas pack = DeltasOf(committed_, *live_, name);
       const bool is_unknown = pack.origin == PackOrigin::kUnknown;

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
+#include "objects/read/pack_table.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
@@ -17,6 +19,10 @@
 
 namespace repotxn::txn {
 namespace {
+
+constexpr int64_t kSmallBorrowerObjects = 100;
+// This bounds the memory of a PackTable.
+constexpr int64_t kBorrowerObjectsInProcessMax = 250'000;
 
 // What a borrower needs of `own`, the objects of the repository: named by an object or a ref of its, and not its own.
 class NeedsOfBorrower {
@@ -39,9 +45,11 @@ class NeedsOfBorrower {
     const objects::ObjectPackingOptions options = PackingOptions(*state_, borrower->format(), changes_->limit);
     REPOTXN_ASSIGN_OR_RETURN(const auto theirs,
                              objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.is_condemned));
-    objects::RecentIds recent;
+    // Its table takes longer to set up than a small fork to read.
+    std::optional<objects::RecentIds> recent;
+    if (theirs->count() > kSmallBorrowerObjects) recent.emplace();
     const auto consider = [&](const ObjectId& oid) -> absl::Status {
-      if (!recent.Insert(oid)) return absl::OkStatus();
+      if (recent && !recent->Insert(oid)) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(const bool is_ours, own_.Holds(oid));
       if (!is_ours) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs->Holds(oid));
@@ -51,6 +59,22 @@ class NeedsOfBorrower {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), changes_->snapshot_lsn));
     for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
     if (theirs->count() == 0) return absl::OkStatus();
+    const auto visit = [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
+      absl::Status status;
+      for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
+      return status;
+    };
+    bool is_done = false;
+    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_, [&]() -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(is_done, HasAllOfOurs(*theirs));
+      if (is_done || theirs->count() > kBorrowerObjectsInProcessMax) return absl::OkStatus();
+      // Two Git processes for each small fork would cost more than the repack. They still take loose objects, and judge damage.
+      const auto table = objects::PackTable::Open(fs, objects / "pack", packs, borrower->format(), options.cancellation);
+      is_done = table.ok() && std::ssize((*table)->entries()) == theirs->count() && (*table)->VisitLinks(/*with_trees=*/true, visit).ok();
+      return absl::OkStatus();
+    }));
+    if (is_done) return absl::OkStatus();
+    recent.emplace();  // The last id may have been noted before its lookup failed.
     // Git reads there, in a directory of the transaction's own.
     REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager_->StageObjectsOf(changes_->id, borrower, borrower->format()));
     objects::LinkScan scan;
@@ -58,15 +82,23 @@ class NeedsOfBorrower {
     scan.format = borrower->format();
     scan.lock_fd = options.lock_fd;
     scan.cancellation = options.cancellation;
-    const auto visit = [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
-      absl::Status status;
-      for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
-      return status;
-    };
     return validator_->RunLongStep(changes_, [&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); });
   }
 
  private:
+  // So it is for a member with links to the packs of its pool.
+  absl::StatusOr<bool> HasAllOfOurs(const objects::ObjectSet& theirs) const {
+    if (theirs.count() < own_.count()) return false;
+    for (objects::ObjectSet::Cursor cursor(&own_);;) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, cursor.Next(1024));
+      if (ids.empty()) return true;
+      for (const ObjectId& oid : ids) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs.Holds(oid));
+        if (!is_theirs) return false;
+      }
+    }
+  }
+
   CommittedState* const state_;
   TransactionValidator* const validator_;
   ObjectStager* const stager_;

@@ -171,7 +171,7 @@ TEST_F(DeltaRecordsTest, ARepackObeysTheThresholdForBigFiles) {
 }
 
 // Git applies `-delta` only to a file whose whole path it is told, so no delta means that the
-// versions which a fork names had their paths too. Git does the walk of a borrower.
+// versions which a fork names had their paths too.
 TEST_F(DeltaRecordsTest, ARepackKnowsThePathsOfFilesThatAForkNames) {
   const RepositoryId middle = Fork(id_, "middle");
   const std::string folder(40, 'd');
