@@ -1,6 +1,7 @@
 #include "objects/read/bitmapped_packs.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -67,6 +68,8 @@ absl::StatusOr<std::unique_ptr<storage::ReadableFile>> BitmappedPacks::Measure(
   }
   if (stored_bytes > kBitmappedPackBytesMax)
     return absl::OutOfRangeError("the packs are too large to keep their table");
+  const int64_t largest = std::ranges::max(counts);
+  is_scattered_ = std::reduce(counts.begin(), counts.end()) - largest > largest / 8;
   // Housekeeping prefers the pack with the most objects. CheckOrder() notices any other choice.
   const auto preferred = packs_.begin() + (std::ranges::max_element(counts) - counts.begin());
   std::rotate(packs_.begin(), preferred, preferred + 1);
@@ -78,7 +81,7 @@ absl::StatusOr<BitmappedPacks::Cost> BitmappedPacks::Estimate(storage::FileSyste
                                                               ObjectFormat format) {
   BitmappedPacks packs;
   REPOTXN_RETURN_IF_ERROR(packs.Measure(fs, bitmap, format).status());
-  return Cost{packs.load_time_, packs.memory_bytes_};
+  return Cost{packs.load_time_, packs.memory_bytes_, packs.is_scattered_};
 }
 
 absl::Status BitmappedPacks::LoadTable(storage::FileSystem& fs, ObjectFormat format,

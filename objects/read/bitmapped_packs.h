@@ -26,6 +26,8 @@ class BitmappedPacks {
   struct Cost {
     absl::Duration time;
     int64_t memory_bytes = 0;
+    // Much lies outside the largest pack, which is the only one that Git copies without a search.
+    bool is_scattered = false;
   };
   // What Load() would take. It reads only the headers of the files. Errors: those of Load().
   static absl::StatusOr<Cost> Estimate(storage::FileSystem& fs, const storage::StorePath& bitmap,
@@ -64,6 +66,7 @@ class BitmappedPacks {
   absl::flat_hash_map<uint32_t, size_t> sets_;  // By commit.
   int64_t memory_bytes_ = 0;
   absl::Duration load_time_;
+  bool is_scattered_ = false;
 };
 
 }  // namespace repotxn::objects

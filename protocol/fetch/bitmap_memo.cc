@@ -74,6 +74,9 @@ BitmapMemo::Found BitmapMemo::Get(const Demand& demand) {
     slot.is_unusable |= IsNeverLoadable(cost.status());
     if (cost.ok()) slot.cost = *cost;
     if (!cost.ok() || slot.packs != nullptr || is_loading_) return {slot.packs, true};
+    // Git would take longer for this one request than the load does.
+    if (demand.is_whole_clone && cost->is_scattered)
+      slot.ledger.NoteMiss(demand.kind, 2 * cost->time, now);
     const TableLedger::Load load = slot.ledger.Decide(demand.kind, cost->time, now);
     if (load == TableLedger::Load::kNotYet ||
         (load == TableLedger::Load::kInBackground && demand.files == nullptr) ||

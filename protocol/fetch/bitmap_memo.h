@@ -23,6 +23,7 @@ class BitmapMemo {
     std::shared_ptr<const void> files;
     std::shared_ptr<objects::ObjectLookup> lookup;
     TableLedger::Kind kind = 0;
+    bool is_whole_clone = false;
   };
   struct Found {
     std::shared_ptr<const objects::BitmappedPacks> packs;  // Null unless it is loaded.

@@ -30,6 +30,9 @@ constexpr size_t kComparedCommitsMax = 48;
 constexpr size_t kUncheckedWholeBytes = 4 << 10;
 constexpr size_t kWholeBytesWorthBitmap = 16 << 10;
 
+// A table may leave out this many searched objects, or the share that housekeeping leaves
+// unindexed.
+constexpr int64_t kSearchedOutsideTableMax = 2048;
 // A deeper history would use up the budget of a fetch without a table, and go to Git after all.
 constexpr int kDepthWithoutTableMax = 256;
 // Beyond these, Git's delta search is worth the cost of starting it.
@@ -48,13 +51,25 @@ BitmapMemo::Demand DemandOf(const ResolvedFetch& fetch) {
   for (const bool trait :
        {wants_blobs, request.omits_blobs, request.haves.empty(), request.shallows.empty()})
     kind = 2 * kind + (trait ? 1 : 0);
-  return {fetch.files.lock(), fetch.lookup, kind};
+  const bool is_whole_clone =
+      !wants_blobs && !request.omits_blobs && request.haves.empty() && !request.is_shallow();
+  return {fetch.files.lock(), fetch.lookup, kind, is_whole_clone};
 }
 
 // As in `clone --depth 1 --reference`. The walk ends before it meets the client's versions of
 // files.
 bool NeedsBasesBeyondItsDepth(const FetchRequest& request) {
   return request.depth > 0 && request.shallows.empty() && !request.haves.empty();
+}
+
+// As after a large push. Git walks so many objects faster, and their stored deltas are good.
+bool HasMuchOutsideTable(const ResolvedFetch& fetch, const objects::BitmappedPacks& table) {
+  int64_t outside = 0;
+  for (const txn::PackDeltas& pack : fetch.packs) {
+    if (!pack.awaits_search() && !absl::c_linear_search(table.names(), pack.name))
+      outside += pack.objects;
+  }
+  return outside > std::max<int64_t>(kSearchedOutsideTableMax, table.table().count() / 16);
 }
 
 // These files alter the history, or forbid deltas for some paths.
@@ -298,6 +313,8 @@ absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFe
   // Only the history of a shallow client is short enough to be walked whole.
   if (packs == nullptr &&
       (request.haves.empty() || request.shallows.empty() || request.depth > kDepthWithoutTableMax))
+    return FetchNeedsGit();
+  if (packs != nullptr && !request.is_shallow() && HasMuchOutsideTable(fetch, *packs))
     return FetchNeedsGit();
   FetchObjectReader reader(fetch.lookup.get(), &commits_, &entries_,
                            packs == nullptr ? kSmallFetchBudget : kStreamedFetchBudget);
