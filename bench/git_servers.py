@@ -62,6 +62,14 @@ def pack_of(response: bytes) -> bytes:
     return b"".join(pieces)
 
 
+def indexed_files(packs: Path) -> dict[int, int]:
+    """The sizes, by inode, of the packs that the multi-pack index names. Others may only await their deletion."""
+    index = packs / "multi-pack-index"
+    names = re.findall(rb"pack-[0-9a-f]{40}", index.read_bytes()) if index.exists() else []
+    files = [(packs / (name.decode() + suffix)).stat() for name in names for suffix in (".pack", ".idx", ".rev")]
+    return {file.st_ino: file.st_size for file in files}
+
+
 class Server(ABC):
     """One repository. Each operation sends the requests that a Git client would send."""
 
@@ -138,6 +146,15 @@ class Repotxnd(Server):
     def import_repository(self, source: Path) -> None:
         self._admin("repo", "import", str(source), self.repository)
 
+    def export_repository(self, target: Path) -> None:
+        self._admin("repo", "export", self.repository, str(target))
+
+    def fork(self, path: str, *flags: str) -> None:
+        self._admin("repo", "fork", *flags, self.repository, path)
+
+    def share(self) -> None:
+        self._admin("repo", "share", self.repository, "on")
+
     def migrate(self, ref_format: str) -> None:
         self._admin("repo", "migrate", self.repository, "--ref-format", ref_format)
 
@@ -165,14 +182,29 @@ class Repotxnd(Server):
     def pause_housekeeping(self) -> None:
         self._admin("housekeeping", "pause")
 
-    def routine_housekeeping(self) -> None:
-        self._admin("housekeeping", "run", self.repository, "--task", "merge-packs,repack,indexes")
+    def routine_housekeeping(self, tasks: str = "merge-packs,repack,indexes") -> None:
+        self._admin("housekeeping", "run", self.repository, "--task", tasks)
+
+    def _describe(self) -> str:
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
+            connection.request("GET", f"/api/repositories/{self.repository}")
+            return connection.getresponse().read().decode()
+
+    def network_pools(self) -> set[str]:
+        return set(re.findall(r"@repotxn-network-\w+", self._describe()))
+
+    def pooled_bytes(self) -> int:
+        """What the pool adds to pack_bytes(), without the files that are linked into the repository."""
+        objects = (self._store / "repositories" / f"{self.repository}.git" / "objects").resolve()
+        pool = objects / (objects / "info/alternates").read_text().strip()
+        pooled, own = indexed_files(pool / "pack"), indexed_files(objects / "pack")
+        if not pooled:
+            raise BenchmarkError(f"the pool of {self.repository} has no multi-pack index")
+        return sum(size for inode, size in pooled.items() if inode not in own)
 
     def pack_bytes(self) -> int:
         """The packs with their indexes, by the inventory. The directory may still have replaced ones."""
-        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
-            connection.request("GET", f"/api/repositories/{self.repository}")
-            return int(json.load(connection.getresponse())["bytes"])
+        return int(json.loads(self._describe())["bytes"])
 
     def children_memory_mib(self) -> float:
         """The resident memory of the server's child processes now, with the packs that they have mapped."""

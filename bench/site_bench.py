@@ -33,18 +33,28 @@ class History:
     packs: list[bytes]  # Each leads to the tip at the same position.
 
 
-def read_history(source: str) -> History:
+def read_tips(source: str, count_min: int) -> tuple[Path, list[str]]:
+    """Returns the Git directory and its first-parent commits, oldest first."""
     path, _, revision = source.partition("@")
     directory = Path(path, ".git") if Path(path, ".git").exists() else Path(path)
-    count = len(STAGES) * PUSHES_PER_STAGE + 1
-    tips = git(directory, "rev-list", "--first-parent", "--reverse", f"-{count}", revision or "HEAD").decode().split()
-    if len(tips) < count or len(tips[0]) != 40:
-        raise BenchmarkError(f"{source}: expected a SHA-1 history with at least {count} first-parent commits")
-    ranges = [tips[0], *(f"{new}\n^{old}" for old, new in zip(tips, tips[1:]))]
+    tips = git(directory, "rev-list", "--first-parent", "--reverse", revision or "HEAD").decode().split()
+    if len(tips) < count_min or len(tips[0]) != 40:
+        raise BenchmarkError(f"{source}: expected a SHA-1 history with at least {count_min} first-parent commits")
+    return directory, tips
+
+
+def pack_range(directory: Path, old: str | None, new: str) -> bytes:
     # New deltas make the result independent of how the source happens to be packed.
-    packs = [git(directory, "pack-objects", "-q", "--revs", "--stdout", "--thin", "--delta-base-offset",
-                 "--no-reuse-delta", "--no-use-bitmap-index", data=f"{lines}\n".encode()) for lines in ranges]
-    return History(Path(path).name, tips, packs)
+    return git(directory, "pack-objects", "-q", "--revs", "--stdout", "--thin", "--delta-base-offset",
+               "--no-reuse-delta", "--no-use-bitmap-index", data=(f"{new}\n^{old}\n" if old else f"{new}\n").encode())
+
+
+def read_history(source: str) -> History:
+    count = len(STAGES) * PUSHES_PER_STAGE + 1
+    directory, tips = read_tips(source, count)
+    tips = tips[-count:]
+    packs = [pack_range(directory, tips[n - 1] if n else None, tip) for n, tip in enumerate(tips)]
+    return History(Path(source.partition("@")[0]).name, tips, packs)
 
 
 def push(first: int, last: int, side: Side, history: History) -> int:
@@ -55,7 +65,7 @@ def push(first: int, last: int, side: Side, history: History) -> int:
 
 def fetch(last: int, arguments: str, side: Side, history: History) -> int:
     tip = history.tips[last]
-    lines = arguments.format(tip=tip, old=history.tips[last - PUSHES_PER_STAGE // 2]).split(",")
+    lines = arguments.format(tip=tip, old=history.tips[max(last - PUSHES_PER_STAGE // 2, 0)]).split(",")
     answer = side.fetch(tip, *filter(None, lines), "done")
     if b"PACK" not in answer or not answer.endswith(b"0000"):
         raise BenchmarkError(f"{side.name} sent no whole pack of {history.name}: {answer[:300]!r}")
@@ -93,9 +103,9 @@ def cpu_milliseconds(side: Side) -> float:
         return 1000 * (usage.ru_utime + usage.ru_stime)
     # What the server does after its answer belongs to the request, so this waits until it is idle.
     seen = -1.0
-    while (now := side.cpu_seconds_with_children()) - seen > 0.005:
+    while (now := side.cpu_seconds_with_children()) - seen > 0.002:
         seen = now
-        time.sleep(0.05)
+        time.sleep(0.02)
     return 1000 * now
 
 
@@ -134,17 +144,21 @@ def worst_rows(cells: Cells) -> list[dict[str, object]]:
             for (group, unit), (ratio, ours, theirs, name, runs) in worst.items()]
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+def parse_options(description: str) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd and repotxn")
     parser.add_argument("--dir", type=Path, required=True, help="scratch space")
     parser.add_argument("--table", type=Path, required=True, help="file for the results as JSON")
     parser.add_argument("--rounds", type=positive, default=3, help="replays, of which each cell takes the median")
     parser.add_argument("--quick", action="store_true", help="one round")
     parser.add_argument("sources", nargs="+", metavar="GIT-DIR[@REV]", help="the histories; they are only read")
-    options = parser.parse_args()
     # Unwinds, so that the server is stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    return parser.parse_args()
+
+
+def main() -> int:
+    options = parse_options(__doc__)
     cells: Cells = defaultdict(list)
     try:
         histories = [read_history(source) for source in options.sources]
