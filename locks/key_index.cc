@@ -73,7 +73,7 @@ KeyNode* Join(KeyNode* left, KeyNode* right) {
 }
 
 KeyNode* EraseBelow(KeyNode* top, KeyNode* node) {
-  if (REPOTXN_NEVER(top == nullptr)) return nullptr;
+  if (REPOTXN_STOP_IF(top == nullptr)) return nullptr;
   if (top == node) return Join(node->left, node->right);
   KeyNode*& side = node->key() < top->key() ? top->left : top->right;
   side = EraseBelow(side, node);

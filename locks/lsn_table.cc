@@ -139,7 +139,7 @@ bool LsnTable::EraseIfIs(Domain domain, const PrefixHash& hash, uint64_t value) 
 
 void LsnTable::Add(Domain domain, const PrefixHash& hash, int64_t delta) {
   const int64_t count = static_cast<int64_t>(Get(domain, hash)) + delta;
-  if (REPOTXN_NEVER(count < 0) || count == 0) return Erase(domain, hash);
+  if (REPOTXN_STOP_IF(count < 0) || count == 0) return Erase(domain, hash);
   Set(domain, hash, static_cast<uint64_t>(count));
 }
 

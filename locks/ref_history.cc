@@ -50,7 +50,8 @@ Met CheckCreation(const LsnTable& table, const Footprint& footprint, size_t i,
                   wal::Lsn snapshot_lsn) {
   const absl::Span<const PrefixHash> hashes = footprint.hashes(i);
   const PrefixHash& own = hashes.back();
-  if (REPOTXN_NEVER(hashes.size() < 2)) return Met{};  // a ref has a name
+  // A ref has a name. Without one nothing can be checked, so the commit must not pass.
+  if (REPOTXN_NEVER(hashes.size() < 2)) return Met{ConflictRule::kRefAbove, snapshot_lsn};
   // The empty prefix is no ref.
   const Met above = CheckLiveAt(table, Above(hashes).subspan(1), snapshot_lsn);
   if (above.rule != ConflictRule::kNone && !REPOTXN_PLANT("check.ref_above")) return above;

@@ -86,7 +86,7 @@ class LooseContent {
   explicit LooseContent(const wal::LoggedRefValue& value) {
     if (value.kind != Kind::kObject || REPOTXN_NEVER(2 * value.bytes.size() >= hex_.size())) {
       const auto symbolic = RefValue::FromLogged(value);
-      if (!REPOTXN_NEVER(!symbolic.ok())) text_ = EncodeLooseRef(*symbolic);
+      if (!REPOTXN_STOP_IF(!symbolic.ok())) text_ = EncodeLooseRef(*symbolic);
       view_ = text_;
       return;
     }

@@ -54,7 +54,7 @@ RefListing Merge(LooseRefListing loose, const PackedRefs& packed, absl::string_v
     if (next_loose != loose.refs.end() && next_loose->name.view() == entry.name) continue;
     if (std::binary_search(hidden.begin(), hidden.end(), entry.name)) continue;
     auto name = RefName::Parse(entry.name);
-    if (REPOTXN_NEVER(!name.ok())) continue;  // Judged when the file was parsed.
+    if (REPOTXN_STOP_IF(!name.ok())) continue;  // Judged when the file was parsed.
     listing.refs.push_back(NamedRef{std::move(name).value(), entry.value()});
   }
   std::move(next_loose, loose.refs.end(), std::back_inserter(listing.refs));
@@ -148,7 +148,7 @@ absl::StatusOr<const RefImage*> RefReader::RefreshTables() {
   if (backend->format() == RefFormat::kFiles) return nullptr;
   // Loading reports a list that cannot be read.
   std::string list = storage::ReadFile(fs_, repository_ / reftable::kListPath).value_or("");
-  if (tables_ == nullptr || list != table_list_) {
+  if (tables_ == nullptr || list.empty() || list != table_list_) {
     REPOTXN_ASSIGN_OR_RETURN(tables_, backend->Load(fs_, repository_, format_));
     table_list_ = std::move(list);
   }

@@ -66,7 +66,8 @@ void TableWriter::AddRecord(char block_type, absl::string_view key, uint8_t type
   out_.append(key.data() + shared, key.size() - shared);
   out_.append(value.data(), value.size());
   const size_t trailer = restarts_.size() + (is_restart ? 3 : 0) + 2;
-  if (out_.size() - block_begin_ + trailer > options_.block_bytes && REPOTXN_ALWAYS(records_ > 0)) {
+  if (out_.size() - block_begin_ + trailer > options_.block_bytes &&
+      !REPOTXN_STOP_IF(records_ == 0)) {
     out_.resize(begin);
     EndBlock();
     return AddRecord(block_type, key, type, value);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "services/backup.h"
 #include "services/bucket_cache.h"
+#include "storage/base/check.h"
 #include "storage/base/thread.h"
 #include "txn/activity.h"
 #include "txn/calls/job_room.h"
@@ -189,6 +190,12 @@ std::vector<HealthReason> CheckHealth(Store& store) {
   std::vector<HealthReason> reasons;
   CheckWriteHealth(store, reasons);
   CheckTaskLimit(reasons);
+  if (const int64_t broken = BrokenInvariants(); broken > 0) {
+    reasons.push_back(
+        {"invariant_broken",
+         absl::StrCat("internal checks that have failed: ", broken,
+                      "; report the log's lines with `broken invariant` as a bug, and restart")});
+  }
   CheckScrubHealth(store.ScrubStatus(), reasons);
   if (const auto unreadable = store.activity()->RepositoriesGitCannotRead(); unreadable.count > 0) {
     reasons.push_back(

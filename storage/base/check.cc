@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <bit>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
@@ -10,8 +11,14 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
+#include "storage/log.h"
+
 namespace repotxn {
 namespace {
+
+std::atomic<int64_t> broken_invariants{0}, stopping_invariants{0};
+std::atomic<bool> survives_invariants{false};
 
 struct Marks {
   std::mutex mutex;
@@ -36,6 +43,18 @@ void CheckFailed(const char* condition, const char* file, int line) {
   std::abort();
 }
 
+void InvariantBroke(const char* condition, const char* file, int line, bool stops_commits) {
+#ifdef REPOTXN_TESTING
+  if (!survives_invariants.load()) CheckFailed(condition, file, line);
+#endif
+  if (stops_commits) ++stopping_invariants;
+  const int64_t count = ++broken_invariants;
+  // A check in a loop must not flood the log.
+  if (count > 100 && !stops_commits && !std::has_single_bit(static_cast<uint64_t>(count))) return;
+  const absl::string_view path = file;
+  storage::LogError(absl::StrCat("broken invariant at ", path.substr(path.rfind('/') + 1), ":", line, ": ", condition));
+}
+
 bool IsPlanted(absl::string_view name) {
   Marks& marks = GlobalMarks();
   if (!marks.has_planted.load()) return false;
@@ -55,6 +74,16 @@ void CountProbe(absl::string_view name) {
 }
 
 }  // namespace internal
+
+int64_t BrokenInvariants() { return broken_invariants.load(); }
+int64_t StoppingInvariants() { return stopping_invariants.load(); }
+
+SurvivedInvariants::SurvivedInvariants() { survives_invariants = true; }
+
+SurvivedInvariants::~SurvivedInvariants() {
+  survives_invariants = false;
+  broken_invariants = stopping_invariants = 0;
+}
 
 int64_t ProbeCount(absl::string_view name) {
   Marks& marks = GlobalMarks();

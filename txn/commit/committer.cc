@@ -94,6 +94,8 @@ wal::Lsn LooksOutdatedBy(const PendingCommit& commit) {
   return newest;
 }
 
+absl::Status StoppedByInvariant() { return absl::UnavailableError("an internal invariant is broken"); }
+
 // Takes names that were written since the snapshot out of a packing: a walk over those writes, not over the packing.
 void DropWrittenRefs(PendingCommit* commit) {
   for (const PendingCommit::Packing& packing : commit->packings) {
@@ -188,6 +190,7 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
         return WithLostRace(absl::AbortedError("too many refs changed while they were packed"),
                             {locks::ConflictRule::kRefPrefixWritten, locks::LockKey::RefPrefix(commit->dropped[0].id, "")});
       }
+      if (StoppingInvariants() > stops_at_opening_) return StoppedByInvariant();
       const auto lsn = queue_->Reserve(&commit->prepared, &encoded_drops, &commit->ticket);
       if (!lsn.ok()) return lsn.status();
       // Before the history has the entry, so that whoever loses to it finds its actor.
@@ -226,6 +229,7 @@ absl::Status Committer::Reserve(PendingCommit* commit) {
     status = CheckAndReserve(commit);
   }
   if (!status.ok()) {
+    if (StoppingInvariants() > stops_at_opening_) Poison(StoppedByInvariant());
     Leave();
     return status;
   }

@@ -38,6 +38,7 @@
 
 #include "absl/status/status.h"
 #include "locks/footprint.h"
+#include "storage/base/check.h"
 #include "storage/base/sync.h"
 #include "storage/base/time_histogram.h"
 #include "storage/clock.h"
@@ -179,6 +180,7 @@ class Committer {
   std::atomic<int64_t> commits_{0};
   storage::TimeHistogram section_times_, apply_times_, commit_times_;
   ConflictLog conflict_log_;
+  const int64_t stops_at_opening_ = StoppingInvariants();
 };
 
 }  // namespace repotxn::txn

@@ -319,7 +319,8 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
   const auto add = [&](absl::string_view name, const refs::RefValue& value) {
     if (value.is_absent() || name == refs::kHeadText) return;
     auto parsed = refs::RefName::Parse(name);
-    if (REPOTXN_NEVER(!parsed.ok())) return;
+    // A prune must not take a list without this ref for complete.
+    if (REPOTXN_NEVER(!parsed.ok())) return status.Update(absl::InternalError("a stored ref has an invalid name"));
     listed.push_back(refs::NamedRef{*std::move(parsed), value});
   };
   auto next = newer.begin();
@@ -336,6 +337,7 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
     return true;
   });
   for (; next != newer.end(); ++next) add(next->first, next->second);
+  REPOTXN_RETURN_IF_ERROR(status);
   return listed;
 }
 

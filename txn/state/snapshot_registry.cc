@@ -59,7 +59,7 @@ void SnapshotRegistry::Release(absl::Span<const RepositoryId> ids, const HoldTer
 
 void SnapshotRegistry::DropHold(const HoldKey& key, wal::Lsn since) {
   const auto held = holds_.find(key);
-  if (REPOTXN_NEVER(held == holds_.end())) return;
+  if (REPOTXN_STOP_IF(held == holds_.end())) return;
   Drop(since, &held->second);
   if (held->second.empty()) holds_.erase(held);
 }
