@@ -55,7 +55,9 @@ absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::
   }
   // A store without the file is the one that the others are to copy. Who cannot be read any more is somebody else from now on.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_store, storage::Exists(*file_system, txn::layout::StoreFile()));
-  bool is_other_disk = content.ok();
+  // If the saved name cannot be read either, this may be a later disk of the node, which must not pass for its first.
+  REPOTXN_ASSIGN_OR_RETURN(const bool had_name, storage::Exists(*file_system, SavedNameFile()));
+  bool is_other_disk = content.ok() || (had_name && saved.IsNone());
   if (!is_other_disk && !has_store) {
     REPOTXN_ASSIGN_OR_RETURN(is_other_disk, IsFounded(sequencer, keys, node));
   }
@@ -85,7 +87,8 @@ absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId&
   }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
   const auto repositories = file_system->List(txn::layout::RepositoryDirectories());
-  if (is_node || !repositories.ok() || repositories->empty()) return absl::OkStatus();
+  if (is_node || absl::IsNotFound(repositories.status())) return absl::OkStatus();
+  if (!repositories.ok() || repositories->empty()) return repositories.status();
   return absl::FailedPreconditionError("this directory has repositories but no readable STORE or NODE; a new node needs an empty one");
 }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "cluster/members.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -25,15 +26,23 @@ std::string EtcdBindingText(uint64_t id) { return absl::StrFormat("%016x\n%016x\
 
 }  // namespace
 
-uint64_t ReadEtcdBinding(storage::FileSystem& fs) {
-  const std::string text = storage::ReadFile(fs, EtcdBindingFile(), 64).value_or("");
+absl::StatusOr<uint64_t> ReadEtcdBinding(storage::FileSystem& fs) {
+  const absl::StatusOr<std::string> text = storage::ReadFile(fs, EtcdBindingFile(), 64);
+  if (storage::HasVanished(text.status())) return 0;
+  if (!absl::IsOutOfRange(text.status())) REPOTXN_RETURN_IF_ERROR(text.status());
   uint64_t id = 0;
-  return absl::SimpleHexAtoi(text.substr(0, 16), &id) && text == EtcdBindingText(id) ? id : 0;
+  if (text.ok() && absl::SimpleHexAtoi(text->substr(0, 16), &id) && *text == EtcdBindingText(id))
+    return id;
+  return absl::DataLossError(
+      "meta/ETCD_ID is damaged: expected etcd's cluster id on two lines; you may remove it if the "
+      "cluster file names the same etcd as before");
 }
 
 EtcdBinding::EtcdBinding(storage::FileSystem* fs, EtcdSequencer* sequencer,
                          wal::SequencedReplicator* log, wal::PeerLink* link)
-    : fs_(fs), sequencer_(sequencer), log_(log), link_(link), saved_(ReadEtcdBinding(*fs)) {
+    : fs_(fs), sequencer_(sequencer), log_(log), link_(link), saved_(0) {
+  // If this read fails, the id of the sequencer is only saved once more.
+  saved_ = ReadEtcdBinding(*fs).value_or(0);
   link_->Serve(kEtcdBindingMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&,
                                           const wal::ByteSink&) { return Answer(request.header); });
 }

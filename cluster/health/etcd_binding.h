@@ -1,8 +1,8 @@
 // Binds a node to the etcd cluster that holds its log, and moves that binding in `cluster restore`.
 //
-// meta/ETCD_ID has the cluster id in hex on two lines. A node without the file, or with two lines
-// that differ, binds itself to the first etcd in which it finds the store's record. A copy of the
-// store replaces meta/, and so ends the binding; its source has to belong to the same etcd.
+// meta/ETCD_ID has the cluster id in hex on two lines. A node without the file binds itself to the
+// first etcd in which it finds the store's record. A copy of the store replaces meta/, and so ends
+// the binding; its source has to belong to the same etcd.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_CLUSTER_HEALTH_ETCD_BINDING_H_
@@ -27,12 +27,13 @@ namespace repotxn::cluster {
 // bytes each. A header with a cluster id and an epoch binds the node first.
 inline constexpr absl::string_view kEtcdBindingMethod = "node.etcd";
 
-// What meta/ETCD_ID says, or 0.
-uint64_t ReadEtcdBinding(storage::FileSystem& fs);
+// What meta/ETCD_ID says, or 0 without it. Errors: kDataLoss if it is damaged, and those of `fs`.
+absl::StatusOr<uint64_t> ReadEtcdBinding(storage::FileSystem& fs);
 
 class EtcdBinding {
  public:
-  // Answers other nodes until it is destroyed. The store must be open.
+  // Answers other nodes until it is destroyed. The store must be open, and the sequencer bound as
+  // the file says.
   EtcdBinding(storage::FileSystem* fs, EtcdSequencer* sequencer, wal::SequencedReplicator* log,
               wal::PeerLink* link);
   ~EtcdBinding();

@@ -112,8 +112,9 @@ absl::Status CatchUp::CopyIfNeeded() {
   while (true) {
     absl::Status copied = CopyFromAnyNode();
     REPOTXN_RETURN_IF_ERROR(CheckNotCancelled());
+    REPOTXN_ASSIGN_OR_RETURN(const bool wants_copy, txn::WantsCopy(file_system_));
     // A node that has never reached a source is more likely to have a wrong configuration.
-    if (!txn::WantsCopy(file_system_).value_or(false) && (may_replay || !is_source_starting_))
+    if (!wants_copy && (may_replay || !is_source_starting_))
       return may_replay ? absl::OkStatus() : copied;
     if (!IsWorthWaitingFor(copied)) return copied;
     REPOTXN_RETURN_IF_ERROR(PauseAfter(copied));

@@ -66,7 +66,9 @@ class Node::Impl {
     REPOTXN_RETURN_IF_ERROR(BindDiskToEtcdPrefix(file_system_.get(), options_.etcd_prefix));
     REPOTXN_ASSIGN_OR_RETURN(
         self_, NameOfDisk(file_system_.get(), sequencer_.get(), keys_, options_.self, storage::SystemRandom()));
-    sequencer_->identity()->Bind(ReadEtcdBinding(*file_system_));
+    const absl::StatusOr<uint64_t> bound = ReadEtcdBinding(*file_system_);
+    if (!absl::IsDataLoss(bound.status())) REPOTXN_RETURN_IF_ERROR(bound.status());
+    sequencer_->identity()->Bind(bound.value_or(0));
     epochs_.SetPromised(txn::ReadPromisedEpoch(*file_system_).value_or(0));  // OpenStore() repairs or reports an error.
     REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
@@ -76,7 +78,7 @@ class Node::Impl {
       listing_ = std::make_unique<ReaderListing>(options_, self_, sequencer_.get(), storage::Clock::System());
       REPOTXN_RETURN_IF_ERROR(listing_->Start());
     }
-    REPOTXN_RETURN_IF_ERROR(OpenStore(root, store_options));
+    REPOTXN_RETURN_IF_ERROR(OpenStore(root, store_options, bound.status()));
     if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
       storage::LogWarning(absl::StrCat("cannot save the disk's name; the next start tries again: ", saved.message()));
     }
@@ -280,8 +282,10 @@ class Node::Impl {
     return link;
   }
 
-  absl::Status OpenStore(const std::string& root, const txn::StoreOptions& store_options) {
+  absl::Status OpenStore(const std::string& root, const txn::StoreOptions& store_options, const absl::Status& binding) {
     CatchUp catch_up(options_, root, file_system_.get(), sequencer_.get(), link_.get(), members_.get());
+    // Only a copy from a node of this etcd shows that the data belongs there.
+    if (!binding.ok()) REPOTXN_RETURN_IF_ERROR(catch_up.ReplaceDamagedStore(binding));
     REPOTXN_RETURN_IF_ERROR(catch_up.CopyIfNeeded());
     auto opened = txn::Store::Open(root, store_options, &replication_);
     if (absl::IsDataLoss(opened.status())) {

@@ -125,7 +125,9 @@ absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(Directory* directo
 BackupWatch::Findings BackupWatch::Judge(const absl::StatusOr<Content>& content) {
   const std::string path = directory();
   storage::MetadataStore* const metadata = source_->state()->metadata();
-  const bool had_start = metadata->Get(BackedUpDirectoryKey()).value_or("") == path;
+  const absl::StatusOr<std::string> noted = metadata->Get(BackedUpDirectoryKey());
+  // A failed read must not silence the alarm about lost backups.
+  const bool had_start = noted.ok() ? *noted == path : !absl::IsNotFound(noted.status());
   Findings found;
   if (content.ok() && content->has_start) {
     found.newest = content->newest;

@@ -112,9 +112,10 @@ struct OwnHistory::Survey {
   std::vector<HistoryNote> obsolete;  // They have to go if the store's history is chosen.
 };
 
-BackupLedger& OwnHistory::LedgerOf(const StoreId& incarnation) {
-  if (ledger_ && ledger_->incarnation == incarnation) return *ledger_;
+absl::StatusOr<BackupLedger*> OwnHistory::LedgerOf(const StoreId& incarnation) {
+  if (ledger_ && ledger_->incarnation == incarnation) return &*ledger_;
   const auto row = source_->state()->metadata()->Get(BackupLedgerKey());
+  if (!absl::IsNotFound(row.status())) REPOTXN_RETURN_IF_ERROR(row.status());
   BackupLedger ledger = DecodeBackupLedger(row.value_or("")).value_or(BackupLedger());
   if (ledger.incarnation != incarnation) ledger = {incarnation, {}, {}};
   // A rebuild of the catalogue loses the row, and released versions do not write it.
@@ -125,12 +126,15 @@ BackupLedger& OwnHistory::LedgerOf(const StoreId& incarnation) {
   if (last && !HasPositionAt({ledger.positions.begin(), ledger.positions.end()}, last->lsn)) {
     ledger.complete_after = std::max(ledger.complete_after, last->lsn);
   }
-  return ledger_.emplace(std::move(ledger));
+  return &ledger_.emplace(std::move(ledger));
 }
 
 void OwnHistory::Remember(const StoreId& incarnation, const wal::LogPosition& position) {
   const storage::MutexLock lock(&mutex_);
-  BackupLedger& ledger = LedgerOf(incarnation);
+  const absl::StatusOr<BackupLedger*> stored = LedgerOf(incarnation);
+  if (!stored.ok())
+    return WarnOnFailure("cannot record that a backup is this store's", stored.status());
+  BackupLedger& ledger = **stored;
   if (position.lsn < ledger.complete_after || absl::c_linear_search(ledger.positions, position)) {
     return;
   }
@@ -169,7 +173,8 @@ absl::StatusOr<OwnHistory::Survey> OwnHistory::TakeSurvey(Directory* directory,
   BackupLedger known;
   {
     const storage::MutexLock lock(&mutex_);
-    known = LedgerOf(identity.incarnation);
+    REPOTXN_ASSIGN_OR_RETURN(const BackupLedger* const ledger, LedgerOf(identity.incarnation));
+    known = *ledger;
   }
   known.positions.push_back(survey.head);
   if (const auto hold = source_->positions()->Find(kArchiveHold); hold && !hold->dropped) {

@@ -46,7 +46,8 @@ class OwnHistory {
   absl::StatusOr<Survey> TakeSurvey(Directory* directory, DirectoryIndex::Scope scope);
   // Adds the positions that the store's log still has at the backups and tips of `tree`.
   void AddLoggedLines(const HistoryTree& tree, wal::Lsn head, PositionSet* own) const;
-  BackupLedger& LedgerOf(const StoreId& incarnation) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<BackupLedger*> LedgerOf(const StoreId& incarnation)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   BackupSource* const source_;
   storage::Mutex mutex_{storage::MutexRank::kRegistry};

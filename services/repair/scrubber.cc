@@ -269,8 +269,12 @@ void Scrubber::Persist(absl::FunctionRef<absl::Status()> write) {
 }
 
 ScrubRecords::DamageMap& Scrubber::Damage() {
-  if (!damage_) damage_ = records_.LoadDamage().value_or(ScrubRecords::DamageMap());
-  return *damage_;
+  if (!damage_loaded_.ok()) {
+    absl::StatusOr<ScrubRecords::DamageMap> stored = records_.LoadDamage();
+    damage_loaded_ = stored.status();
+    if (stored.ok()) damage_.merge(*stored);
+  }
+  return damage_;
 }
 
 RepositoryScrub Scrubber::StatusOf(const RepositoryId& id) {
@@ -295,6 +299,9 @@ ScrubOverview Scrubber::Overview() {
   {
     const storage::MutexLock lock(&mutex_);
     overview = totals_;
+    // Records that cannot be read must not pass for a store without damage.
+    Damage();
+    overview.metadata.Update(damage_loaded_);
   }
   // A compaction may find a damaged table days before a pass does.
   if (!metadata_->CanResume()) {

@@ -89,7 +89,8 @@ class Scrubber {
   ScrubRecords records_;
 
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
-  std::optional<ScrubRecords::DamageMap> damage_ ABSL_GUARDED_BY(mutex_);  // Loaded at first use.
+  ScrubRecords::DamageMap damage_ ABSL_GUARDED_BY(mutex_);  // Loaded at first use.
+  absl::Status damage_loaded_ ABSL_GUARDED_BY(mutex_) = absl::UnknownError("not loaded yet");
   DerivedWriter write_derived_ ABSL_GUARDED_BY(mutex_);
   ScrubOverview totals_ ABSL_GUARDED_BY(mutex_);
 };

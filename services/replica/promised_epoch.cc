@@ -5,6 +5,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -54,8 +55,10 @@ absl::Status SavePromisedEpoch(storage::FileSystem& fs, uint64_t epoch) {
 
 absl::Status KeepPromiseWhile(storage::FileSystem& fs, absl::FunctionRef<absl::Status()> replace) {
   const storage::StorePath root;
-  // A meta/ that cannot be listed is damaged, which the copy is there to repair.
-  if (const uint64_t epoch = PromiseIn(fs, layout::Metadata()).value_or(0); epoch != 0) {
+  const absl::StatusOr<uint64_t> promised = PromiseIn(fs, layout::Metadata());
+  // A meta/ that is no directory is damaged, which the copy is there to repair.
+  if (!storage::HasVanished(promised.status())) REPOTXN_RETURN_IF_ERROR(promised.status());
+  if (const uint64_t epoch = promised.value_or(0); epoch != 0) {
     REPOTXN_RETURN_IF_ERROR(SavePromiseIn(fs, root, epoch));
   }
   REPOTXN_RETURN_IF_ERROR(replace());

@@ -6,10 +6,12 @@
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/health/etcd_binding.h"
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
 #include "services/replica/promised_epoch.h"
 #include "tests/runner/labels.h"
+#include "tests/support/fault_file_system.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/replicas.h"
 #include "txn/format/layout.h"
@@ -104,6 +106,28 @@ TEST_F(EpochPromisesTest, APromiseOutlastsAnInterruptedCopy) {
   EXPECT_FALSE(txn::KeepPromiseWhile(disk(1), interrupted).ok());
   ASSERT_OK(nodes_.Copy(1, 0));
   EXPECT_EQ(txn::ReadPromisedEpoch(disk(1)).value_or(0), 7U);
+}
+
+TEST_F(EpochPromisesTest, ACopyDoesNotReplaceAPromiseThatItCannotRead) {
+  repotxn::testing::FaultFileSystem faulty(&disk(1));
+  faulty.AddRule({.status = absl::UnavailableError("I/O error")});
+  EXPECT_THAT(txn::KeepPromiseWhile(faulty, [] { return absl::InternalError("replaced"); }),
+              StatusIs(absl::StatusCode::kUnavailable));
+}
+
+TEST_F(EpochPromisesTest, OnlyANodeWithoutTheFileIsBoundToNoEtcd) {
+  const storage::StorePath file = txn::layout::Metadata() / "ETCD_ID";
+  const std::string whole = "00000000000000a1\n00000000000000a1\n";
+  EXPECT_EQ(ReadEtcdBinding(disk(1)).value(), 0U);
+  for (const std::string& damaged : {std::string(), "1" + whole.substr(1), whole + whole}) {
+    ASSERT_OK(storage::WriteFile(disk(1), file, damaged));
+    EXPECT_THAT(ReadEtcdBinding(disk(1)), StatusIs(absl::StatusCode::kDataLoss));
+  }
+  ASSERT_OK(storage::WriteFile(disk(1), file, whole));
+  repotxn::testing::FaultFileSystem faulty(&disk(1));
+  faulty.AddRule({.status = absl::UnavailableError("I/O error")});
+  EXPECT_THAT(ReadEtcdBinding(faulty), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_EQ(ReadEtcdBinding(faulty).value(), 0xa1U);
 }
 
 }  // namespace
