@@ -18,7 +18,8 @@ void PackPressure::Await(const storage::WaitLimit& limit, storage::Clock* clock,
   const storage::CancellationWaker waker(limit, &mutex_, &moved_);
   const storage::MutexLock lock(&mutex_);
   while (!is_released_ && limit.Check().ok()) {
-    const absl::Duration left = begun + DelayAt(packs_added()) - clock->Monotonic();
+    const absl::Duration until = begun + scale_ * DelayAt(packs_added());
+    const absl::Duration left = until - clock->Monotonic();
     if (left <= absl::ZeroDuration()) return;
     storage::WaitWithin(limit, &moved_, &mutex_, left);
   }

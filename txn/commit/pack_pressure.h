@@ -24,6 +24,10 @@ class PackPressure {
   static constexpr absl::Duration kPatience = absl::Seconds(1);
 
   static absl::Duration DelayAt(int packs_added);
+  // A test sets `scale` to stretch the delays, so that only a wake-up can end them.
+  PackPressure() = default;
+  explicit PackPressure(int scale) : scale_(scale) {}
+
   // Waits for the delay that `packs_added` calls for, or until `limit`.
   void Await(const storage::WaitLimit& limit, storage::Clock* clock, absl::FunctionRef<int()> packs_added)
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -33,6 +37,7 @@ class PackPressure {
   void Release() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  const int scale_ = 1;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar moved_;
   bool is_released_ ABSL_GUARDED_BY(mutex_) = false;

@@ -297,7 +297,7 @@ TEST_F(PushRulesTest, RunsEachHookOnceWithItsOwnInputAndTheObjectsInSight) {
 TEST_F(PushRulesTest, RunsOnlyExecutableHooks) {
   PutFiles({{"hooks/pre-receive", {"#!/bin/sh\nexit 1\n", 0644}}});
   git_.Commit("one", "b", "second\n");
-  git_.Must("one", {"push", "-q", "origin", "main"});
+  EXPECT_EQ(git_.Run("one", {"push", "-q", "origin", "main"}).code, 0);
 }
 
 TEST_F(PushRulesTest, RunsHooksForDeletionsToo) {

@@ -70,11 +70,13 @@ TEST(MutexRanksDeathTest, TwoOfAnotherRankAbort) {
       "rank 50 acquired under rank 50");
 }
 
-TEST(MutexRanks, AreOfOneThread) {
+TEST(MutexRanksDeathTest, AreOfOneThread) {
   Mutex leaf(MutexRank::kLeaf);
   Mutex log(MutexRank::kLog);
   const MutexLock lock(&leaf);
-  std::thread([&log] { const MutexLock other(&log); }).join();
+  const auto invert = [&log] { const MutexLock other(&log); };
+  EXPECT_DEATH(invert(), "acquired under rank");
+  std::thread(invert).join();
 }
 
 class CountingHook final : public SchedulingHook {

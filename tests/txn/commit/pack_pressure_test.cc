@@ -2,6 +2,8 @@
 #include "txn/commit/pack_pressure.h"
 
 #include <atomic>
+#include <chrono>
+#include <future>
 #include <thread>
 
 #include "gtest/gtest.h"
@@ -16,7 +18,12 @@ namespace {
 
 TEST(PackPressureTest, LetsThroughWhoFindsFewPacks) {
   PackPressure pressure;
-  pressure.Await({}, storage::Clock::System(), [] { return PackPressure::kPacksWaitingMin - 1; });
+  int asked = 0;
+  pressure.Await({}, storage::Clock::System(), [&] {
+    ++asked;
+    return PackPressure::kPacksWaitingMin - 1;
+  });
+  EXPECT_EQ(asked, 1);
 }
 
 TEST(PackPressureTest, TheDelayGrowsInSmallStepsUpToThePatience) {
@@ -27,37 +34,45 @@ TEST(PackPressureTest, TheDelayGrowsInSmallStepsUpToThePatience) {
   EXPECT_EQ(PackPressure::DelayAt(1000), PackPressure::kPatience);
 }
 
-// P3
-TEST(PackPressureTest, WaitsUntilAMergeBegins) {
-  PackPressure pressure;
+// Whether `wake` ends a wait of a minute before half of it has passed.
+bool EndsTheWait(const storage::WaitLimit& limit, absl::FunctionRef<void(PackPressure&, std::atomic<int>&)> wake) {
+  PackPressure pressure(/*scale=*/60);
   std::atomic<int> packs{1000}, asked{0};
-  std::thread adder([&] {
-    pressure.Await({}, storage::Clock::System(), [&] {
+  const auto adder = std::async(std::launch::async, [&] {
+    pressure.Await(limit, storage::Clock::System(), [&] {
+      const int seen = packs.load();
       ++asked;
-      return packs.load();
+      return seen;
     });
   });
+  // The second question is asked under the mutex, which the adder keeps until it waits.
   while (asked.load() < 2) std::this_thread::yield();
-  packs = 0;
-  pressure.NoteMerge();
-  adder.join();
+  EXPECT_EQ(adder.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
+  wake(pressure, packs);
+  return adder.wait_for(std::chrono::seconds(30)) == std::future_status::ready;
+}
+
+// P3
+TEST(PackPressureTest, WaitsUntilAMergeBegins) {
+  EXPECT_TRUE(EndsTheWait({}, [](PackPressure& pressure, std::atomic<int>& packs) {
+    packs = 0;
+    pressure.NoteMerge();
+  }));
 }
 
 TEST(PackPressureTest, GoesOnWhenCalledOffWhenTheStoreClosesAndWhenPatienceIsOver) {
-  PackPressure pressure;
-  const auto many = [] { return PackPressure::kPacksWaitingMin; };
   storage::CancellationSource source;
-  source.request_stop();
-  storage::WaitLimit limit;
-  limit.cancellation = source.get_token();
-  pressure.Await(limit, storage::Clock::System(), many);
+  EXPECT_TRUE(EndsTheWait({.cancellation = source.get_token()}, [&](auto&, auto&) { source.request_stop(); }));
+  EXPECT_TRUE(EndsTheWait({}, [](PackPressure& pressure, auto&) { pressure.Release(); }));
+
   repotxn::testing::ScriptedClock clock;
-  pressure.Await({}, &clock, [&] {
-    clock.Advance(PackPressure::kPatience / 2);
-    return PackPressure::kPacksWaitingMin;
+  int asked = 0;
+  PackPressure().Await({}, &clock, [&] {
+    // The first look under the mutex finds a millisecond left, and the next finds none.
+    clock.Advance(++asked == 2 ? PackPressure::kPatience - absl::Milliseconds(1) : absl::Milliseconds(1));
+    return 1000;
   });
-  pressure.Release();
-  pressure.Await({}, storage::Clock::System(), many);
+  EXPECT_EQ(asked, 3);
 }
 
 }  // namespace
