@@ -4,8 +4,10 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/clock.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cluster {
@@ -78,6 +80,7 @@ absl::Status WriteDrain::RunRounds(KeepWaiting keep_waiting, absl::FunctionRef<b
       hold_until_ = hold_begun_ + 2 * slowest_;
       changed_.SignalAll();
     }
+    storage::LogInfo(absl::StrCat("the hand-over waits for slow writes, round ", round + 1));
     REPOTXN_RETURN_IF_ERROR(Await(keep_waiting, [&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
       return writes_.empty() || writes_.begin()->first >= first_new;
     }));
