@@ -14,9 +14,9 @@
 //   kNotFound            the repository, ref or file is absent at the snapshot.
 //   kPermissionDenied    a write in a read-only transaction.
 //   kFailedPrecondition  the transaction has ended (Commit or Abort was called), or an expected old value differs.
-//   kAborted             the store ended the transaction: it lay idle longer than StoreOptions::idle_lease, or its
-//                        snapshot is too old (conflict detail kTooOld) because what it kept grew beyond the bounds.
-//                        Begin a new one; nothing of this one is or will be committed.
+//   kAborted             a conflict with a concurrent commit, which any call may report (locks::ConflictDetailOf()); or
+//                        the store ended the transaction, because it was idle for StoreOptions::idle_lease, kept too
+//                        much memory (kTooOld), or was aborted through Store::activity(). Begin a new one.
 //
 // Durability: none before Commit() or CommitAsync() reports kCommitted.
 // Single-threaded (one caller at a time). If it outlives its Store, its calls fail with kUnavailable.
@@ -366,7 +366,7 @@ class Transaction {
   void SetActor(absl::string_view actor, absl::string_view origin);
   void SetPushOptions(std::vector<std::string> options);
 
-  // Checks without committing: OK, or the kAborted that a commit now would get.
+  // Checks the locks without committing: OK, or kAborted. Unlike a commit, it does not notice a pruned object.
   absl::Status DryRun();
   // The locks that a commit would derive now, one per element: "S ref <repository id>/HEAD". For
   // diagnostics; the wording may change between releases. The pack of objects written through Objects() is not listed.
