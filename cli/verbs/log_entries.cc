@@ -20,6 +20,7 @@
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "wal/format/format_level.h"
+#include "wal/format/note_fields.h"
 #include "wal/format/segment.h"
 #include "wal/log/recovery.h"
 
@@ -190,6 +191,7 @@ std::string ValueText(const wal::LoggedRefValue& value) {
 }
 
 Json NoteToJson(const wal::Note& note) {
+  static_assert(wal::kNoteFields == 9, "Print the new field.");
   Json json;
   SetBytes(json, "actor", note.actor);
   SetBytes(json, "origin", note.origin);
@@ -234,6 +236,7 @@ int64_t BytesOf(const LogRecord& record) {
 }
 
 std::string Summary(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Count the new field in the summary.");
   std::map<std::string, int> kinds;
   for (const wal::Operation& operation : manifest.operations) {
     ++kinds[OperationToJson(operation)["operation"].get<std::string>()];

@@ -13,6 +13,7 @@
 #include "daemon/cluster/cluster_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -138,6 +139,7 @@ absl::StatusOr<Json> Repair(cluster::Node* node, JsonFields fields) {
 
 // What an entry was about, as far as it is known: repositories by their paths, refs behind them.
 std::vector<std::string> Subjects(const wal::Manifest& manifest, txn::Transaction& txn) {
+  static_assert(wal::kNoteFields == 9, "Name what is lost with the new field.");
   std::vector<std::string> subjects;
   const auto path_of = [&txn](const RepositoryId& id) {
     const auto info = txn.Describe(id);

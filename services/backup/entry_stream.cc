@@ -11,6 +11,7 @@
 #include "txn/format/layout.h"
 #include "wal/format/byte_order.h"
 #include "wal/format/manifest_codec.h"
+#include "wal/format/note_fields.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn::backup {
@@ -46,6 +47,7 @@ std::vector<wal::PayloadFile> PayloadFilesBeside(const wal::Manifest& manifest) 
 }
 
 bool AdoptsDirectory(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Decide whether a restore can replay the new field.");
   if (std::ranges::any_of(manifest.note.inventories, &wal::LoggedInventory::is_override))
     return true;
   return std::any_of(manifest.operations.begin(), manifest.operations.end(),

@@ -14,6 +14,7 @@
 #include "txn/format/bundle.h"
 #include "txn/format/layout.h"
 #include "wal/format/format_level.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn::backup {
 namespace {
@@ -135,6 +136,7 @@ bool RestoreFilter::KeepsFile(const storage::StorePath& path) const {
 }
 
 void RestoreFilter::Apply(wal::DecodedEntry* entry) const {
+  static_assert(wal::kNoteFields == 9, "Drop what the new field says of other repositories.");
   std::erase_if(entry->manifest.operations, wal::IsBucketOperation);
   if (!wanted_) return;
   std::erase_if(entry->manifest.operations, [this](const wal::Operation& operation) {

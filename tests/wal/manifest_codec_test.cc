@@ -7,6 +7,7 @@
 #include "tests/wal/wal_fixtures.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::wal {
 namespace {
@@ -17,6 +18,7 @@ PayloadFile Payload(uint32_t index, int64_t size) {
 
 // A manifest with every operation and every kind of note.
 Manifest FullManifest() {
+  static_assert(kNoteFields == 9, "Give the new field a value.");
   const auto r = IdOf<RepositoryId>(11);
   const auto q = IdOf<RepositoryId>(12);
   const std::string oid(20, '\x01');
@@ -62,6 +64,8 @@ Manifest FullManifest() {
   m.note.origin = "192.0.2.1";
   m.note.push_options = {"", "ci.skip"};
   m.note.fences_request = true;
+  m.note.ref_formats = {{r, RefFormat::kReftable}};
+  m.note.inventories = {{q, "inventory", true}};
   return m;
 }
 

@@ -24,6 +24,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -39,6 +40,7 @@ absl::Status Located(const absl::Status& status, const RepositoryId& id) {
 // The repositories in which `note` replaces another value of a ref than this node has.
 std::vector<std::shared_ptr<RepositoryState>> FindOtherOldValues(RepositoryTable& repositories,
                                                                  const wal::Note& note) {
+  static_assert(wal::kNoteFields == 9, "Check any old values of refs in the new field.");
   std::vector<std::shared_ptr<RepositoryState>> found;
   for (absl::Span<const wal::RefChange> rest = note.ref_changes; !rest.empty();) {
     size_t count = 1;

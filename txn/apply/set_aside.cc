@@ -10,6 +10,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/manifest_codec.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -33,6 +34,7 @@ int64_t CostOf(const std::string& path, const FileState& state) {
 
 std::string EncodeRow(const RepositoryId& repository, const RepositoryState::Changes& changes, const TransactionId& id,
                       absl::Time now) {
+  static_assert(wal::kNoteFields == 9, "Keep any effects of the new field that are not on disk.");
   wal::Manifest manifest;
   manifest.transaction_id = id;
   manifest.created_at = now;

@@ -7,6 +7,7 @@
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_view.h"
 #include "wal/format/delta_key.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -47,6 +48,7 @@ bool AddsNothing(const StagedChanges& changes, const wal::Operation& operation) 
 }  // namespace
 
 bool OnlyFreesSpace(CommittedState& committed, StagedChanges* changes) {
+  static_assert(wal::kNoteFields == 9, "Decide whether a full disk admits the new field.");
   // A job of housekeeping has set aside the room for what it adds.
   if (changes->job != nullptr) return true;
   const auto outline = BuildManifest(committed.root(), *changes, nullptr);

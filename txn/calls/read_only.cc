@@ -11,6 +11,7 @@
 #include "txn/calls/transaction_manager.h"
 #include "txn/fork_network.h"
 #include "txn/state/usability.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -26,6 +27,7 @@ bool ChangesContent(const std::pair<const std::string, FileState>& file) {
 
 // Housekeeping and unlinking stage only `packs` and other operations, which keep the content.
 bool StagesNewContent(const StagedRepository& repository) {
+  static_assert(wal::kNoteFields == 9, "Decide whether a read-only repository admits the field.");
   return repository.refs.has_changes() || absl::c_any_of(repository.files, ChangesContent) ||
          repository.has_new_objects() ||
          (repository.has_operation<wal::LinkAlternate>() &&

@@ -9,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/bundle.h"
 #include "wal/format/byte_order.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -308,6 +309,7 @@ class CatalogueBuilder {
 }  // namespace
 
 KeyChanges ChangesBesideOutcome(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Turn the new field into rows, if it changes any.");
   CatalogueBuilder builder(manifest.created_at);
   for (const wal::Operation& operation : manifest.operations) builder.GiveUp(operation);
   for (const wal::Operation& operation : manifest.operations) builder.Take(operation);

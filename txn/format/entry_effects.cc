@@ -16,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/repository_path.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -152,6 +153,7 @@ struct OperationValidator {
 };
 
 absl::Status ValidateAllButRefs(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Validate the new field.");
   if (manifest.transaction_id.IsZero()) return Malformed("transaction id");
   for (const wal::Operation& operation : manifest.operations) {
     REPOTXN_RETURN_IF_ERROR(std::visit(OperationValidator{operation}, operation));
@@ -303,6 +305,7 @@ absl::Status ValidateOwnManifest(const wal::Manifest& manifest) {
 }
 
 absl::Status FillEffectsToPublish(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
+  static_assert(wal::kNoteFields == 9, "Turn the new field into effects, if it changes files.");
   REPOTXN_DCHECK(effects->repositories.empty() && effects->keys.empty() && !effects->has_directory_work());
   effects->created_at = manifest.created_at;
   EffectsBuilder builder;

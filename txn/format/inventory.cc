@@ -14,6 +14,7 @@
 #include "storage/base/store_path.h"
 #include "txn/format/layout.h"
 #include "wal/format/byte_order.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -191,6 +192,7 @@ absl::Status ValidateInventories(const wal::Manifest& manifest) {
 }
 
 std::vector<InventoryChange> InventoryChanges(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Count any refs or files that the new field changes.");
   std::vector<InventoryChange> changes;
   std::vector<const wal::RemovePack*> removed_packs;
   for (const wal::Operation& operation : manifest.operations) {

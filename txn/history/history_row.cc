@@ -13,6 +13,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -177,6 +178,7 @@ absl::StatusOr<RepositoryId> RepositoryOfHistoryKey(absl::string_view key) {
 }
 
 std::string EncodeEntryHistory(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Decide whether the ref history shows the new field.");
   std::string encoded;
   HistoryRecord head;
   head.time = manifest.created_at;

@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/retention/entry_changes.h"
 #include "txn/retention/log_holds.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -203,6 +204,7 @@ absl::StatusOr<std::vector<ConsumedEntry>> ChangeFeed::ReadEntries(absl::string_
 }
 
 absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry, bool large_files) {
+  static_assert(wal::kNoteFields == 9, "Decide what consumers see of the new field.");
   const wal::Manifest& manifest = entry.manifest;
   ConsumedEntry consumed;
   consumed.lsn = entry.lsn;

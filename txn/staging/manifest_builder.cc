@@ -9,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/staging/delta_records.h"
 #include "txn/state/store_root.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -60,6 +61,7 @@ absl::Status AppendFileOperations(const StagedRepository& repository, Transactio
 }  // namespace
 
 bool ChangesNothing(const StagedChanges& changes) {
+  static_assert(wal::kNoteFields == 9, "A commit that stages only the new field must be logged.");
   if (!changes.groups.empty() || !changes.removed_groups.empty() || !changes.keys.empty() ||
       changes.fences_request) {
     return false;
@@ -76,6 +78,7 @@ bool ChangesNothing(const StagedChanges& changes) {
 
 absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedChanges& changes,
                                             TransactionPayload* payload) {
+  static_assert(wal::kNoteFields == 9, "Emit the new field.");
   wal::Manifest manifest;
   manifest.transaction_id = changes.id;
   manifest.request_id = changes.request_id;

@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "absl/strings/match.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::wal {
 namespace {
@@ -48,6 +49,7 @@ FormatLevel FormatLevelOf(RefFormat format) {
 }
 
 FormatLevel FormatLevelOf(const Manifest& manifest) {
+  static_assert(kNoteFields == 9, "Give the new field a format level; see format_level.h.");
   // Such an entry has no other operations.
   if (!manifest.operations.empty() && IsBucketOperation(manifest.operations.front()))
     return std::ranges::any_of(manifest.operations, AddsSharer) ? kSharingFormatLevel

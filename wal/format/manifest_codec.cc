@@ -10,6 +10,7 @@
 #include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"
 #include "wal/format/message_buffer.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::wal {
 namespace {
@@ -199,6 +200,7 @@ void Encode(int field, const LoggedRefValue& value, MessageBuffer* out) {
 }
 
 void Encode(const Note& note, MessageBuffer* out) {
+  static_assert(kNoteFields == 9, "Give the new field a message in manifest.proto, and encode it.");
   using M = pb::Note;
   for (const RefChange& change : note.ref_changes) {
     out->Message(M::kRefChangesFieldNumber, [&] {
@@ -446,6 +448,7 @@ bool Decode(pb::RefChange* from, RefChange* change) {
 }
 
 bool Decode(pb::Note* from, Note* note) {
+  static_assert(kNoteFields == 9, "Decode the new field.");
   for (pb::RefChange& change : *from->mutable_ref_changes()) {
     if (!Decode(&change, &note->ref_changes.emplace_back())) return false;
   }
@@ -571,6 +574,7 @@ absl::StatusOr<std::vector<DroppedRef>> DecodeDropped(absl::string_view bytes) {
 }
 
 std::vector<PayloadFile> PayloadFilesOf(const Manifest& manifest) {
+  static_assert(kNoteFields == 9, "List any payload files of the new field.");
   std::vector<PayloadFile> files;
   const auto add = [&files](const PayloadFile& file) {
     if (!file.sha256.empty()) files.push_back(file);
