@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "wal/format/delta_key.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::locks {
 namespace {
@@ -50,6 +51,7 @@ class Deriver {
   void Add(const wal::RemoveGroup& op);
   void Add(const wal::PutFile& op) {
     if (!REPOTXN_PLANT("derive.file_put")) WriteEntry(op.id, op.path, Effect::kChange);
+    if (op.path == kReadOnlySwitchPath && !REPOTXN_PLANT("derive.read_only_switch")) AbortUsers(op.id);
   }
   void Add(const wal::RemoveFile& op) {
     if (!REPOTXN_PLANT("derive.file_remove")) WriteEntry(op.id, op.path, Effect::kDelete);
@@ -78,6 +80,10 @@ class Deriver {
 
   void Add(const wal::RefChange& change);
   void Add(const wal::ObjectsRemoved& removed);
+  void Add(const wal::LoggedInventory& inventory) {
+    // The writers under way have read values that the new digest may not contain.
+    if (inventory.is_override && !REPOTXN_PLANT("derive.accepted_damage")) AbortUsers(inventory.id);
+  }
   void AddRequest(const std::string& request_id) {
     if (REPOTXN_PLANT("derive.request")) return;
     Push(Lock::Exclusive(LockKey::Request(request_id), Effect::kCreate));
@@ -103,6 +109,9 @@ class Deriver {
     are_alternates_read_ = false;
     PushShared(KeyKind::kEntry, id, "").meets = Meets::kAllButEnsures;
   }
+  // Every transaction reads the root of each repository that it uses, so this aborts the writers under way. Unlike a lock on
+  // the subtree, it does not lose to those that commit first.
+  void AbortUsers(const RepositoryId& id) { Push(Lock::Exclusive(LockKey::Root(id))); }
   void PassParents(const RepositoryId& id, absl::string_view path) {
     if (REPOTXN_PLANT("derive.parent_directories")) return;
     ForEachParent(path, [this, &id](absl::string_view parent) {
@@ -386,12 +395,14 @@ void Deriver::AddReads(const DeclaredReads& reads) {
 std::vector<Lock> DeriveLocks(absl::Span<const wal::Operation> operations, const wal::Note& note,
                               const std::string& request_id, const DeclaredReads& reads,
                               const RepositoryFacts& facts) {
+  static_assert(wal::kNoteFields == 9, "Derive the locks of the new field.");
   Deriver deriver(facts);
   for (const wal::Operation& operation : operations) {
     std::visit([&deriver](const auto& op) { deriver.Add(op); }, operation);
   }
   for (const wal::RefChange& change : note.ref_changes) deriver.Add(change);
   for (const wal::ObjectsRemoved& removed : note.objects_removed) deriver.Add(removed);
+  for (const wal::LoggedInventory& inventory : note.inventories) deriver.Add(inventory);
   if (!request_id.empty()) deriver.AddRequest(request_id);
   deriver.AddReads(reads);
   return deriver.Take();

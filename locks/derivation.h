@@ -68,7 +68,7 @@ struct RepositoryFacts {
   std::function<bool(absl::string_view)> is_group = nullptr;
 };
 
-// Locks of `operations`, `note.ref_changes`, `note.objects_removed`, `request_id` (empty: none) and `reads`, of all
+// Locks of `operations`, `note`, `request_id` (empty: none) and `reads`, of all
 // partitions and not yet normalised.
 std::vector<Lock> DeriveLocks(absl::Span<const wal::Operation> operations, const wal::Note& note,
                               const std::string& request_id, const DeclaredReads& reads,
@@ -86,6 +86,9 @@ std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const Reposito
 // A name that the creation of repository `id` writes. An id that is not found has no partition, so
 // its absence is declared as a read of this name. No repository path starts with "@id/".
 std::string PathOfId(const RepositoryId& id);
+
+// The same as txn::kReadOnlyMarker, which this folder cannot include.
+inline constexpr absl::string_view kReadOnlySwitchPath = "repotxn-read-only";
 
 // Declared as a file of a pool, it reads LockKey::BorrowedObjects().
 inline constexpr absl::string_view kUsesByBorrowers = "objects/(borrowed)";

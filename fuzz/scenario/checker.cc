@@ -71,6 +71,21 @@ std::string OutcomeText(const Answer& answer) {
   return answer.is_committed ? absl::StrCat("committed at LSN ", answer.lsn) : "not committed";
 }
 
+// Whether a commit at `lsn` changes refs or files of a repository whose state was accepted after
+// `snapshot`.
+bool WritesAcrossAcceptance(const History& history, const RowWrites& writes, uint64_t snapshot,
+                            uint64_t lsn) {
+  return std::ranges::any_of(history.acceptances, [&](const Acceptance& accepted) {
+    const std::string& name = accepted.repository;
+    const auto is_content = [&](const auto& write) {
+      return write.first.starts_with(name + ":ref:") || write.first.starts_with(name + ":file:");
+    };
+    return snapshot <= accepted.after_lsn && accepted.after_lsn < accepted.until_lsn &&
+           accepted.until_lsn < lsn && !writes.contains(name + ":repository") &&
+           std::ranges::any_of(writes, is_content);
+  });
+}
+
 }  // namespace
 
 Checker::Checker() { entries_.push_back({std::make_shared<const Rows>(), {}}); }
@@ -103,13 +118,13 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
   }
   for (uint64_t lsn = first_lsn; lsn <= history.last_lsn && !finding_; ++lsn) {
     entries_.push_back({entries_.back().rows, {}});
-    if (by_lsn.contains(lsn)) CheckTransaction(*by_lsn[lsn]);
+    if (by_lsn.contains(lsn)) CheckTransaction(history, *by_lsn[lsn]);
     ApplyPurges(history);
     ApplyExpunges(history);
   }
   if (finding_) return finding_;
   for (const TransactionRecord& record : history.transactions) {
-    if (record.lsn == 0) CheckTransaction(record);
+    if (record.lsn == 0) CheckTransaction(history, record);
   }
   for (const Observation& observation : history.observations) {
     if (!finding_) finding_ = CheckObservation(RowsAt(observation.lsn), observation);
@@ -299,7 +314,7 @@ void Checker::CheckFailureIsSerial(const TransactionRecord& record, const Call& 
          absl::StrCat("it returned \"", failed.result, "\" instead of aborting"));
 }
 
-void Checker::CheckTransaction(const TransactionRecord& record) {
+void Checker::CheckTransaction(const History& history, const TransactionRecord& record) {
   uint64_t snapshot = record.first_snapshot;
   ModelTransaction model = NewModel(record, snapshot);
   std::vector<CallMemo> memos;
@@ -363,6 +378,8 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
       model = Replay(record, record.lsn - 1, ObjectCheck::kAtCommit, &memos);
     if (model.MustBeDenied())
       Report("write to a read-only repository", commit.line, "it was committed");
+    if (WritesAcrossAcceptance(history, writes, snapshot, record.lsn))
+      Report("write across an acceptance", commit.line, "it was committed");
     model.Commit();
     note_writes();
     entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),

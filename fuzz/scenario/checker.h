@@ -60,7 +60,7 @@ class Checker {
   Names UnsettledRows(const TransactionRecord& record, const Call& call) const;
   // Whether the store or the caller has ended the call. Reports it if neither had a reason.
   bool WasEnded(const TransactionRecord& record, const Call& call);
-  void CheckTransaction(const TransactionRecord& record);
+  void CheckTransaction(const History& history, const TransactionRecord& record);
   // Runs the first memos->size() calls again at `lsn`.
   ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                           std::vector<CallMemo>* memos);

@@ -100,19 +100,8 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   // By reference, so that the functions allocate nothing.
   const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of),
                                      std::cref(is_group)};
+  static_assert(locks::kReadOnlySwitchPath == kReadOnlyMarker);
   std::vector<locks::Lock> derived = locks::DeriveLocks(manifest, reads, facts);
-  for (const wal::Operation& operation : manifest.operations) {
-    const auto* put = std::get_if<wal::PutFile>(&operation);
-    if (put == nullptr || put->path != kReadOnlyMarker) continue;
-    // Every transaction reads the root of each repository that it uses, so this aborts the writers
-    // under way. Unlike a lock on the subtree, it does not lose to those that commit first.
-    derived.push_back(locks::Lock::Exclusive(locks::LockKey::Root(put->id)));
-  }
-  for (const wal::LoggedInventory& inventory : manifest.note.inventories) {
-    // The writers under way have read values that the new digest may not contain.
-    if (inventory.is_override)
-      derived.push_back(locks::Lock::Exclusive(locks::LockKey::Root(inventory.id)));
-  }
   locks::GroupByPartition(
       std::move(derived),
       [&](const RepositoryId& id) {
