@@ -112,7 +112,7 @@ TEST_F(EpochPromisesTest, ACopyDoesNotReplaceAPromiseThatItCannotRead) {
   repotxn::testing::FaultFileSystem faulty(&disk(1));
   faulty.AddRule({.status = absl::UnavailableError("I/O error")});
   EXPECT_THAT(txn::KeepPromiseWhile(faulty, [] { return absl::InternalError("replaced"); }),
-              StatusIs(absl::StatusCode::kUnavailable));
+              repotxn::testing::StatusIs(absl::StatusCode::kUnavailable));
 }
 
 TEST_F(EpochPromisesTest, OnlyANodeWithoutTheFileIsBoundToNoEtcd) {
@@ -121,12 +121,12 @@ TEST_F(EpochPromisesTest, OnlyANodeWithoutTheFileIsBoundToNoEtcd) {
   EXPECT_EQ(ReadEtcdBinding(disk(1)).value(), 0U);
   for (const std::string& damaged : {std::string(), "1" + whole.substr(1), whole + whole}) {
     ASSERT_OK(storage::WriteFile(disk(1), file, damaged));
-    EXPECT_THAT(ReadEtcdBinding(disk(1)), StatusIs(absl::StatusCode::kDataLoss));
+    EXPECT_THAT(ReadEtcdBinding(disk(1)), repotxn::testing::StatusIs(absl::StatusCode::kDataLoss));
   }
   ASSERT_OK(storage::WriteFile(disk(1), file, whole));
   repotxn::testing::FaultFileSystem faulty(&disk(1));
   faulty.AddRule({.status = absl::UnavailableError("I/O error")});
-  EXPECT_THAT(ReadEtcdBinding(faulty), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_THAT(ReadEtcdBinding(faulty), repotxn::testing::StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_EQ(ReadEtcdBinding(faulty).value(), 0xa1U);
 }
 
