@@ -284,16 +284,21 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     } while (!SetRoomAsideForMerge(committed, *changes, *live, input, loose).ok());
   }
   merge.loose_objects = static_cast<int64_t>(loose.size());
-  const bool searches_all =
-      changes->is_incremental && may_be_long && !changes->is_in_flood && WouldBloatClones(committed, *live, names, input);
-  // Git compares the whole objects of different packs by their paths, which is all that a repack would do for these.
-  const bool stays_searched = input.are_searched && loose.empty() && may_be_long && !changes->is_in_flood;
   const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
-  const bool is_long = searches_all || stays_searched || !loose.empty() || input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  const bool has_time = may_be_long && !changes->is_in_flood;
+  const bool is_large = input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  // Git would compare most objects of a large merge anyway, so it compares all, and the repack need not do that again.
+  const bool searches_for_good =
+      changes->is_incremental && has_time && is_large && !input.are_searched && input.objects <= kSearchedObjectsMax;
+  const bool searches_all =
+      searches_for_good || (changes->is_incremental && has_time && WouldBloatClones(committed, *live, names, input));
+  // Git compares the whole objects of different packs by their paths, which is all that a repack would do for searched ones.
+  const bool ends_searched = (input.are_searched || searches_for_good) && loose.empty() && has_time;
+  const bool is_long = searches_all || ends_searched || !loose.empty() || is_large;
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
   REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, stager.pack_jobs(), changes, id, chosen));
   std::optional<objects::IndexedPack> copied;
-  if (loose.empty() && !searches_all && !stays_searched) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  if (loose.empty() && !searches_all && !ends_searched) copied = CopySmallPacks(*fs, *live, input, bytes_max);
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
   // verified them in memory, which is enough for a routine merge.
   if (!copied || !changes->is_incremental) {
@@ -315,7 +320,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live, changes->snapshot_lsn, *staged, &packing));
     packing.searches_deltas =
-        stays_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
+        ends_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
     packing.reuses_entries = !searches_all;
     const auto rewrite = [&] {
       if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);
@@ -323,7 +328,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     };
     REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
   }
-  const PackOrigin origin = stays_searched ? PackOrigin::kSearched : PackOrigin::kJoined;
+  const PackOrigin origin = ends_searched ? PackOrigin::kSearched : PackOrigin::kJoined;
   REPOTXN_RETURN_IF_ERROR(
       validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), origin, repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());

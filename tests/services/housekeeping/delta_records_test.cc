@@ -134,6 +134,22 @@ TEST_F(DeltaRecordsTest, AMergeKeepsSearchedPacksApartAndRemembersTheirSearch) {
   EXPECT_EQ(count(PackOrigin::kJoined), 1);
 }
 
+TEST_F(DeltaRecordsTest, ALargeMergeSearchesInPlaceOfTheRepack) {
+  StoreOptions options = repotxn::testing::GitStore::Options();
+  options.small_pack_bytes_max = 0;
+  world_.Close();
+  world_.Open(options);
+  world_.git().Run(R"sh(cd work && git config core.compression 0 && git update-ref -d HEAD
+      for n in 1 2 3 4; do seq $n 200000 >large && git add large && git commit -qm $n; done)sh");
+  Push(0, 2);
+  const int64_t of_two = OnlyPack().bytes;
+  Push(2, 0);
+  EXPECT_TRUE(Run(kMerge));
+  EXPECT_LT(OnlyPack().bytes, of_two / 4);
+  EXPECT_EQ(OnlyPack().origin, PackOrigin::kSearched);
+  EXPECT_FALSE(Run(kRepack));
+}
+
 TEST_F(DeltaRecordsTest, AnExportSearchesAMergedPackAndTrustsTheOthers) {
   const auto exported_bytes = [&](const std::string& name) {
     EXPECT_OK(ExportRepository(world_.store(), repotxn::testing::GitStore::Path("r"),
