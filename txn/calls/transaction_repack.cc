@@ -186,8 +186,17 @@ class RepackStaging {
     own.refs_seen = changes_->snapshot_lsn;
     REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
+    std::vector<ObjectId> needs;
     REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_,
-                                                    live_->format(), {request_.objects}, &removal_->watched, &request_.tips));
+                                                    live_->format(), {request_.objects}, &removal_->watched, &needs));
+    // A borrower may use a pack that came after the snapshot. That pack stays, and the commit looks at what it refers to.
+    PacksOf repacked(&fs_, *live_, all_packs_);
+    for (const ObjectId& need : needs) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_repacked, repacked.Contains(need));
+      if (is_repacked) request_.tips.push_back(need);
+    }
+    std::sort(request_.tips.begin(), request_.tips.end());
+    request_.tips.erase(std::unique(request_.tips.begin(), request_.tips.end()), request_.tips.end());
     return absl::OkStatus();
   }
 
