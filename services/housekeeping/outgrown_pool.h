@@ -1,5 +1,5 @@
 // Decides which members of a fork network get links to the packs of their pool
-// (txn/staging/pool_links.h), and makes them. Thread-safe.
+// (txn/calls/pool_links.h), and makes them. Thread-safe.
 #ifndef REPOTXN_SERVICES_HOUSEKEEPING_OUTGROWN_POOL_H_
 #define REPOTXN_SERVICES_HOUSEKEEPING_OUTGROWN_POOL_H_
 

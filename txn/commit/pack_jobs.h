@@ -64,7 +64,7 @@ class PackJob {
   struct Terms {
     Scope scope = Scope::kAllPacks;
     bool is_background = false;
-    // The repository keeps its links to the packs of this pool (txn/staging/pool_links.h).
+    // The repository keeps its links to the packs of this pool (txn/calls/pool_links.h).
     std::optional<RepositoryId> linked_pool = std::nullopt;
   };
 

@@ -55,7 +55,7 @@ class NetworkStaging {
                       const RepositoryId& fork);
   // See Transaction::SharePacks(). The snapshot may advance.
   absl::StatusOr<int64_t> Share(const RepositoryId& id);
-  // Gives a member hard links to the packs of its pool (txn/staging/pool_links.h). The snapshot may
+  // Gives a member hard links to the packs of its pool (txn/calls/pool_links.h). The snapshot may
   // advance.
   absl::Status LinkPoolPacks(const RepositoryId& id);
   // Founding a network adds a link to every chain, and cannot relink a deleted fork. This shortens

@@ -7,8 +7,8 @@
 // Once the pool has replaced it, the member's next repack gives up its objects as borrowed ones.
 //
 // The calls concern only jobs with PackJob::Terms::linked_pool. Not thread-safe.
-#ifndef REPOTXN_TXN_STAGING_POOL_LINKS_H_
-#define REPOTXN_TXN_STAGING_POOL_LINKS_H_
+#ifndef REPOTXN_TXN_CALLS_POOL_LINKS_H_
+#define REPOTXN_TXN_CALLS_POOL_LINKS_H_
 
 #include <string>
 #include <vector>
@@ -30,4 +30,4 @@ absl::StatusOr<bool> HoldWholePool(CommittedState& committed, const StagedChange
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_POOL_LINKS_H_
+#endif  // REPOTXN_TXN_CALLS_POOL_LINKS_H_

@@ -1,4 +1,4 @@
-#include "txn/staging/pool_links.h"
+#include "txn/calls/pool_links.h"
 
 #include <algorithm>
 #include <memory>
