@@ -3,6 +3,7 @@
 #include <atomic>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 
@@ -13,7 +14,7 @@ class MemoryMetadata::Handle final : public storage::MetadataStore {
   explicit Handle(MemoryMetadata* data) : data_(data) {}
 
   absl::StatusOr<std::string> Get(absl::string_view key) override {
-    REPOTXN_RETURN_IF_ERROR(CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(CheckReadable(key));
     const storage::MutexLock lock(&data_->mutex_);
     const auto row = data_->current_.find(std::string(key));
     if (row == data_->current_.end()) return absl::NotFoundError("");
@@ -27,7 +28,7 @@ class MemoryMetadata::Handle final : public storage::MetadataStore {
   }
 
   absl::Status Scan(absl::string_view begin, absl::string_view end, const Visitor& visit) override {
-    REPOTXN_RETURN_IF_ERROR(CheckOpen());
+    REPOTXN_RETURN_IF_ERROR(CheckReadable(begin));
     std::vector<std::pair<std::string, std::string>> rows;
     {
       const storage::MutexLock lock(&data_->mutex_);
@@ -71,12 +72,23 @@ class MemoryMetadata::Handle final : public storage::MetadataStore {
     return is_closed_ ? absl::UnavailableError("metadata store is closed") : absl::OkStatus();
   }
 
+  absl::Status CheckReadable(absl::string_view key) const {
+    const storage::MutexLock lock(&data_->mutex_);
+    const bool fails = data_->unreadable_ && absl::StartsWith(key, *data_->unreadable_);
+    return fails ? absl::UnavailableError("I/O error") : CheckOpen();
+  }
+
   MemoryMetadata* const data_;
   std::atomic<bool> is_closed_{false};
 };
 
 std::unique_ptr<storage::MetadataStore> MemoryMetadata::Open() {
   return std::make_unique<Handle>(this);
+}
+
+void MemoryMetadata::FailReads(std::optional<std::string> prefix) {
+  const storage::MutexLock lock(&mutex_);
+  unreadable_ = std::move(prefix);
 }
 
 size_t MemoryMetadata::unsynced_batches() const {

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,9 @@ class MemoryMetadata {
   // The result must not outlive this object.
   std::unique_ptr<storage::MetadataStore> Open();
 
+  // From now on, a Get or Scan from a key with this prefix gives kUnavailable. nullopt ends that.
+  void FailReads(std::optional<std::string> prefix);
+
   size_t unsynced_batches() const;
   // The contents after a crash that keeps only the first `kept` unsynced batches.
   std::unique_ptr<MemoryMetadata> CrashClone(size_t kept) const;
@@ -30,6 +34,7 @@ class MemoryMetadata {
   Map current_ ABSL_GUARDED_BY(mutex_);
   std::vector<storage::MetadataBatch> batches_ ABSL_GUARDED_BY(mutex_);
   size_t synced_batches_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::optional<std::string> unreadable_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::testing

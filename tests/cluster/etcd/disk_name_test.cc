@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "gtest/gtest.h"
+#include "tests/support/fault_file_system.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/support/seeded_random.h"
@@ -103,6 +104,19 @@ TEST_F(DiskNameTest, IsRestoredFromItsCopy) {
   EXPECT_THAT(NameOf(&disk_, "d"), StatusIs(absl::StatusCode::kFailedPrecondition));
   ASSERT_THAT(storage::WriteFile(disk_, txn::layout::NodeFile(), "b\n"), IsOk());
   EXPECT_EQ(*NameOf(&disk_), name);
+}
+
+TEST_F(DiskNameTest, IsANewOneWhenOnlyADamagedCopyIsLeft) {
+  ASSERT_OK(storage::WriteFile(disk_, txn::layout::StoreFile(), ""));
+  ASSERT_OK(disk_.MakeDirectory(txn::layout::Metadata(), 0755));
+  ASSERT_OK(storage::WriteFile(disk_, txn::layout::Metadata() / "NODE", "c.12"));
+  EXPECT_NE(NameOf(&disk_).value(), node_);
+}
+
+TEST_F(DiskNameTest, IsNotGivenToADiskThatCannotBeListed) {
+  testing::FaultFileSystem faulty(&disk_);
+  faulty.AddRule({.operation = testing::FileOperation::kList, .status = absl::UnavailableError("I/O error")});
+  EXPECT_THAT(CheckDiskIsOfStore(&faulty, StoreId()), StatusIs(absl::StatusCode::kUnavailable));
 }
 
 TEST_F(DiskNameTest, IsNotGivenToAnotherStore) {

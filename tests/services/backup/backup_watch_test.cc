@@ -10,6 +10,8 @@
 #include "objects/child/git_program.h"
 #include "services/backup.h"
 #include "services/rebuild_catalogue.h"
+#include "services/scan/copy_walk.h"
+#include "tests/support/memory_metadata_store.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
@@ -116,6 +118,25 @@ TEST_F(BackupWatchTest, WithoutAnArchiveOnlyADirectoryThatHadABackupIsMissed) {
   site_.Mount(nullptr);
   site_.Wait();
   EXPECT_THAT(site_.Reasons(), ElementsAre("backup_missing"));
+}
+
+TEST_F(BackupWatchTest, UnreadableRecordsDoNotPassForNone) {
+  testing::MemoryMetadata rows;
+  MemoryFileSystem directory;
+  Site site(&directory);
+  ASSERT_OK(site.OpenIn({.file_system = &site.fs(),
+                         .clock = &site.clock(),
+                         .random = &site.random(),
+                         .open_metadata = [&] { return rows.Open(); }}));
+  site.Commit();
+  rows.FailReads(std::string(kLocalBackupPrefix));
+  site.store().backups()->Watch("/dev/null/backups", absl::ZeroDuration());
+  site.Wait();
+  EXPECT_THAT(site.Reasons(), ElementsAre("backup_missing"));
+  EXPECT_THAT(site.store().backups()->Create(&directory, {}),
+              StatusIs(absl::StatusCode::kUnavailable));
+  rows.FailReads(std::nullopt);
+  EXPECT_OK(site.store().backups()->Create(&directory, {}));
 }
 
 TEST_F(BackupWatchTest, AnOldBackupIsOverdue) {

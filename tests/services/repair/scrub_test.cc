@@ -10,6 +10,7 @@
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
 #include "tests/runner/labels.h"
+#include "tests/support/memory_metadata_store.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "txn/calls/transaction_manager.h"
@@ -233,6 +234,17 @@ TEST(ScrubRecordsTest, SurviveAPowerFailure) {
   EXPECT_FALSE(world.store().Scrub({.deadline = absl::InfinitePast()})->is_complete);
   ASSERT_THAT(world.store().Close(), IsOk());
   EXPECT_THAT(world.store().Scrub({}), StatusIs(absl::StatusCode::kUnavailable));
+}
+
+TEST(ScrubRecordsTest, ThatCannotBeReadAreReportedAndReadAgain) {
+  World world;
+  MemoryMetadata rows;
+  const auto metadata = rows.Open();
+  txn::Scrubber scrubber(&world.fs(), &world.clock(), metadata.get(), /*inspector=*/nullptr);
+  rows.FailReads("");
+  EXPECT_THAT(scrubber.Overview().metadata, StatusIs(absl::StatusCode::kUnavailable));
+  rows.FailReads(std::nullopt);
+  EXPECT_THAT(scrubber.Overview().metadata, IsOk());
 }
 
 TEST(ScrubRecordsTest, IncludeCorruptionThatACompactionFinds) {
