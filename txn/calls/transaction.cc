@@ -30,6 +30,7 @@
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -127,6 +128,7 @@ constexpr const char* kSkeletonFile = "config";
 // A path as the transaction sees it. Declares no read.
 absl::StatusOr<FileState> PeekFile(const StagedChanges& changes, const StagedRepository& repository,
                                    const std::string& path) {
+  static_assert(wal::kNoteFields == 9, "Show a staged change of files here and in ListDirectory().");
   const auto staged = repository.files.find(path);
   if (staged != repository.files.end()) return staged->second;
   if (repository.live != nullptr) return repository.live->ReadFile(path, changes.snapshot_lsn);

@@ -21,6 +21,7 @@
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -42,6 +43,7 @@ bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObj
 
 // What goes is judged at the snapshot: what the transaction changes itself would not be looked at.
 bool IsRepackAlone(const StagedChanges& changes) {
+  static_assert(wal::kNoteFields == 9, "Decide whether a prune may share a commit with the new field.");
   const auto loses = [](const auto& entry) {
     return !entry.second.given_up_objects.empty() || !entry.second.removed_objects.empty();
   };

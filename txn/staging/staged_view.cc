@@ -14,6 +14,7 @@
 #include "txn/apply/snapshot_maker.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/visible_objects.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -121,6 +122,7 @@ absl::StatusOr<std::shared_ptr<const refs::RefImage>> ShowRefsAndFiles(
 
   CopiedFiles files(fs, copy.directory, format);
   if (copy.is_ahead) REPOTXN_RETURN_IF_ERROR(files.Restore(*repository.live, at, ""));
+  static_assert(wal::kNoteFields == 9, "Show the staged change in a snapshot.");
   for (const auto& [path, state] : repository.files)
     REPOTXN_RETURN_IF_ERROR(files.Write(path, state));
   return image;

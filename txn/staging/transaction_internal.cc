@@ -13,6 +13,7 @@
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 #include "txn/state/committed_state.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -147,6 +148,7 @@ absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<
 
 absl::StatusOr<std::string> ReadContentOrEmpty(CommittedState& committed, StagedChanges* changes,
                                                const RepositoryId& id, const std::string& path) {
+  static_assert(wal::kNoteFields == 9, "Show a staged change of files.");
   const auto content_of = [](const FileState& file) { return file.content != nullptr ? *file.content : std::string(); };
   const StagedRepository* const staged = changes->Find(id);
   if (staged != nullptr && staged->files.contains(path)) return content_of(staged->files.at(path));
