@@ -23,6 +23,7 @@
 
 REPOTXN_LABEL("*.EachPlantedBugFailsItsScenario", kNoSanitizer);
 REPOTXN_LABEL("*.MutationsStayValidAndReachEveryOperation", kNoSanitizer);
+REPOTXN_LABEL("*.RegressionsPassWhereverTheyPause", kSlow);
 REPOTXN_LABEL("*.RunsAreReproducible", kNoSanitizer);
 
 namespace repotxn::scenario {
@@ -108,6 +109,11 @@ class ConflictScenarioTest : public ::testing::Test {
  protected:
   static void SetUpTestSuite() { InitializeProcess(); }
 };
+
+TEST_F(ConflictScenarioTest, RegressionsPass) {
+  for (const fs::path& path : FilesIn("tests/scenarios/regressions", ".scenario"))
+    ExpectPasses(Load(path));
+}
 
 TEST_F(ConflictScenarioTest, RegressionsPassWhereverTheyPause) {
   for (const fs::path& path : FilesIn("tests/scenarios/regressions", ".scenario"))

@@ -7,11 +7,14 @@
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "services/expunge.h"
+#include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/fork_network.h"
 #include "txn/quota.h"
+
+REPOTXN_LABEL("*/0", kSlow);
 
 namespace repotxn::txn {
 namespace {
