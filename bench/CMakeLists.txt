@@ -4,10 +4,11 @@ find_package(benchmark REQUIRED)
 
 # What the programs share: rounds, peers, fixtures.
 file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
+file(GLOB beside_libgit2 CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libgit2/*.cc)
 
 # The job `lint` checks that they compile, which takes a fraction of building them.
 if(REPOTXN_TESTING)
-  add_library(repotxn_bench_syntax OBJECT EXCLUDE_FROM_ALL ${shared} ${benchmarks})
+  add_library(repotxn_bench_syntax OBJECT EXCLUDE_FROM_ALL ${shared} ${beside_libgit2} ${benchmarks})
   set_source_files_properties(${benchmarks} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(repotxn_bench_syntax PRIVATE repotxn_daemon repotxn_flags)
   target_compile_definitions(repotxn_bench_syntax PRIVATE REPOTXND_PATH="")
@@ -50,3 +51,20 @@ target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::st
 target_link_libraries(reftable_bench PRIVATE repotxn_protocol absl::str_format)
 add_dependencies(growth_bench repotxnd)
 add_dependencies(connections_bench repotxnd)
+
+# The peer links no part of repotxn, so that it can have a newer libgit2.
+set(REPOTXN_CURRENT_LIBGIT2 "" CACHE PATH "The prefix of the libgit2 to compare with; empty for the system's")
+add_executable(libgit2_peer libgit2/peer_main.cc libgit2/peer_host.cc libgit2/host.cc libgit2/workload.cc support/load.cc)
+target_include_directories(libgit2_peer PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(libgit2_peer PRIVATE absl::statusor absl::strings absl::synchronization absl::time
+  benchmark::benchmark xxhash::xxhash repotxn_flags)
+if(REPOTXN_CURRENT_LIBGIT2)
+  target_include_directories(libgit2_peer SYSTEM PRIVATE ${REPOTXN_CURRENT_LIBGIT2}/include)
+  target_link_libraries(libgit2_peer PRIVATE ${REPOTXN_CURRENT_LIBGIT2}/lib/libgit2.so)
+else()
+  target_link_libraries(libgit2_peer PRIVATE libgit2::libgit2)
+endif()
+list(FILTER beside_libgit2 EXCLUDE REGEX "/peer_[^/]*$")
+target_sources(libgit2_bench PRIVATE ${beside_libgit2})
+target_link_libraries(libgit2_bench PRIVATE xxhash::xxhash)
+add_dependencies(libgit2_bench libgit2_peer)

@@ -80,9 +80,22 @@ def print_latencies(rows: list[Row]) -> None:
     print_columns(table)
 
 
+def keep_best_setups(rows: list[Row]) -> None:
+    """Where a peer ran in several set-ups, all but the one that did best against us become details."""
+    setups: dict[str, list[Row]] = defaultdict(list)
+    for row in rows:
+        name, found, _ = row["benchmark"].partition("/setup:")
+        if found:
+            setups[name].append(row)
+    for alternatives in setups.values():
+        for row in sorted(alternatives, key=lambda each: each["ratio"] or 0)[1:]:
+            row["detail"] = True
+
+
 def print_table(rows: list[Row]) -> None:
     both = ("repotxn", "peer", "peer value", "ratio")
-    pairs: list[tuple[str, ...]] = [("commits in flight", *both, "95% interval", "CPU", "peer CPU",
+    subject = "request" if any(row["benchmark"].startswith("Libgit2/") for row in rows) else "commits in flight"
+    pairs: list[tuple[str, ...]] = [(subject, *both, "95% interval", "CPU", "peer CPU",
                                      "flushes", "peer flushes", "pairs")]
     rounds: list[tuple[str, ...]] = [("question", *both, "speed-up", "runs")]
     for row in rows:
@@ -178,6 +191,7 @@ def main() -> None:
     options = parser.parse_args()
     rows: list[Row] = [{"benchmark": "", **row} for table in options.tables  # type: ignore[misc]
                        for row in json.loads(table.read_text())]
+    keep_best_setups(rows)
     print_table(rows)
     if options.json:
         options.json.write_text(json.dumps(rows, indent=1) + "\n")

@@ -26,6 +26,8 @@ struct LoadResult {
   // Units of the thread that did the fewest, and of the one that did the most.
   int64_t fewest = 0;
   int64_t most = 0;
+  // The CPU time of a child that is still running, which getrusage() does not count.
+  absl::Duration live_child_cpu = {};
 };
 
 // Runs `work` on `threads` threads until `duration` has passed or, when `count_max` is given, so

@@ -47,7 +47,7 @@ class Tally {
     const MachineTicks before = ReadMachineTicks();
     cpu_ -= CpuTimeSoFar();
     const LoadResult result = contender.Run(pairing.duration);
-    cpu_ += CpuTimeSoFar();
+    cpu_ += CpuTimeSoFar() + result.live_child_cpu;
     const MachineTicks after = ReadMachineTicks();
     if (const auto flushes = DeviceFlushes(pairing.directory); flushes && flushes_before)
       flushes_ = flushes_.value_or(0) + *flushes - *flushes_before;

@@ -35,7 +35,7 @@ using MakeContender =
     std::function<absl::StatusOr<std::unique_ptr<Contender>>(const std::string& directory)>;
 
 struct Pairing {
-  MakeContender ours, peer;
+  MakeContender ours, peer;  // They are made in this order.
   std::string directory;
   int pairs = 1;
   absl::Duration duration;  // Of one side in one pair.

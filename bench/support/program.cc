@@ -17,8 +17,8 @@ absl::Duration Program::Length(double full, double quick) const {
   return absl::Seconds(options_.seconds > 0 ? options_.seconds : options_.quick ? quick : full);
 }
 
-Options OptionsOfProgram(int* argc, char** argv, bool needs_directory) {
-  Options options = ParseOptions(argc, argv);
+Options OptionsOfProgram(int* argc, char** argv, bool needs_directory, bool takes_operands) {
+  Options options = ParseOptions(argc, argv, takes_operands);
   if (needs_directory && options.directory.empty()) {
     std::fprintf(stderr, "%s: give --dir DIR on a journaled file system\n",
                  program_invocation_short_name);

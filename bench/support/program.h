@@ -45,11 +45,11 @@ class Program {
 int RunProgram(Program* program, const Options& options);
 
 // Every program but those that measure processor and memory alone `needs_directory`.
-Options OptionsOfProgram(int* argc, char** argv, bool needs_directory);
+Options OptionsOfProgram(int* argc, char** argv, bool needs_directory, bool takes_operands = false);
 
 template <typename T>
-int RunProgram(int argc, char** argv, bool needs_directory = true) {
-  const Options options = OptionsOfProgram(&argc, argv, needs_directory);
+int RunProgram(int argc, char** argv, bool needs_directory = true, bool takes_operands = false) {
+  const Options options = OptionsOfProgram(&argc, argv, needs_directory, takes_operands);
   T program(options);
   return RunProgram(&program, options);
 }

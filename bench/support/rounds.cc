@@ -163,7 +163,7 @@ double Median(std::vector<double> values) {
   return values.size() % 2 == 1 ? values[middle] : (values[middle - 1] + values[middle]) / 2;
 }
 
-Options ParseOptions(int* argc, char** argv) {
+Options ParseOptions(int* argc, char** argv, bool takes_operands) {
   Options options;
   options.quick = std::any_of(argv, argv + *argc,
                               [](const char* word) { return std::string(word) == "--quick"; });
@@ -179,6 +179,10 @@ Options ParseOptions(int* argc, char** argv) {
   for (int i = 1; i < *argc; ++i) {
     const std::string word = argv[i];
     if (word == "--quick") continue;
+    if (takes_operands && !word.starts_with('-')) {
+      options.operands.push_back(word);
+      continue;
+    }
     if (i + 1 >= *argc) Usage("unknown argument, or one without its value: " + word);
     const std::string value = argv[++i];
     if (word == "--dir") {

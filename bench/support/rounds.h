@@ -29,6 +29,7 @@ struct Options {
   double seconds = 0;
   std::string table;  // file for the answers as JSON; empty: none
   bool has_rounds = false;  // --rounds was given
+  std::vector<std::string> operands = {};  // the arguments that are no options
 };
 
 // What is measured of a benchmark.
@@ -57,7 +58,7 @@ double Median(std::vector<double> values);
 
 // Takes what it knows out of the arguments, those of Google Benchmark included. Ends the program,
 // with 2, when one is wrong.
-Options ParseOptions(int* argc, char** argv);
+Options ParseOptions(int* argc, char** argv, bool takes_operands = false);
 
 // Runs the rounds and prints the answers. Returns the exit code: 1 when a benchmark failed.
 // Questions whose benchmark --benchmark_filter left out are left out as well. Without any nothing runs,

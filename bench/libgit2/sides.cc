@@ -1,0 +1,212 @@
+#include "bench/libgit2/sides.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <iomanip>
+#include <iterator>
+#include <memory>
+#include <sstream>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "bench/libgit2/store_host.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/many_refs.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::bench {
+namespace {
+
+// Every read is compared, which also warms the caches. Writes never repeat, so a few stand for all.
+int64_t RequestsToCompare(const Workload& workload) {
+  if (!workload.writes()) return std::ssize(workload.requests);
+  return std::max(32 / workload.threads, 2 * workload.repositories_a_thread());
+}
+
+// Stock Git must find each branch where one of the `last` requests left it, with all new objects.
+absl::Status CheckBranches(const std::string& repository, const Workload& workload,
+                           const AnswerDigests& last) {
+  const std::string at = "--git-dir=" + repository;
+  for (int thread = 0; thread < workload.threads; ++thread) {
+    if (workload.RepositoryOf(thread, 0) != 0) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const std::string line,
+                             RunGit({at, "rev-parse", BranchOfThread(thread)}));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip,
+                             ObjectId::FromHex(line.substr(0, line.find('\n'))));
+    if (std::ranges::count(last, AnswerDigest().Add(tip.bytes()).value()) == 0) {
+      return absl::DataLossError(absl::StrCat(BranchOfThread(thread), " is wrong in ", repository));
+    }
+  }
+  return RunGit({at, "rev-list", "--objects", "--quiet", "--all", "--not", kMainBranch}).status();
+}
+
+bool IsHousekeeping(txn::Store& store) {
+  return std::ranges::any_of(store.HousekeepingStatus().repositories, [](const auto& repository) {
+    return std::ranges::any_of(repository.tasks, &txn::TaskStatus::is_running);
+  });
+}
+
+class StoreSide final : public Contender {
+ public:
+  explicit StoreSide(Workload workload) : workload_(std::move(workload)) {}
+
+  absl::Status Open(const History& history, const std::string& root) {
+    std::vector<RepositoryId> ids;
+    if (workload_.call == HostCall::kListRefs) {
+      const auto make = [&](const std::string& path) {
+        return MakePacked(history, path, kRefsToList);
+      };
+      REPOTXN_ASSIGN_OR_RETURN(adopted_, Adopt(root, {}, make));
+      ids = {adopted_.id};
+    } else {
+      REPOTXN_ASSIGN_OR_RETURN(made_, BenchStore::Make(&history, root, workload_.repositories));
+      for (int n = 0; n < workload_.repositories; ++n) ids.push_back(made_->id(n));
+    }
+    store().PauseHousekeeping(true);
+    if (made_) REPOTXN_RETURN_IF_ERROR(made_->SetRef(0, kMainBranch, history.commits.back()));
+    host_ = NewStoreHost(workload_, &store(), std::move(ids));
+    return store().Checkpoint();
+  }
+
+  absl::StatusOr<AnswerDigests> Answers(int64_t count) { return host_->Answers(count); }
+
+  LoadResult Run(absl::Duration duration) override {
+    // Readers get no housekeeping, so that both sides keep reading the same pack.
+    if (!workload_.writes()) return host_->Run(duration);
+    store().PauseHousekeeping(false);
+    LoadResult result = host_->Run(duration);
+    // What the store has deferred counts, and would otherwise slow libgit2's turn.
+    AddTo(&result, [this] {
+      store().PauseHousekeeping(true);
+      while (IsHousekeeping(store())) absl::SleepFor(absl::Milliseconds(1));
+      return store().Checkpoint();
+    });
+    return result;
+  }
+
+  absl::Status Finish(benchmark::State& /*state*/) override {
+    if (!workload_.moves_branches()) return store().Close();
+    REPOTXN_ASSIGN_OR_RETURN(const auto last, Answers(workload_.repositories_a_thread()));
+    REPOTXN_RETURN_IF_ERROR(store().Close());
+    return CheckBranches(made_->Directory(0), workload_, last);
+  }
+
+ private:
+  txn::Store& store() { return made_ ? made_->store() : *adopted_.store; }
+
+  const Workload workload_;
+  std::unique_ptr<BenchStore> made_;
+  Adopted adopted_;
+  std::unique_ptr<Host> host_;
+};
+
+absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartPeer() {
+  storage::ChildOptions options;
+  options.argv = {std::filesystem::read_symlink("/proc/self/exe").replace_filename("libgit2_peer")};
+  options.stdin_stream = options.stdout_stream = storage::ChildStream::NewPipe();
+  options.stderr_stream = storage::ChildStream::To(STDERR_FILENO);
+  return storage::ChildProcess::Start(options);
+}
+
+// peer_main.cc lists the commands.
+absl::StatusOr<std::string> AskPeer(const storage::ChildProcess& peer, const std::string& command) {
+  REPOTXN_RETURN_IF_ERROR(storage::WriteDescriptor(peer.stdin_descriptor(), command + "\n"));
+  auto line = storage::DescriptorReader(peer.stdout_descriptor()).ReadLine(size_t{64} << 20);
+  if (!line.ok()) return absl::UnavailableError("libgit2_peer did not answer");
+  return line;
+}
+
+class Libgit2Side final : public Contender {
+ public:
+  explicit Libgit2Side(Workload workload) : workload_(std::move(workload)) {}
+
+  absl::Status Open(const History& history, const std::string& directory, Libgit2Setup setup) {
+    first_ = directory + "/0";
+    if (workload_.call == HostCall::kListRefs) {
+      REPOTXN_RETURN_IF_ERROR(MakePacked(history, first_, kRefsToList));
+    } else {
+      REPOTXN_RETURN_IF_ERROR(MakeRepository(history, first_));
+      // The sample hooks would be most of the files to copy.
+      std::filesystem::remove_all(first_ + "/hooks");
+      for (int n = 1; n < workload_.repositories; ++n) {
+        std::filesystem::copy(first_, absl::StrCat(directory, "/", n),
+                              std::filesystem::copy_options::recursive);
+      }
+      const std::string tip = history.commits.back().ToHex();
+      REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "update-ref", kMainBranch, tip}).status());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(peer_, StartPeer());
+    std::ostringstream command;
+    command << "open " << std::quoted(directory) << ' ' << static_cast<int>(setup) << ' '
+            << workload_;
+    return AskPeer(*peer_, command.str()).status();
+  }
+
+  absl::StatusOr<AnswerDigests> Answers(int64_t count) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto line, AskPeer(*peer_, absl::StrCat("answers ", count)));
+    std::istringstream digests(line);
+    return AnswerDigests(std::istream_iterator<uint64_t>(digests), {});
+  }
+
+  LoadResult Run(absl::Duration duration) override {
+    const auto line = AskPeer(*peer_, absl::StrCat("run ", absl::ToInt64Nanoseconds(duration)));
+    if (!line.ok()) return {.status = line.status()};
+    int64_t done = 0, elapsed = 0, cpu = 0;
+    std::istringstream(*line) >> done >> elapsed >> cpu;
+    return {.done = done,
+            .elapsed = absl::Nanoseconds(elapsed),
+            .live_child_cpu = absl::Nanoseconds(cpu)};
+  }
+
+  absl::Status Finish(benchmark::State& /*state*/) override {
+    if (!workload_.moves_branches()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto last, Answers(workload_.repositories_a_thread()));
+    return CheckBranches(first_, workload_, last);
+  }
+
+ private:
+  const Workload workload_;
+  std::string first_;
+  std::unique_ptr<storage::ChildProcess> peer_;
+};
+
+absl::Status CompareAnswers(const Workload& workload, const AnswerDigests& ours,
+                            const AnswerDigests& theirs) {
+  if (ours == theirs) return absl::OkStatus();
+  const int64_t index = std::ranges::mismatch(ours, theirs).in1 - ours.begin();
+  const HostRequest& request = workload.RequestAt(index % RequestsToCompare(workload));
+  return absl::DataLossError(absl::StrCat("the answers differ at request ", index, ": ",
+                                          request.commit, " ", request.name));
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> Libgit2PeerVersion() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto peer, StartPeer());
+  return AskPeer(*peer, "version");
+}
+
+Pairing PairWithLibgit2(const History& history, const Workload& workload, Libgit2Setup setup) {
+  const auto ours = std::make_shared<AnswerDigests>();
+  Pairing pairing;
+  pairing.ours = [=](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
+    auto side = std::make_unique<StoreSide>(workload);
+    REPOTXN_RETURN_IF_ERROR(side->Open(history, directory));
+    REPOTXN_ASSIGN_OR_RETURN(*ours, side->Answers(RequestsToCompare(workload)));
+    return side;
+  };
+  pairing.peer = [=](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
+    auto side = std::make_unique<Libgit2Side>(workload);
+    REPOTXN_RETURN_IF_ERROR(side->Open(history, directory, setup));
+    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, side->Answers(RequestsToCompare(workload)));
+    REPOTXN_RETURN_IF_ERROR(CompareAnswers(workload, *ours, theirs));
+    return side;
+  };
+  return pairing;
+}
+
+}  // namespace repotxn::bench

@@ -1,0 +1,142 @@
+#include "bench/libgit2/store_host.h"
+
+#include <string>
+#include <utility>
+
+#include "storage/status_macros.h"
+#include "txn/git_operations.h"
+#include "txn/repository_objects.h"
+
+namespace repotxn::bench {
+namespace {
+
+txn::BeginOptions ReadOnly() {
+  txn::BeginOptions options;
+  options.access = txn::Access::kReadOnly;
+  return options;
+}
+
+absl::Status ServeFile(txn::RepositoryObjects& git, const ObjectId& at, const std::string& path,
+                       AnswerDigest* answer) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, git.ReadPath(at, path));
+  if (answer) answer->Add(content);
+  return absl::OkStatus();
+}
+
+absl::Status ServeLog(txn::RepositoryObjects& git, ObjectId at, AnswerDigest* answer) {
+  for (int n = 0; n < kLogCommits; ++n) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit, git.ReadCommit(at));
+    if (answer) {
+      answer->Add(commit.tree.bytes())
+          .Add(commit.message)
+          .Add(commit.author.time)
+          .Add(commit.committer.time);
+      for (const ObjectId& parent : commit.parents) answer->Add(parent.bytes());
+    }
+    at = commit.parents.front();
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ServeFileChanges(txn::RepositoryObjects& git, ObjectId at, const std::string& path,
+                              AnswerDigest* answer) {
+  for (int n = 0; n < kChangesCommits; ++n) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit, git.ReadCommit(at));
+    const auto entry = git.FindPath(commit.tree, path);
+    if (!entry.ok() && !absl::IsNotFound(entry.status())) return entry.status();
+    if (answer) answer->Add(entry.ok() ? entry->oid.bytes() : "");
+    at = commit.parents.front();
+  }
+  return absl::OkStatus();
+}
+
+class StoreHost final : public Host {
+ public:
+  StoreHost(const Workload& workload, txn::Store* store, std::vector<RepositoryId> ids)
+      : Host(workload.threads), workload_(workload), store_(store), ids_(std::move(ids)) {}
+
+ private:
+  absl::Status Serve(int thread, int64_t number, AnswerDigest* answer) override {
+    if (workload_.call == HostCall::kCreate)
+      return Create(NewRepositoryName(thread, number), answer);
+    const RepositoryId& id = ids_[static_cast<size_t>(workload_.RepositoryOf(thread, number))];
+    if (!workload_.writes()) return Read(id, workload_.RequestAt(number), answer);
+
+    REPOTXN_ASSIGN_OR_RETURN(const auto branch, refs::RefName::Parse(BranchOfThread(thread)));
+    ObjectId tip;
+    const auto result = store_->Run({}, [&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(tip, NewTip(txn, id, thread, number));
+      return txn.UpdateRef(id, {.name = branch, .value = refs::RefValue::Object(tip)});
+    });
+    if (answer) answer->Add(tip.bytes());
+    return result.status;
+  }
+
+  absl::Status Create(const std::string& name, AnswerDigest* answer) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto path, txn::RepositoryPath::Parse(name));
+    RepositoryId id;
+    const auto result = store_->Run({}, [&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.CreateRepository(path, {}));
+      return absl::OkStatus();
+    });
+    if (!result.status.ok() || !answer) return result.status;
+    REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_->Begin(ReadOnly()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto head, txn->ReadRef(id, refs::RefName::Literal("HEAD")));
+    answer->Add(head.target().text());
+    return absl::OkStatus();
+  }
+
+  absl::Status Read(const RepositoryId& id, const HostRequest& request, AnswerDigest* answer) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_->Begin(ReadOnly()));
+    if (workload_.call == HostCall::kListRefs) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto listed, txn->ListRefs(id, request.name));
+      if (answer) {
+        for (const auto& [name, value] : listed) answer->Add(name.text()).Add(value.oid().bytes());
+      }
+      return absl::OkStatus();
+    }
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, txn->Objects(id));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId at, request.commit.empty()
+                                                    ? git->Resolve(kMainBranch)
+                                                    : ObjectId::FromHex(request.commit));
+    if (workload_.call == HostCall::kReadFile) return ServeFile(*git, at, request.name, answer);
+    if (workload_.call == HostCall::kLog) return ServeLog(*git, at, answer);
+    return ServeFileChanges(*git, at, request.name, answer);
+  }
+
+  absl::StatusOr<ObjectId> NewTip(txn::Transaction& txn, const RepositoryId& id, int thread,
+                                  int64_t number) {
+    const HostRequest& request = workload_.RequestAt(number);
+    if (workload_.call == HostCall::kMoveRef) return ObjectId::FromHex(request.commit);
+    const objects::Identity author{kAuthorName, kAuthorEmail, kFirstCommitTime + number};
+    if (workload_.call == HostCall::kMerge) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId ours, ObjectId::FromHex(request.commit));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, ObjectId::FromHex(request.name));
+      const txn::MergeOptions options{.message = kCommitMessage, .author = author};
+      REPOTXN_ASSIGN_OR_RETURN(const auto merged, txn::Merge(txn, id, ours, theirs, options));
+      if (!merged.succeeded()) return absl::InternalError("a prepared merge failed");
+      return merged.commit;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, txn.Objects(id));
+    const auto tip = git->Resolve(BranchOfThread(thread));
+    if (!tip.ok() && !absl::IsNotFound(tip.status())) return tip.status();
+    objects::Commit commit{.author = author, .committer = author, .message = kCommitMessage};
+    if (tip.ok()) commit.parents = {*tip};
+    const auto edit = objects::TreeEdit::Put(request.name, NewFileContent(thread, number));
+    REPOTXN_ASSIGN_OR_RETURN(commit.tree, git->EditTree(tip.value_or(ObjectId()), {edit}));
+    return git->WriteCommit(commit);
+  }
+
+  const Workload workload_;
+  txn::Store* const store_;
+  const std::vector<RepositoryId> ids_;
+};
+
+}  // namespace
+
+std::unique_ptr<Host> NewStoreHost(const Workload& workload, txn::Store* store,
+                                   std::vector<RepositoryId> ids) {
+  return std::make_unique<StoreHost>(workload, store, std::move(ids));
+}
+
+}  // namespace repotxn::bench

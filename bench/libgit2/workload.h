@@ -1,0 +1,69 @@
+// Describes the requests of one row, so that both sides do the same work. It uses neither library,
+// because the two sides are separate programs.
+#ifndef REPOTXN_BENCH_LIBGIT2_WORKLOAD_H_
+#define REPOTXN_BENCH_LIBGIT2_WORKLOAD_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <iosfwd>
+#include <string>
+#include <vector>
+
+namespace repotxn::bench {
+
+enum class HostCall {
+  kMoveRef,      // Points the thread's branch at `commit`.
+  kCommit,       // Changes the file `name` on the thread's branch.
+  kMerge,        // Merges the commit `name` into `commit`, and points the branch at the result.
+  kCreate,       // Creates an empty repository.
+  kListRefs,     // Lists the refs that begin with `name`.
+  kReadFile,     // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
+  kLog,          // Reads the last kLogCommits first-parent commits.
+  kFileChanges,  // Looks up the file `name` in the last kChangesCommits of them.
+};
+
+// The ways to use libgit2. Writers always keep their repositories open.
+enum class Libgit2Setup { kKeptOpen, kReopened, kLoose, kPack, kFsync, kSyncfs };
+
+inline constexpr int kLogCommits = 100;
+inline constexpr int kChangesCommits = 200;
+inline constexpr char kMainBranch[] = "refs/heads/main";
+inline constexpr char kMergedFile[] = "repotxn-bench/merged";
+
+// With these, both sides must arrive at the same commit ids.
+inline constexpr char kAuthorName[] = "A";
+inline constexpr char kAuthorEmail[] = "a@example.org";
+inline constexpr char kCommitMessage[] = "Change a file\n";
+inline constexpr int64_t kFirstCommitTime = 2'000'000'000;
+
+struct HostRequest {
+  std::string commit, name;
+};
+
+// Each thread numbers its requests from 0, and starts the list again at its end.
+struct Workload {
+  HostCall call = HostCall::kMoveRef;
+  int threads = 1;
+  int repositories = 1;  // It is 1 or a multiple of `threads`.
+  std::vector<HostRequest> requests = {{}};
+
+  bool moves_branches() const {
+    return call == HostCall::kMoveRef || call == HostCall::kCommit || call == HostCall::kMerge;
+  }
+  bool writes() const { return moves_branches() || call == HostCall::kCreate; }
+  int repositories_a_thread() const { return std::max(1, repositories / threads); }
+  int RepositoryOf(int thread, int64_t number) const;
+  const HostRequest& RequestAt(int64_t number) const;
+};
+
+std::ostream& operator<<(std::ostream& out, const Workload& workload);
+std::istream& operator>>(std::istream& in, Workload& workload);
+
+std::string BranchOfThread(int thread);
+std::string NewRepositoryName(int thread, int64_t number);
+// Returns about 1 KiB of text that no other request writes.
+std::string NewFileContent(int thread, int64_t number);
+
+}  // namespace repotxn::bench
+
+#endif  // REPOTXN_BENCH_LIBGIT2_WORKLOAD_H_
