@@ -1,4 +1,5 @@
 // Refs, files and keys in the C interface.
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -31,16 +32,24 @@ extern "C" repotxn_error* repotxn_ref_read(repotxn_tx* tx, repotxn_id repository
 
 extern "C" repotxn_error* repotxn_ref_list(repotxn_tx* tx, repotxn_id repository,
                                            repotxn_bytes prefix, repotxn_refs** refs) {
-  return Call({{"tx", tx}, {"prefix", prefix}, {"refs", refs}}, [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const auto listed,
-                             tx->transaction.ListRefs(RepositoryOf(repository), View(prefix)));
-    Output out;
-    const auto* items = out.Array(listed, [&](const auto& ref) {
-      return repotxn_ref{out.Bytes(ref.first.text()), out.RefValue(ref.second)};
-    });
-    *refs = out.Release(repotxn_refs{items, listed.size()});
-    return absl::OkStatus();
-  });
+  return repotxn_ref_scan(tx, repository, prefix, {}, INT32_MAX, refs);
+}
+
+extern "C" repotxn_error* repotxn_ref_scan(repotxn_tx* tx, repotxn_id repository,
+                                           repotxn_bytes prefix, repotxn_bytes after, int32_t limit,
+                                           repotxn_refs** refs) {
+  return Call(
+      {{"tx", tx}, {"prefix", prefix}, {"after", after}, {"refs", refs}}, [&]() -> absl::Status {
+        REPOTXN_ASSIGN_OR_RETURN(
+            const auto listed,
+            tx->transaction.ScanRefs(RepositoryOf(repository), View(prefix), View(after), limit));
+        Output out;
+        const auto* items = out.Array(listed, [&](const auto& ref) {
+          return repotxn_ref{out.Bytes(ref.first.text()), out.RefValue(ref.second)};
+        });
+        *refs = out.Release(repotxn_refs{items, listed.size()});
+        return absl::OkStatus();
+      });
 }
 
 extern "C" repotxn_error* repotxn_ref_update(repotxn_tx* tx, repotxn_id repository,

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
+#include "refs/ref_walk.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
@@ -21,22 +21,9 @@ RefValue RefImage::Find(const std::string& name) const {
 
 void RefImage::Walk(absl::string_view prefix, absl::string_view from, Visitor visit) const {
   const absl::string_view start = std::max(prefix, from);
-  auto single = singles_->lower_bound(std::string(start));
-  const auto has_single = [&] {
-    return single != singles_->end() && absl::StartsWith(single->first, prefix);
-  };
-  bool goes_on = true;
-  WalkBulk(start, [&](absl::string_view name, const RefValue& value) {
-    if (!absl::StartsWith(name, prefix)) return false;
-    bool is_hidden = false;
-    for (; goes_on && has_single() && single->first <= name; ++single) {
-      is_hidden = single->first == name;
-      goes_on = visit(single->first, single->second);
-    }
-    if (goes_on && !is_hidden) goes_on = visit(name, value);
-    return goes_on;
-  });
-  for (; goes_on && has_single(); ++single) goes_on = visit(single->first, single->second);
+  const auto walk_bulk = [&](Visitor each) { WalkBulk(start, each); };
+  WalkOverlaid(prefix, singles_->lower_bound(std::string(start)), singles_->end(), kViewOfPair,
+               walk_bulk, visit);
 }
 
 RefDigest RefImage::Digest() const {
@@ -49,7 +36,7 @@ RefDigest RefImage::Digest() const {
 RefDigest RefImage::DigestBulk() const {
   RefDigest digest;
   WalkBulk("", [&digest](absl::string_view name, const RefValue& value) {
-    digest.AddObject(name, value.oid().bytes());
+    if (!value.is_absent()) digest.AddObject(name, value.oid().bytes());
     return true;
   });
   return digest;

@@ -98,7 +98,8 @@ class RefImage {
 
   const std::shared_ptr<const Singles>& shared_singles() const { return singles_; }
   virtual RefValue FindInBulk(absl::string_view name) const = 0;
-  // Visits the bulk from `from` on.
+  // Visits the bulk from `from` on. Other names that it has to pass over may be visited as absent,
+  // so that a walk can stop among them.
   virtual void WalkBulk(absl::string_view from, Visitor visit) const = 0;
   virtual RefDigest DigestBulk() const;
   // For FindChangedFile(). A file that is missing counts as empty.

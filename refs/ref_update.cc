@@ -6,6 +6,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
+#include "refs/ref_walk.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 
@@ -97,6 +98,16 @@ std::vector<RefName> RefStaging::StagedNamesWith(absl::string_view prefix) const
     names.push_back(it->first);
   }
   return names;
+}
+
+absl::Status RefStaging::Walk(absl::string_view prefix, absl::string_view from,
+                              absl::FunctionRef<absl::Status(Visitor)> walk_snapshot, Visitor visit) const {
+  absl::Status status;
+  WalkOverlaid(
+      prefix, staged_.lower_bound(std::max(prefix, from)), staged_.end(),
+      [](const auto& staged) { return RefView{staged.first.view(), staged.second.after}; },
+      [&](Visitor each) { status = walk_snapshot(each); }, visit);
+  return status;
 }
 
 // Flattened, so that the moves of five strings fold into their construction.

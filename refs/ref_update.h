@@ -29,6 +29,7 @@
 #include <optional>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "refs/ref_name.h"
 #include "refs/ref_reader.h"
@@ -72,6 +73,12 @@ class RefStaging {
   std::vector<RefName> StagedNames() const;
   // Those that begin with `prefix`. The cost does not grow with the others.
   std::vector<RefName> StagedNamesWith(absl::string_view prefix) const;
+  // Visits in name order the refs that the transaction sees, if they begin with `prefix` and are not
+  // less than `from`, until `visit` returns false. `walk_snapshot` does that for the snapshot, and its
+  // status is returned. The views last as long as the visit, which must stage nothing.
+  using Visitor = absl::FunctionRef<bool(absl::string_view name, const RefValue& value)>;
+  absl::Status Walk(absl::string_view prefix, absl::string_view from,
+                    absl::FunctionRef<absl::Status(Visitor)> walk_snapshot, Visitor visit) const;
   // The merged changes, sorted by name, without no-ops.
   std::vector<wal::RefChange> Changes(const RepositoryId& id) const;
   // Whether there are any.

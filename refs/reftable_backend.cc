@@ -276,8 +276,8 @@ class ReftableImage final : public RefImage {
          cursor.Next()) {
       const Record record = cursor.record();
       if (!absl::StartsWith(record.name, kBulkPrefix)) return;
-      if (!IsInBulk(record)) continue;
-      if (!visit(record.name, ObjectValueOf(record, object_format()))) return;
+      const RefValue value = IsInBulk(record) ? ObjectValueOf(record, object_format()) : RefValue();
+      if (!visit(record.name, value)) return;
     }
   }
 

@@ -285,6 +285,13 @@ class Transaction {
   // Refs below refs/ whose names begin with `prefix` (any bytes), sorted; "" is all of them. HEAD is not listed.
   absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ListRefs(const RepositoryId& id,
                                                                                 absl::string_view prefix);
+  // A page of ListRefs(): its first `limit` refs whose names sort after `after` (any bytes; "" for the first page). Pass the
+  // last name to get the next page; one with fewer than `limit` refs is the last. Once the repository's refs are in memory,
+  // the cost follows the page, plus the names that it passes over because they were deleted recently or created after the
+  // snapshot. The whole prefix counts as read. kInvalidArgument: `limit` is not positive.
+  absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ScanRefs(const RepositoryId& id,
+                                                                                absl::string_view prefix,
+                                                                                absl::string_view after, int limit);
   // For the library's own servers (txn/ref_selection.h is not installed): the refs that match any of `prefixes`, at a cost
   // that does not depend on how many of them are packed.
   absl::StatusOr<RefSelection> SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes);

@@ -25,6 +25,10 @@ type RefUpdate struct {
 
 func goRefValue(v C.repotxn_ref_value) RefValue { return RefValue{goOID(v.oid), goString(v.target)} }
 
+func goRefs(l C.repotxn_refs) []Ref {
+	return goSlice(l.items, l.count, func(c C.repotxn_ref) Ref { return Ref{goString(c.name), goRefValue(c.value)} })
+}
+
 func (v *RefValue) c(a *arena) *C.repotxn_ref_value {
 	if v == nil {
 		return nil
@@ -47,8 +51,17 @@ func (r *Repository) Refs(prefix string) ([]Ref, error) {
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		return C.repotxn_ref_list(tx, cID(r.ID), a.text(prefix), &list)
 	})
-	ref := func(c C.repotxn_ref) Ref { return Ref{goString(c.name), goRefValue(c.value)} }
-	return take(list, func(l C.repotxn_refs) []Ref { return goSlice(l.items, l.count, ref) }), err
+	return take(list, goRefs), err
+}
+
+// ScanRefs returns a page of Refs: up to limit refs whose names sort after "after", which is empty
+// for the first page. A shorter page is the last. The limit must be positive.
+func (r *Repository) ScanRefs(prefix, after string, limit int) ([]Ref, error) {
+	var list *C.repotxn_refs
+	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		return C.repotxn_ref_scan(tx, cID(r.ID), a.text(prefix), a.text(after), cCount(limit), &list)
+	})
+	return take(list, goRefs), err
 }
 
 // UpdateRef returns ErrFailedPrecondition if the old value differs or the object is missing.

@@ -60,6 +60,22 @@ func mergeFork(t *testing.T, store *Store, options CreateOptions) {
 	})
 }
 
+func TestRefsAreScannedInPages(t *testing.T) {
+	run(t, newStore(t), func(tx *Tx) {
+		app := must(tx.Create("app", nil))
+		tip := RefValue{Object: commitOn(app, "", "a", "1")}
+		all := []Ref{{"refs/heads/alias", RefValue{Target: mainRef}}, {mainRef, tip}, {"refs/tags/v", tip}}
+		for _, ref := range all {
+			ok(t, app.UpdateRef(RefUpdate{Name: ref.Name, New: ref.RefValue}))
+		}
+		equal(t, must(app.ScanRefs("", "", 2)), all[:2])
+		equal(t, must(app.ScanRefs("", mainRef, 2)), all[2:])
+		equal(t, must(app.ScanRefs("refs/heads/", all[0].Name, math.MaxInt)), all[1:2])
+		equal(t, len(must(app.ScanRefs("refs/heads/", mainRef, 1))), 0)
+		is(t, errorOf(app.ScanRefs("", "", 0)), ErrInvalidArgument)
+	})
+}
+
 func TestChangesAreReadBackAndReachAConsumer(t *testing.T) {
 	store := newStore(t)
 	consumer := store.Consumer("mail")

@@ -85,7 +85,7 @@ TEST_F(CInterfaceTest, NullHandlesAndResultsAreErrors) {
                   repotxn_key_scan, repotxn_resolve, repotxn_object_read, repotxn_object_write,
                   repotxn_blob_read, repotxn_blob_write, repotxn_commit_read, repotxn_commit_write,
                   repotxn_tree_read, repotxn_tree_edit, repotxn_merge, repotxn_copy_commits,
-                  repotxn_git);
+                  repotxn_git, repotxn_ref_scan);
   }
   for (repotxn_store* store : std::vector<repotxn_store*>{nullptr, store_}) {
     ExpectInvalid(store, repotxn_node_write, repotxn_run, repotxn_begin, repotxn_new_transaction_id,
@@ -130,6 +130,22 @@ TEST_F(CInterfaceTest, MalformedValuesStageNothing) {
   repotxn_outcome outcome;
   C_OK(repotxn_tx_commit(tx_, &outcome));
   EXPECT_EQ(outcome.lsn, 0U);
+}
+
+TEST_F(CInterfaceTest, RefsAreScannedInPages) {
+  C_OK(repotxn_ref_update(tx_, app_, Bytes("refs/tags/v"), &tip_, nullptr, false));
+  Owned<repotxn_refs> page;
+  C_OK(repotxn_ref_scan(tx_, app_, {}, {}, 1, page.out()));
+  ASSERT_EQ(page->count, 1U);
+  EXPECT_EQ(Text(page->items[0].name), Text(kMain));
+  EXPECT_STREQ(page->items[0].value.oid.hex, tip_.oid.hex);
+  C_OK(repotxn_ref_scan(tx_, app_, {}, kMain, 2, page.out()));
+  ASSERT_EQ(page->count, 1U);
+  EXPECT_EQ(Text(page->items[0].name), "refs/tags/v");
+  C_OK(repotxn_ref_scan(tx_, app_, Bytes("refs/heads/"), kMain, 2, page.out()));
+  EXPECT_EQ(page->count, 0U);
+  C_FAILS(repotxn_ref_scan(tx_, app_, {}, {}, 0, page.out()), INVALID_ARGUMENT);
+  C_FAILS(repotxn_ref_scan(tx_, app_, {}, {nullptr, 1}, 1, page.out()), INVALID_ARGUMENT);
 }
 
 TEST_F(CInterfaceTest, OptionsMayBeOlderOrNewerThanTheLibrary) {

@@ -168,6 +168,15 @@ inline std::vector<Operation> RefOperations() {
         }
         return told;
       }),
+      // It reads every page, because a single one locks more than it shows.
+      Reader("ScanRefs", [](const Cast& s, Transaction& t) {
+        for (std::string told, after;;) {
+          const auto page = t.ScanRefs(s.m, "refs/heads/", after, 1);
+          if (!page.ok() || page->empty()) return Text(page.status()) + told;
+          after = page->front().first.text();
+          absl::StrAppend(&told, " ", after, "=", World::Name(page->front().second));
+        }
+      }),
       Reader("SelectRefs", [](const Cast& s, Transaction& t) {
         const auto selection = t.SelectRefs(s.m, {"refs/heads/m", "refs/heads/n"});
         std::string told = Text(selection.status());

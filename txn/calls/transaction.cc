@@ -8,6 +8,7 @@
 #include "txn/transaction.h"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -18,6 +19,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
 #include "refs/ref_backend.h"
+#include "refs/ref_walk.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -244,33 +246,26 @@ absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, cons
 
 absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ListRefs(
     const RepositoryId& id, absl::string_view prefix) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> {
+  return ScanRefs(id, prefix, "", std::numeric_limits<int>::max());
+}
+
+absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ScanRefs(
+    const RepositoryId& id, absl::string_view prefix, absl::string_view after, int limit) {
+  using Listed = std::pair<refs::RefName, refs::RefValue>;
+  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<Listed>> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    if (limit <= 0) return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    std::map<std::string, std::pair<refs::RefName, refs::RefValue>> listed;
-    if (repository->live != nullptr) {
-      changes_->reads.ref_prefixes.push_back({id, std::string(prefix.data(), prefix.size())});
-      REPOTXN_ASSIGN_OR_RETURN(auto refs, repository->live->ListRefs(prefix, changes_->snapshot_lsn));
-      if (repository->refs.empty()) {
-        std::vector<std::pair<refs::RefName, refs::RefValue>> all;
-        all.reserve(refs.size());
-        for (refs::NamedRef& ref : refs) all.emplace_back(std::move(ref.name), std::move(ref.value));
-        return all;
-      }
-      for (refs::NamedRef& ref : refs) {
-        std::string text = ref.name.text();
-        listed.emplace(std::move(text), std::make_pair(std::move(ref.name), std::move(ref.value)));
-      }
-    }
-    for (const refs::RefName& name : repository->refs.StagedNamesWith(prefix)) {
-      if (name.IsHead()) continue;
-      const refs::RefValue value = *repository->refs.Staged(name);
-      listed.erase(name.text());
-      if (!value.is_absent()) listed.emplace(name.text(), std::make_pair(name, value));
-    }
-    std::vector<std::pair<refs::RefName, refs::RefValue>> all;
-    for (auto& [text, ref] : listed) all.push_back(std::move(ref));
-    return all;
+    const auto count = static_cast<size_t>(limit);
+    const std::string from = std::string(after) + '\0';  // No string sorts between the two.
+    const auto walk_snapshot = [&](refs::RefStaging::Visitor visit) {
+      if (repository->live == nullptr) return absl::OkStatus();
+      changes_->reads.ref_prefixes.push_back({id, std::string(prefix)});
+      return repository->live->WalkRefs(prefix, from, count, changes_->snapshot_lsn, visit);
+    };
+    return refs::CollectRefs<Listed>(count, [&](refs::RefStaging::Visitor visit) {
+      return repository->refs.Walk(prefix, from, walk_snapshot, visit);
+    });
   });
 }
 

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
+#include "refs/ref_walk.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -300,45 +301,45 @@ absl::StatusOr<refs::RefValue> RepositoryState::ReadLoadedRef(const refs::RefNam
 
 absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::string_view prefix,
                                                                      wal::Lsn at) {
+  return refs::CollectRefs<refs::NamedRef>(
+      SIZE_MAX, [&](refs::RefImage::Visitor visit) { return WalkRefs(prefix, "", SIZE_MAX, at, visit); });
+}
+
+absl::Status RepositoryState::WalkRefs(absl::string_view prefix, absl::string_view from, size_t expected, wal::Lsn at,
+                                       refs::RefImage::Visitor visit) {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
-  std::map<std::string, refs::RefValue> newer;
-  std::shared_ptr<const refs::RefImage> disk;
-  {
-    const storage::MutexLock lock(&mutex_);
-    disk = versions_.disk();
-    const auto& chains = versions_.refs().chains();
-    for (auto it = chains.lower_bound(prefix);
-         it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
-      if (const auto* version = VersionTable<RefState>::NewestAt(it->second, at)) {
-        newer.emplace(it->first, version->state.value);
+  std::string start(std::max(prefix, from));
+  // Each round copies the versions of a stretch of names. It takes the image anew under the same lock, because a batch may
+  // have moved versions to the disk since the last round. Doubling keeps the rounds few if many of the names are absent.
+  for (size_t stretch = expected;; stretch *= 2) {
+    std::vector<std::pair<std::string, refs::RefValue>> newer;
+    std::optional<std::string> end;
+    std::shared_ptr<const refs::RefImage> disk;
+    {
+      const storage::MutexLock lock(&mutex_);
+      disk = versions_.disk();
+      const auto& chains = versions_.refs().chains();
+      size_t seen = 0;
+      for (auto it = chains.lower_bound(start); !end && it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
+        if (seen++ == stretch) {
+          end = it->first;
+        } else if (const auto* version = VersionTable<RefState>::NewestAt(it->second, at)) {
+          newer.emplace_back(it->first, version->state.value);
+        }
       }
     }
+    const auto walk_disk = [&](const auto& each) {
+      disk->Walk(prefix, start, [&](absl::string_view name, const refs::RefValue& value) {
+        if (end && name >= *end) return false;
+        // A damaged file hides what is packed.
+        return (!disk->faults().empty() && disk->faults().contains(std::string(name))) || each(name, value);
+      });
+    };
+    if (!refs::WalkOverlaid(prefix, newer.begin(), newer.end(), refs::kViewOfPair, walk_disk, visit) || !end) {
+      return absl::OkStatus();
+    }
+    start = *std::move(end);
   }
-  std::vector<refs::NamedRef> listed;
-  absl::Status status;
-  const auto add = [&](absl::string_view name, const refs::RefValue& value) {
-    if (value.is_absent() || name == refs::kHeadText) return;
-    auto parsed = refs::RefName::Parse(name);
-    // A prune must not take a list without this ref for complete.
-    if (REPOTXN_NEVER(!parsed.ok())) return status.Update(absl::InternalError("a stored ref has an invalid name"));
-    listed.push_back(refs::NamedRef{*std::move(parsed), value});
-  };
-  auto next = newer.begin();
-  disk->Walk(prefix, "", [&](absl::string_view name, const refs::RefValue& value) {
-    for (; next != newer.end() && absl::string_view(next->first) < name; ++next) {
-      add(next->first, next->second);
-    }
-    if (next != newer.end() && absl::string_view(next->first) == name) {
-      add(next->first, next->second);
-      ++next;
-    } else if (disk->faults().empty() || !disk->faults().contains(std::string(name))) {
-      add(name, value);  // a damaged file hides what is packed
-    }
-    return true;
-  });
-  for (; next != newer.end(); ++next) add(next->first, next->second);
-  REPOTXN_RETURN_IF_ERROR(status);
-  return listed;
 }
 
 absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::string>& prefixes, wal::Lsn at) {

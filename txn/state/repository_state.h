@@ -97,6 +97,10 @@ class RepositoryState : public PackCounts {
   // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs; those of CheckReadable().
   absl::StatusOr<refs::RefValue> ReadRef(const refs::RefName& name, wal::Lsn at);
   absl::StatusOr<std::vector<refs::NamedRef>> ListRefs(absl::string_view prefix, wal::Lsn at);
+  // Visits in name order the refs, HEAD included, that begin with `prefix` and are not less than `from`, until `visit`
+  // returns false. It runs under no lock. `expected`, the likely number of visits, is positive and affects only the cost.
+  absl::Status WalkRefs(absl::string_view prefix, absl::string_view from, size_t expected, wal::Lsn at,
+                        refs::RefImage::Visitor visit);
   // `prefixes` come from refs::DisjointPrefixes().
   absl::StatusOr<RefSelection> SelectRefs(const std::vector<std::string>& prefixes, wal::Lsn at);
   // kDataLoss if ListRefs() leaves out a ref because its file is damaged.

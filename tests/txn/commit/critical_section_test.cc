@@ -9,6 +9,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/sanitizers.h"
 #include "tests/support/temp_directory.h"
+#include "tests/txn/allocated_bytes.h"
 #include "tests/txn/world.h"
 
 REPOTXN_LABEL("*.AllocatesTheSameWhateverTheHistoryHolds*", kSlow);
@@ -21,6 +22,7 @@ std::atomic<int64_t> allocations_inside{0};
 std::atomic<int64_t> bytes_inside{0};
 
 [[maybe_unused]] void* Allocate(size_t size) {
+  bytes_allocated_by_thread += size;
   if (storage::CriticalSection::IsInside()) {
     allocations_inside.fetch_add(1, std::memory_order_relaxed);
     bytes_inside.fetch_add(static_cast<int64_t>(size), std::memory_order_relaxed);
