@@ -84,13 +84,13 @@ absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   const std::string after = QueryOr(matched.call, "after", "");
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
+  // One more ref tells whether there is a next page.
   REPOTXN_ASSIGN_OR_RETURN(const auto refs,
-                           transaction->ListRefs(id, QueryOr(matched.call, "prefix", "")));
+                           transaction->ScanRefs(id, QueryOr(matched.call, "prefix", ""), after, limit + 1));
   Reply reply;
   Json& list = reply.body["refs"] = Json::array();
   const RefName* last = nullptr;
   for (const auto& [name, value] : refs) {
-    if (name.text() <= after) continue;
     if (list.size() == static_cast<size_t>(limit)) {
       SetBytes(reply.body, "next", last->text());
       break;
