@@ -315,6 +315,8 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Shown(txn.ReadRef(id, RefOf(a[1])), word);
     case kListRefs:
       return Shown(txn.ListRefs(id, OrEmpty(a[1])), ShowListed);
+    case kScanRefs:
+      return Shown(txn.ScanRefs(id, OrEmpty(a[1]), OrEmpty(a[2]), std::stoi(a[3])), ShowListed);
     case kSelectRefs:
       // The prefixes around it match nothing, and show whether only one of a list is locked.
       return Shown(txn.SelectRefs(id, {"refs/A/", OrEmpty(a[1]), "refs/zz/"}), ShowSelected);

@@ -88,6 +88,7 @@ bool IsValid(Argument argument, const std::string& word) {
     case kOptionName:
       return word == "bucket" || word == "small-cache" || word == "no-rest";
     case kRefPrefix:
+    case kAfter:
       return absl::StartsWith(word, "refs/");
     case kLimit:
     case kCrashKind:
@@ -231,6 +232,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"READER",
        nullptr,
        {"info", "raw", "id", "parsed", "tree", "entry", "path", "blob", "stream", "ancestor"}},
+      {"AFTER", "- or a name that starts with refs/", {"-", "refs/heads/a"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -360,6 +362,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kSetSharing, "set-sharing", kWrite, {kRepository, kSwitch}},
       {kIsSharing, "is-sharing", kRead, {kRepository}},
       {kRun, "run", kControl, {}},
+      {kScanRefs, "scan-refs", kRead, {kRepository, kRefPrefix, kAfter, kLimit}},
   };
   return *all;
 }

@@ -143,6 +143,7 @@ enum class Verb : uint8_t {
   kSetSharing,
   kIsSharing,
   kRun,
+  kScanRefs,
 };
 
 inline bool IsCommit(Verb verb) { return verb == Verb::kCommit || verb == Verb::kCommitAsync; }
@@ -190,6 +191,7 @@ enum class Argument : uint8_t {
   kHarm,
   kRestoredTo,
   kReader,
+  kAfter,
 };
 
 struct ArgumentInfo {

@@ -193,6 +193,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kReadRef:
       return "ok " + OrDash(view_.Read(c[0] + ":ref:" + c[1]));
     case kListRefs:
+    case kScanRefs:
     case kSelectRefs:
       return ListRefs(c);
     case kSetRef:
@@ -612,6 +613,10 @@ std::string ModelTransaction::ListRefs(const Context& c) {
   Rows refs = WithPrefixes(view_.PeekUnder(c[0] + ":ref:"), {c[1] == "-" ? "refs/" : c[1]});
   for (auto& [name, value] : refs) {
     if (c.call.verb == Verb::kSelectRefs && IsSymbolic(value)) value = "-";
+  }
+  if (c.call.verb == Verb::kScanRefs) {
+    refs.erase(refs.begin(), refs.upper_bound(OrEmpty(c[2])));
+    while (std::ssize(refs) > std::stoi(c[3])) refs.erase(std::prev(refs.end()));
   }
   return ListResult(refs);
 }
