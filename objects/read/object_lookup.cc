@@ -127,7 +127,7 @@ absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
       return absl::OkStatus();
     }
     auto read =
-        found.pack != nullptr ? found.pack->InfoThrough(&Cache(), found.offset) : LooseObjectInfo(*fs_, found.file);
+        found.pack != nullptr ? found.pack->InfoThrough(&Cache(), found.offset) : LooseObjectInfo(*found.fs, found.file);
     if (read.ok()) info = *read;
     return read.status();
   }));
@@ -170,7 +170,7 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int l
 absl::StatusOr<ObjectContent> ObjectLookup::ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max,
                                                       std::string* stream) {
   if (found.pack != nullptr) return found.pack->ReadThrough(cache, found.offset, bytes_max, stream);
-  if (found.pending == nullptr) return ReadLooseObject(*fs_, found.file, bytes_max);
+  if (found.pending == nullptr) return ReadLooseObject(*found.fs, found.file, bytes_max);
   if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
   return *found.pending;
 }
@@ -353,7 +353,7 @@ absl::Status ObjectLookup::VisitLoose(const Directory& directory, const ObjectId
     return Damaged("loose object is not a regular file", file.text(), 0);
   }
   if (IsCondemned(file)) return NotHere();
-  return visit({nullptr, 0, file});
+  return visit({nullptr, 0, file, nullptr, fs_});
 }
 
 bool ObjectLookup::IsCondemned(const StorePath& file) const {

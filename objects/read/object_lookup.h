@@ -170,6 +170,8 @@ class ObjectLookup {
     int64_t offset = 0;                // in the pack
     const storage::StorePath& file;
     const ObjectContent* pending = nullptr;  // if set, the other fields are unused
+    // Where a loose object is. The lookup that was asked may be in memory and have no file system.
+    storage::FileSystem* fs = nullptr;
   };
   // A pack's name, and the paths made of it.
   struct ListedPack {
