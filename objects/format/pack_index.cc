@@ -22,8 +22,9 @@ constexpr int64_t kIdsStart = kFanoutStart + 256 * 4;
 constexpr uint32_t kLargeOffsetFlag = 0x80000000;
 static_assert(kIdsStart == 1032);
 
-// Rows read at once at the end of a search: fewer calls than going on halving.
+// Rows that a search reads at once.
 constexpr int64_t kBlockRows = 64;
+constexpr int kGuessesMax = 3;
 constexpr int64_t kIdsSearchedAtOnce = 4096;
 // More ids leave hardly a value of a byte unused.
 constexpr int64_t kFilteredRowsMax = 1024;
@@ -147,28 +148,41 @@ absl::StatusOr<std::optional<int64_t>> PackIndex::Find(const ObjectId& oid) cons
   int64_t low = bucket == 0 ? 0 : fanout_[bucket - 1];
   int64_t high = fanout_[bucket];
   const size_t hash_bytes = wanted.size();
-  char id[32];
-  const int64_t block_rows = resident_.empty() ? kBlockRows : 1;
-  while (high - low > block_rows) {
-    const int64_t middle = low + (high - low) / 2;
-    REPOTXN_RETURN_IF_ERROR(Read(IdsStart() + middle * hash_bytes_, hash_bytes, id));
-    const int order = std::memcmp(wanted.data(), id, hash_bytes);
-    if (order < 0) {
-      high = middle;
-    } else {
-      low = middle;  // the row itself may be it
-    }
-  }
   std::array<char, kBlockRows * 32> block;
-  const int64_t rows = high - low;
-  REPOTXN_DCHECK(rows >= 0 && rows <= kBlockRows);
-  REPOTXN_RETURN_IF_ERROR(
-      Read(IdsStart() + low * hash_bytes_, static_cast<size_t>(rows) * hash_bytes, block.data()));
-  for (int64_t row = 0; row < rows; ++row) {
-    const char* const here = block.data() + static_cast<size_t>(row) * hash_bytes;
-    if (std::memcmp(here, wanted.data(), hash_bytes) != 0) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, OffsetAt(low + row));
-    return std::optional<int64_t>(offset);
+  // Ids are spread evenly, so their next bytes tell where to read. Ids can also be chosen, so after some guesses it halves.
+  const auto key_of = [](const char* id) { return static_cast<double>(LoadBigEndian32(id + 1)); };
+  double low_key = 0, high_key = UINT32_MAX;
+  for (int reads = 0; low < high; ++reads) {
+    const double share = reads < kGuessesMax ? std::clamp((key_of(wanted.data()) - low_key) / std::max(high_key - low_key, 1.0), 0.0, 1.0) : 0.5;
+    const int64_t rows = std::min(high - low, kBlockRows);
+    const int64_t first = std::clamp(low + static_cast<int64_t>(share * static_cast<double>(high - low)) - rows / 2, low, high - rows);
+    const int64_t start = IdsStart() + first * hash_bytes_;
+    REPOTXN_DCHECK(start + rows * hash_bytes_ <= size_);
+    if (resident_.empty()) REPOTXN_RETURN_IF_ERROR(Read(start, static_cast<size_t>(rows) * hash_bytes, block.data()));
+    const char* const ids = resident_.empty() ? block.data() : resident_.data() + start;
+    int64_t before = 0;
+    for (int64_t end = rows; before < end;) {
+      const int64_t middle = (before + end) / 2;
+      const int order = std::memcmp(ids + middle * hash_bytes_, wanted.data(), hash_bytes);
+      if (order == 0) {
+        REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, OffsetAt(first + middle));
+        return std::optional<int64_t>(offset);
+      }
+      if (order < 0) {
+        before = middle + 1;
+      } else {
+        end = middle;
+      }
+    }
+    if (before == 0) {
+      high = first;
+      high_key = key_of(ids);
+    } else if (before == rows) {
+      low = first + rows;
+      low_key = key_of(ids + (rows - 1) * hash_bytes_);
+    } else {
+      break;
+    }
   }
   return std::optional<int64_t>();
 }

@@ -67,6 +67,23 @@ TEST_P(PackIndexTest, FindsEveryRowInMemoryAndOnDisk) {
   }
 }
 
+TEST_P(PackIndexTest, FindsIdsThatWereChosenToShareAPrefix) {
+  for (const size_t shared : {size_t{1}, size_t{2}, size_t{6}}) {
+    for (const int count : {63, 64, 65, 1'000}) {
+      Rows all = RandomRows(shared, 2 * count);
+      for (auto& row : all)
+        row.first =
+            *ObjectId::FromBytes(std::string(row.first.bytes()).replace(0, shared, shared, 'x'));
+      const std::string built = Built({all.begin(), all.begin() + count});
+      for (const int64_t resident_bytes_max : {int64_t{0}, PackIndex::kResidentBytesMax}) {
+        ASSERT_OK_AND_ASSIGN(const auto index, Parse(built, resident_bytes_max));
+        for (const auto& [oid, offset] : all)
+          ASSERT_EQ(index->Find(oid).value().value_or(0), offset < 12 + count ? offset : 0);
+      }
+    }
+  }
+}
+
 TEST_P(PackIndexTest, WalksIdsInOrderAndClipsAtTheEnd) {
   Rows rows = RandomRows(3, 1'000);
   ASSERT_OK_AND_ASSIGN(const auto index, Parse(Built(rows)));
