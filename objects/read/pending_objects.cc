@@ -5,8 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "objects/format/zlib_stream.h"
-#include "storage/status_macros.h"
+#include "objects/format/whole_zlib.h"
 
 namespace repotxn::objects {
 
@@ -31,8 +30,8 @@ absl::StatusOr<IndexedPack> PendingObjects::ToPack(ObjectFormat format) const {
   for (const auto& [oid, object] : objects_) {
     const size_t offset = pack.size();
     AppendPackEntryHeader(static_cast<PackEntryKind>(object.type), object.content.size(), &pack);
-    REPOTXN_ASSIGN_OR_RETURN(const std::string deflated, Deflate(object.content));
-    pack += deflated;
+    if (!AppendDeflated(object.content, &pack, Effort::kUsual))
+      return absl::ResourceExhaustedError("no memory to compress a written object");
     entries.push_back(
         {oid, static_cast<int64_t>(offset), PackedCrc(absl::string_view(pack).substr(offset))});
   }

@@ -20,7 +20,9 @@ absl::Status TransactionParts::PrepareToWrite(const RepositoryId& id) const {
     const auto& pending = repository->pending_objects;
     if (pending == nullptr || pending->memory_bytes() <= kPendingObjectBytesMax)
       return absl::OkStatus();
-    return PackPendingObjects(*stager, changes->id, repository);
+    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(*stager, changes->id, repository));
+    // Content that compresses well makes a small pack, and those must not pile up in memory.
+    return repository->written_packs.back()->WritePack();
   });
 }
 

@@ -19,7 +19,9 @@ namespace {
 absl::StatusOr<objects::IndexedPack> JoinWrittenPacks(storage::FileSystem& fs, ObjectView& view,
                                                       const StagedRepository& repository) {
   objects::PendingObjects all;
+  if (repository.pending_objects != nullptr) all = *repository.pending_objects;
   for (const auto& pack : repository.written_packs) {
+    REPOTXN_RETURN_IF_ERROR(pack->WritePack());
     const storage::StorePath file =
         pack->directory() / objects::PackFilePath(pack->pack_name(), objects::PathKind::kPackIndex);
     REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs, file, view.format()));
@@ -45,15 +47,18 @@ absl::StatusOr<WrittenObjects> IndexWrittenObjects(Transaction& transaction, con
   return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<WrittenObjects> {
     StagedChanges* const changes = parts.changes;
     const StagedRepository& repository = changes->repositories.at(id);
-    StagingOptions place{.waits_with_directory = true, .limit = changes->limit};
-    REPOTXN_ASSIGN_OR_RETURN(place.borrowed, PackForGit(*parts.state, *parts.stager, changes, id));
-    // These directories go with the attempt, and hooks may use the copy for longer.
-    for (const auto& pack : repository.written_packs)
-      std::erase(place.borrowed, pack->directory() / "objects");
+    StagingOptions place{
+        .waits_with_directory = true, .limit = changes->limit, .holds_small_pack = true};
     const bool needs_more_than_live = absl::c_any_of(changes->repositories, [&](const auto& other) {
       return other.second.alternates || (other.first != id && other.second.has_new_objects());
     });
-    if (!needs_more_than_live) place.borrowed.clear();
+    if (needs_more_than_live) {
+      REPOTXN_ASSIGN_OR_RETURN(place.borrowed,
+                               PackForGit(*parts.state, *parts.stager, changes, id));
+      // These directories go with the attempt, and hooks may use the copy for longer.
+      for (const auto& pack : repository.written_packs)
+        std::erase(place.borrowed, pack->directory() / "objects");
+    }
     REPOTXN_ASSIGN_OR_RETURN(place.shallow,
                              ReadContentOrEmpty(*parts.state, changes, id, "shallow"));
     WrittenObjects written;

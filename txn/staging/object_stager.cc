@@ -35,7 +35,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
   const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
   // A push brings its own list of shallow commits, and must not pay for reading ours.
   return Create(id, std::move(live), format,
-                {.waits_with_directory = true, .holds_small_pack = true});
+                {.waits_with_directory = true, .holds_small_pack = true}, HoldOwner::kPush);
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
@@ -53,7 +53,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
     const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
-    const StagingOptions& options) {
+    const StagingOptions& options, HoldOwner owner) {
   StagedObjects::Context context;
   context.fs = root_->file_system();
   context.payloads = payloads_->transactions();
@@ -72,9 +72,8 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
   context.unlinks_seen = state_->unlinks();
   context.state = state_;
   if (live != nullptr) {
-    // Only a push holds a small pack. For other stagings the transaction has counted as the use.
-    const PackUse use = options.holds_small_pack ? PackUse::kClient : PackUse::kUpkeep;
-    const HoldOwner owner = options.holds_small_pack ? HoldOwner::kPush : HoldOwner::kTransaction;
+    // A transaction has already counted as the use.
+    const PackUse use = owner == HoldOwner::kPush ? PackUse::kClient : PackUse::kUpkeep;
     HoldRequest request{owner, {use, options.limit}};
     if (!options.keeps_replaced_packs) request.since = kCurrentFiles;
     REPOTXN_ASSIGN_OR_RETURN(FileHold hold, state_->Hold({live->id()}, request));
@@ -95,12 +94,11 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsToWalk(
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(
-    const TransactionId& id, const objects::IndexedPack& pack, ObjectFormat format) {
+    const TransactionId& id, objects::IndexedPack pack, ObjectFormat format) {
   REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
   REPOTXN_ASSIGN_OR_RETURN(auto staged,
                            StageObjectsOf(id, nullptr, format, {.waits_with_directory = true}));
-  REPOTXN_RETURN_IF_ERROR(
-      staged->StageIndexedPack(pack.name, pack.pack, pack.index, pack.reverse_index));
+  REPOTXN_RETURN_IF_ERROR(staged->HoldIfSmall(std::move(pack)));
   return staged;
 }
 

@@ -30,9 +30,9 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsOf(
       const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
       StagingOptions options = {});
-  // Stages a pack whose links the transaction has checked itself.
+  // Stages a pack whose links the transaction has checked itself. A small one stays in memory.
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageCheckedPack(const TransactionId& id,
-                                                                  const objects::IndexedPack& pack,
+                                                                  objects::IndexedPack pack,
                                                                   ObjectFormat format);
   std::shared_ptr<TransactionPayload> PayloadOf(const TransactionId& id) {
     return payloads_->Of(id);
@@ -49,7 +49,8 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id,
                                                         std::shared_ptr<RepositoryState> live,
                                                         ObjectFormat format,
-                                                        const StagingOptions& options);
+                                                        const StagingOptions& options,
+                                                        HoldOwner owner = HoldOwner::kTransaction);
 
   StoreRoot* const root_;
   CommittedState* const state_;

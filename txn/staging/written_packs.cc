@@ -67,9 +67,10 @@ absl::Status PackPendingObjects(ObjectStager& stager, const TransactionId& id,
                                 StagedRepository* repository) {
   if (repository->pending_objects == nullptr) return absl::OkStatus();
   REPOTXN_DCHECK(!repository->pending_objects->empty());
-  REPOTXN_ASSIGN_OR_RETURN(const objects::IndexedPack pack,
+  REPOTXN_ASSIGN_OR_RETURN(objects::IndexedPack pack,
                            repository->pending_objects->ToPack(repository->format()));
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageCheckedPack(id, pack, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                           stager.StageCheckedPack(id, std::move(pack), repository->format()));
   repository->written_packs.push_back(std::move(staged));
   repository->pending_objects = nullptr;
   return absl::OkStatus();

@@ -16,8 +16,9 @@
 
 namespace repotxn::txn {
 
-// Moves pending objects to disk: to free memory, or before a step that reads object directories.
-// Whether it succeeds or fails, the transaction sees the same objects afterwards.
+// Turns pending objects into a written pack: to free memory, or before a step that reads packs. A
+// small one has no files until StagedObjects::WritePack(). Whether it succeeds or fails, the
+// transaction sees the same objects afterwards.
 absl::Status PackPendingObjects(ObjectStager& stager, const TransactionId& id,
                                 StagedRepository* repository);
 absl::Status PackAllPendingObjects(ObjectStager& stager, StagedChanges* changes);

@@ -6,6 +6,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
+#include "txn/repository_objects.h"
 #include "txn/staging/staged_objects.h"
 
 REPOTXN_LABEL("*.ConvergesWhereverMaterializingDies*", kAlsoReftable);
@@ -69,6 +70,33 @@ class CommitCrashTest : public ::testing::Test {
     });
     return FirstFault(sweep, before, Visible(world_), id);
   }
+  // Commits a file of `bytes` that do not compress.
+  std::string SweepWrittenObjects(size_t bytes, int64_t stride) {
+    std::string content(bytes, '\0');
+    for (char& byte : content) byte = static_cast<char>(world_.random().Below(256));
+    txn::RunOptions options;
+    options.begin.transaction_id = world_.store().NewTransactionId();
+    options.begin.request_id = "much";
+    const auto write = [&](Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(auto* git, txn.Objects(id_));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree, git->EditTree({}, {objects::TreeEdit::Put("d/f", content)}));
+      const objects::Identity me{"A", "a@example.org", 1};
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->WriteCommit({tree, {World::At(1).oid()}, me, me, "m\n"}));
+      return Stage(txn, "written", refs::RefValue::Object(commit));
+    };
+    const std::string before = Visible(world_);
+    CrashSweep sweep(&world_.fs(), stride);
+    sweep.Record([&] {
+      EXPECT_OK(world_.store().Run(options, write).status);
+      sweep.NoteAcknowledged();
+    });
+    EXPECT_THAT(world_.fs().List(txn::layout::Staging()), IsOkAndHolds(::testing::IsEmpty()));
+    return FirstFault(sweep, before, Visible(world_), options.begin.transaction_id, [&](World& world) -> std::string {
+      if (world.Read(id_, Branch("written")).is_absent()) return "";
+      const auto read = world.Begin()->Objects(id_).value()->ReadPath("written", "d/f");
+      return read.ok() && *read == content ? "" : "the file is lost";
+    });
+  }
   std::string SweepCheckpoint() {
     EXPECT_TRUE(CommitMuch(world_.store().NewTransactionId()).committed());
     const std::string state = Visible(world_);
@@ -110,6 +138,18 @@ TEST_F(CommitCrashTest, LeavesAllOrNothingOfAPushThatHasNoPayloadDirectory) {
 
   EXPECT_THAT(world_.fs().List(txn::layout::Staging()), IsOkAndHolds(::testing::IsEmpty()));
   EXPECT_EQ(FirstFault(sweep, before, Visible(world_), id), "");
+}
+
+TEST_F(CommitCrashTest, LeavesAllOrNothingOfWrittenObjectsInTheEntry) { EXPECT_EQ(SweepWrittenObjects(100, 1), ""); }
+
+TEST_F(CommitCrashTest, LeavesAllOrNothingOfWrittenObjectsBesideTheLog) { EXPECT_EQ(SweepWrittenObjects(200 << 10, 2), ""); }
+
+TEST_F(CommitCrashTest, LeavesAllOrNothingOfWrittenObjectsThatAreNotHeldInMemory) {
+  txn::StoreOptions options = SmallOptions();
+  options.small_pack_bytes_max = 1000;
+  ASSERT_OK(world_.store().Close());
+  ASSERT_OK(world_.Open(options));
+  EXPECT_EQ(SweepWrittenObjects(1001, 3), "");
 }
 
 TEST_F(CommitCrashTest, LosesNoObjectWhereverAMergeOfSmallPacksDies) {

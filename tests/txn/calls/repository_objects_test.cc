@@ -11,7 +11,9 @@
 #include "gmock/gmock.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/runner/labels.h"
+#include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
+#include "txn/written_objects.h"
 
 REPOTXN_LABEL("*/0", kNoSanitizer);
 
@@ -358,6 +360,39 @@ TEST_P(RepositoryObjectsTest, OfAWriteAndAPruneOfItsBaseOneWins) {
 
 INSTANTIATE_TEST_SUITE_P(Formats, RepositoryObjectsTest,
                          ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
+
+TEST(LooseObjectsTest, StayReadableBehindWrittenOnes) {
+  World world;
+  ASSERT_OK(world.Open());
+  const RepositoryId id = world.Create("r");
+  const auto txn = world.Begin();
+  ASSERT_OK_AND_ASSIGN(auto* odb, txn->Objects(id));
+  ASSERT_OK(odb->WriteBlob("new"));
+  EXPECT_EQ(odb->ReadCommit(MakeCommit(3).oid).value().message, "3\n");
+}
+
+TEST(SmallObjectsTest, AreCheckedAndCommittedWithoutADirectory) {
+  World world;
+  FaultFileSystem fs(&world.fs());
+  txn::StoreOptions options = World::Options();
+  options.small_pack_bytes_max = 1000;
+  ASSERT_OK(world.OpenOn(&fs, options));
+  const RepositoryId id = world.Create("r");
+  for (const size_t bytes : {size_t{900}, size_t{1000}}) {
+    std::string content(bytes, '\0');
+    for (char& byte : content) byte = static_cast<char>(world.random().Below(256));
+    const int64_t before = fs.CallCount(FileOperation::kMakeDirectory);
+    const auto txn = world.Begin();
+    EXPECT_OK(txn->Objects(id).value()->WriteBlob(content));
+    // A larger pack is checked by Git, which cannot run on this disk.
+    if (bytes < 1000) {
+      EXPECT_OK(txn::IndexWrittenObjects(*txn, id, {}));
+    }
+    EXPECT_OK(txn->Commit().status);
+    EXPECT_EQ(fs.CallCount(FileOperation::kMakeDirectory) == before, bytes < 1000);
+  }
+  world.Drop();
+}
 
 TEST(LargeObjectsTest, HeadersAreLimited) {
   std::string commit = absl::StrCat("tree ", std::string(40, '1'), "\n");
