@@ -9,6 +9,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "objects/format/raw_commit.h"
+#include "objects/format/tree_search.h"
 #include "objects/git_objects.h"
 #include "objects/read/object_links.h"
 #include "objects/read/revision.h"
@@ -43,7 +44,13 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       REPOTXN_DCHECK(links.ok() && *links == expected);
     }
     const auto links = ParseObjectLinks(ObjectType::kTree, bytes, format);
+    const auto index = IndexTree(bytes, format);
+    const auto search = [&](const std::vector<uint32_t>* starts, const std::string& name) {
+      return SearchTree(bytes, format, starts, name).value().value_or(RawTreeEntry()).bytes;
+    };
     for (const TreeEntry& entry : ParseTree(bytes, format).value_or(std::vector<TreeEntry>())) {
+      const absl::string_view found = search(index.get(), entry.name);
+      REPOTXN_DCHECK(!found.empty() && found == search(nullptr, entry.name));
       REPOTXN_DCHECK(links.ok() && (entry.mode == EntryMode::kSubmodule ||
                                     absl::c_linear_search(*links, entry.oid)));
     }

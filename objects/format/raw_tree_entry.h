@@ -23,6 +23,11 @@ struct RawTreeEntry {
   bool is_blob() const { return (mode & 0170000) == 0100000 || (mode & 0170000) == 0120000; }
   // Git takes every unknown mode for a gitlink: it neither requires, sends nor keeps the object.
   bool is_gitlink() const { return !is_tree() && !is_blob(); }
+  // The one of the five standard modes that Git takes `mode` for.
+  uint32_t standard_mode() const {
+    if ((mode & 0170000) == 0100000) return (mode & 0100) != 0 ? 0100755 : 0100644;
+    return is_gitlink() ? 0160000 : mode & 0170000;
+  }
 };
 
 // Git's order, in which the name of a directory ends in a slash.

@@ -7,7 +7,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/format/input_errors.h"
 #include "objects/format/raw_commit.h"
@@ -24,7 +23,9 @@ constexpr size_t kObjectHeadersMax = 1 << 19;
 using TextPair = std::pair<absl::string_view, absl::string_view>;
 
 TextPair SplitOnce(absl::string_view text, char separator) {
-  return absl::StrSplit(text, absl::MaxSplits(separator, 1));
+  const size_t at = text.find(separator);
+  if (at == absl::string_view::npos) return {text, ""};
+  return {text.substr(0, at), text.substr(at + 1)};
 }
 
 bool HasNulOrAnyOf(absl::string_view text, absl::string_view bytes) {
@@ -97,16 +98,7 @@ absl::Status AppendExtraHeaders(const std::vector<ExtraHeader>& headers, std::st
 }
 
 EntryMode NormalizeMode(uint32_t mode) {
-  switch (mode & 0170000) {
-    case 0100000:
-      return (mode & 0100) != 0 ? EntryMode::kExecutable : EntryMode::kFile;
-    case 0040000:
-      return EntryMode::kDirectory;
-    case 0120000:
-      return EntryMode::kSymlink;
-    default:
-      return EntryMode::kSubmodule;
-  }
+  return static_cast<EntryMode>(RawTreeEntry{.mode = mode}.standard_mode());
 }
 
 bool PrecedesInTree(const TreeEntry& a, const TreeEntry& b) {
