@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
+#include "objects/read/cached_reader.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/revision.h"
 #include "protocol/fetch/fetch_policy.h"
@@ -24,8 +25,8 @@ class ChangeCount {
   // The entries of one name in both trees. An absent one has an empty id.
   using Pair = std::array<objects::TreeEntry, 2>;
 
-  ChangeCount(objects::ObjectLookup* lookup, const ChangeLimits& limits)
-      : lookup_(*lookup), limits_(limits) {}
+  ChangeCount(std::shared_ptr<objects::ObjectLookup> lookup, const ChangeLimits& limits)
+      : reader_(std::move(lookup)), limits_(limits) {}
 
   absl::Status Run(const Pair& roots) {
     for (open_ = {roots}; !open_.empty();) {
@@ -48,13 +49,13 @@ class ChangeCount {
       const objects::TreeEntry& entry = pair[side];
       if (entry.oid.empty() || entry.mode == objects::EntryMode::kSubmodule) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
-                               objects::MustExist(lookup_.Info(entry.oid)));
+                               objects::MustExist(reader_.Info(entry.oid)));
       bytes_ += info.size;
       if (entry.mode != objects::EntryMode::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
-                               lookup_.ReadAtMost(entry.oid, objects::kObjectBytesMax));
+                               reader_.Read(entry.oid, objects::kObjectBytesMax));
       REPOTXN_ASSIGN_OR_RETURN(const auto entries,
-                               objects::ParseTree(tree.content, lookup_.format()));
+                               objects::ParseTree(tree.content, entry.oid.format()));
       for (const objects::TreeEntry& child : entries) {
         // A pushed tree may have a name twice, and Git then visits both.
         objects::TreeEntry twin = std::exchange(children[child.name][side], child);
@@ -72,7 +73,7 @@ class ChangeCount {
     open_.push_back(std::move(pair));
   }
 
-  objects::ObjectLookup& lookup_;
+  objects::CachedReader reader_;
   const ChangeLimits& limits_;
   std::vector<Pair> open_;
   int64_t entries_ = 0;
@@ -201,7 +202,7 @@ absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to
     REPOTXN_ASSIGN_OR_RETURN(roots[side], std::move(entry));
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, git_->Lookup());
-  return ChangeCount(lookup.get(), limits).Run(roots);
+  return ChangeCount(lookup, limits).Run(roots);
 }
 
 absl::Status WithSizeCode(absl::Status status) {

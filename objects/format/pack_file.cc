@@ -250,6 +250,23 @@ absl::StatusOr<std::string> PackFile::InflateAll(int64_t offset, const PackEntry
   return *std::move(whole);
 }
 
+absl::StatusOr<std::string> PackFile::InflateNear(int64_t offset, const PackEntryHeader& header) const {
+  const int64_t at = offset + header.header_bytes;
+  const auto size = static_cast<size_t>(header.size);
+  char input[kWindowBytes];
+  size_t got = 0;
+  {
+    const storage::MutexLock lock(&window_mutex_);
+    const int64_t rest = std::min(window_begin_ + std::ssize(window_), EntriesEnd()) - at;
+    if (at >= window_begin_ && rest > header.size) {
+      got = window_.copy(input, std::min({sizeof input, size + 64, static_cast<size_t>(rest)}), static_cast<size_t>(at - window_begin_));
+    }
+  }
+  size_t used = 0;
+  if (auto whole = got > 0 ? InflateWhole(absl::string_view(input, got), size, &used) : std::nullopt) return *std::move(whole);
+  return InflateAll(offset, header, nullptr);
+}
+
 absl::StatusOr<std::string> PackFile::InflateStreaming(int64_t offset, const PackEntryHeader& header, int64_t bytes) const {
   const bool is_whole = bytes >= header.size;
   const size_t bytes_max = static_cast<size_t>(std::min(bytes, header.size));

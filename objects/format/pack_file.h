@@ -108,6 +108,8 @@ class PackFile {
   // Inflates all of the entry. Unless `stream` is null, it gets the compressed bytes, or nothing if the entry is too large to
   // be read at once.
   absl::StatusOr<std::string> InflateAll(int64_t offset, const PackEntryHeader& header, std::string* stream) const;
+  // As InflateAll(), but a small entry may come from the block that ReadHeader() has read last, and not from the disk.
+  absl::StatusOr<std::string> InflateNear(int64_t offset, const PackEntryHeader& header) const ABSL_LOCKS_EXCLUDED(window_mutex_);
 
   // Reads the file as it is stored; fewer bytes only at its end.
   absl::StatusOr<size_t> ReadStored(int64_t offset, absl::Span<char> out) const { return file_->ReadAt(offset, out); }

@@ -13,6 +13,7 @@ int64_t CachedBytesOf(const CachedObject& object) {
   size_t bytes = 400;
   if (object.content != nullptr) bytes += object.content->capacity();
   if (object.stream != nullptr) bytes += object.stream->capacity();
+  if (object.entries != nullptr) bytes += 64 + object.entries->capacity() * sizeof(uint32_t);
   return static_cast<int64_t>(bytes);
 }
 
@@ -27,26 +28,33 @@ std::optional<CachedObject> ObjectCache::Find(const Key& key) {
   const storage::MutexLock lock(&mutex_);
   const auto place = places_.find(key);
   if (place == places_.end()) return std::nullopt;
-  objects_.splice(objects_.begin(), objects_, place->second);
+  UseOrder& objects = shares_[key.second.index()].objects;
+  objects.splice(objects.begin(), objects, place->second);
   return place->second->second;
 }
 
 void ObjectCache::Keep(const Key& key, CachedObject object) {
   const int64_t bytes = CachedBytesOf(object);
-  if (bytes > bytes_max_ / 16) return;
+  if (!MayKeep(static_cast<size_t>(bytes))) return;
   UseOrder freed;
   const storage::MutexLock lock(&mutex_);
   if (const auto place = places_.find(key); place != places_.end()) TakeOut(place->second, &freed);
-  while (bytes_ + bytes > bytes_max_) TakeOut(std::prev(objects_.end()), &freed);
-  places_[key] = objects_.emplace(objects_.begin(), key, std::move(object));
-  bytes_ += bytes;
+  Share& own = shares_[key.second.index()];
+  places_[key] = own.objects.emplace(own.objects.begin(), key, std::move(object));
+  own.bytes += bytes;
+  while (shares_[0].bytes + shares_[1].bytes > bytes_max_) {
+    Share& larger = shares_[shares_[0].bytes > shares_[1].bytes ? 0 : 1];
+    TakeOut(std::prev(larger.objects.end()), &freed);
+  }
 }
 
 void ObjectCache::TakeOut(UseOrder::iterator kept, UseOrder* out) {
-  bytes_ -= CachedBytesOf(kept->second);
+  Share& share = shares_[kept->first.second.index()];
+  share.bytes -= CachedBytesOf(kept->second);
   places_.erase(kept->first);
-  out->splice(out->begin(), objects_, kept);
-  REPOTXN_DCHECK(places_.size() == objects_.size() && (bytes_ == 0) == objects_.empty());
+  out->splice(out->begin(), share.objects, kept);
+  REPOTXN_DCHECK(places_.size() == shares_[0].objects.size() + shares_[1].objects.size());
+  REPOTXN_DCHECK((share.bytes == 0) == share.objects.empty());
 }
 
 }  // namespace repotxn::objects

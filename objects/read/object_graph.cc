@@ -2,17 +2,45 @@
 
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
+#include "objects/format/raw_commit.h"
+#include "objects/format/tree_search.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_reader.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
+namespace {
+
+absl::StatusOr<ObjectId> LoadTreeIdOf(ObjectSource& source, const ObjectId& commit) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           LoadContent(source, commit, ObjectType::kCommit));
+  RawCommit raw;
+  const absl::Status parsed = ParseRawCommit(content, source.format(), &raw, [](const auto&) {});
+  if (!parsed.ok()) return WithDetail(parsed, "oid", commit.ToHex());
+  return raw.tree;
+}
+
+absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,
+                                                     absl::string_view name) {
+  CachedObject object = source.Peek(tree).value_or(CachedObject());
+  if (object.type != ObjectType::kTree) {
+    REPOTXN_ASSIGN_OR_RETURN(std::string content, LoadContent(source, tree, ObjectType::kTree));
+    object = {ObjectType::kTree, ShareBytes(std::move(content))};
+  }
+  const auto searched = SearchTree(*object.content, source.format(), object.entries.get(), name);
+  if (!searched.ok()) return WithDetail(searched.status(), "oid", tree.ToHex());
+  const std::optional<RawTreeEntry>& entry = *searched;
+  if (!entry) return std::nullopt;
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(entry->id));
+  return TreeEntry{std::string(name), static_cast<EntryMode>(entry->standard_mode()), oid};
+}
+
+}  // namespace
 
 absl::Status CheckObjectType(const ObjectId& oid, ObjectType found, ObjectType expected) {
   if (found == expected) return absl::OkStatus();
@@ -66,8 +94,7 @@ absl::StatusOr<ObjectId> PeelTo(ObjectSource& source, const ObjectId& oid,
       current = target.oid;
       REPOTXN_ASSIGN_OR_RETURN(info, MustExist(source.Info(current)));
     } else if (info.type == ObjectType::kCommit && type == ObjectType::kTree) {
-      REPOTXN_ASSIGN_OR_RETURN(const Commit commit, LoadCommit(source, current));
-      return commit.tree;
+      return LoadTreeIdOf(source, current);
     } else {
       return CheckObjectType(current, info.type, *type);
     }
@@ -96,10 +123,8 @@ absl::StatusOr<TreeEntry> FindTreeEntry(ObjectSource& source, const ObjectId& ro
   REPOTXN_ASSIGN_OR_RETURN(const auto names, SplitTreePath(absl::StripSuffix(path, "/")));
   for (const absl::string_view name : names) {
     if (entry.mode != EntryMode::kDirectory) return not_found();
-    REPOTXN_ASSIGN_OR_RETURN(auto entries, MustExist(LoadTree(source, entry.oid)));
-    const auto found =
-        absl::c_find_if(entries, [name](const TreeEntry& each) { return each.name == name; });
-    if (found == entries.end()) return not_found();
+    REPOTXN_ASSIGN_OR_RETURN(auto found, MustExist(LoadEntryOf(source, entry.oid, name)));
+    if (!found) return not_found();
     entry = std::move(*found);
   }
   if (path.back() == '/' && entry.mode != EntryMode::kDirectory) return not_found();

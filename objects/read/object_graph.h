@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "objects/git_objects.h"
+#include "objects/read/object_cache.h"
 
 namespace repotxn::objects {
 
@@ -26,6 +27,8 @@ class ObjectSource {
   // kNotFound if absent.
   virtual absl::StatusOr<ObjectInfo> Info(const ObjectId& oid) = 0;
   virtual absl::StatusOr<ObjectContent> Read(const ObjectId& oid) = 0;
+  // What Read() would copy from the cache, if anything.
+  virtual std::optional<CachedObject> Peek(const ObjectId& /*oid*/) { return std::nullopt; }
   // Whether history is cut off below this commit.
   virtual absl::StatusOr<bool> IsShallow(const ObjectId& commit) = 0;
 };

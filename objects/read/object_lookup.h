@@ -147,6 +147,8 @@ class ObjectLookup {
   std::optional<CachedObject> FindCached(const ObjectId& oid);
   // `object` must come from ReadCached(), or HashObject() must have given it that id.
   void KeepCached(const ObjectId& oid, CachedObject object);
+  // The cache of Options::open_packs behind all quarantines, or null if none was given.
+  ObjectCache* shared_cache() { return Innermost().options_.open_packs != nullptr ? &Cache() : nullptr; }
 
   // The pack `name` ("pack-…", no suffix) was linked into the object directory given to Open().
   void NotePackAdded(absl::string_view name);

@@ -11,6 +11,7 @@
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/format/raw_commit.h"
+#include "objects/format/tree_search.h"
 #include "objects/format/zlib_stream.h"
 #include "storage/fs/bytes_file.h"
 #include "storage/status_macros.h"
@@ -162,29 +163,53 @@ absl::StatusOr<ObjectContent> Pack::ReadWithStream(int64_t offset, int64_t bytes
 absl::StatusOr<ObjectContent> Pack::ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const {
   if (stream != nullptr) stream->clear();
   REPOTXN_ASSIGN_OR_RETURN(const Chain chain, ChainOf(offset, cache, true));
+  return Resolve(chain, cache, bytes_max, stream);
+}
+
+absl::StatusOr<ObjectContent> Pack::ReadAndKeep(ObjectCache& cache, int64_t offset, int64_t bytes_max) const {
+  REPOTXN_ASSIGN_OR_RETURN(const Chain chain, ChainOf(offset, &cache, true));
+  REPOTXN_ASSIGN_OR_RETURN(ObjectContent object, Resolve(chain, &cache, bytes_max, nullptr));
+  Keep(cache, offset, object, chain.last_depth + static_cast<int>(chain.links.size()) - 1);
+  return object;
+}
+
+std::optional<CachedObject> Pack::FindKept(ObjectCache& cache, int64_t offset) const {
+  std::optional<CachedObject> kept = cache.Find({cache_scope_, offset});
+  if (kept && kept->content == nullptr) kept.reset();
+  return kept;
+}
+
+void Pack::Keep(ObjectCache& cache, int64_t offset, const ObjectContent& object, int depth) const {
+  if (!cache.MayKeep(object.content.size())) return;
+  CachedObject kept{.type = object.type, .content = ShareBytes(object.content), .depth = depth};
+  if (object.type == ObjectType::kTree) kept.entries = IndexTree(object.content, index_->format());
+  cache.Keep({cache_scope_, offset}, std::move(kept));
+}
+
+absl::StatusOr<ObjectContent> Pack::Resolve(const Chain& chain, ObjectCache* cache, int64_t bytes_max, std::string* stream) const {
   if (chain.links.front().header.IsDelta()) stream = nullptr;
   for (const Link& link : chain.links) {
     if (link.header.size > bytes_max) {
       return absl::OutOfRangeError("object exceeds the size limit");
     }
   }
-  ObjectContent object{chain.type, chain.base != nullptr ? *chain.base : ""};
+  ObjectContent object{chain.type, ""};
   int depth = chain.last_depth;
   for (auto link = chain.links.rbegin(); link != chain.links.rend(); ++link, ++depth) {
-    REPOTXN_ASSIGN_OR_RETURN(std::string piece, file_->InflateAll(link->offset, link->header, stream));
+    REPOTXN_ASSIGN_OR_RETURN(std::string piece, cache != nullptr && stream == nullptr
+                                                    ? file_->InflateNear(link->offset, link->header)
+                                                    : file_->InflateAll(link->offset, link->header, stream));
     if (!link->header.IsDelta()) {
       object.content = std::move(piece);
       continue;
     }
-    auto result = ApplyDelta(object.content, piece, bytes_max);
+    auto result = ApplyDelta(link == chain.links.rbegin() ? *chain.base : object.content, piece, bytes_max);
     if (absl::IsDataLoss(result.status())) {
       return Damaged(result.status().message(), file_->name(), link->offset);
     }
     if (!result.ok()) return result.status();
     object.content = *std::move(result);
-    if (cache != nullptr && IsCachedDepth(depth)) {
-      cache->Keep({cache_scope_, link->offset}, {.type = chain.type, .content = ShareBytes(object.content), .depth = depth});
-    }
+    if (cache != nullptr && IsCachedDepth(depth)) Keep(*cache, link->offset, object, depth);
   }
   return object;
 }

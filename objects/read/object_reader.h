@@ -75,6 +75,10 @@ class Pack {
   // they find there. Asking for every object of a chain then takes linear time.
   absl::StatusOr<ObjectInfo> InfoThrough(ObjectCache* cache, int64_t offset) const;
   absl::StatusOr<ObjectContent> ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const;
+  // As ReadThrough(), but the object itself is also left in `cache`.
+  absl::StatusOr<ObjectContent> ReadAndKeep(ObjectCache& cache, int64_t offset, int64_t bytes_max) const;
+  // The object at `offset`, if `cache` has its content.
+  std::optional<CachedObject> FindKept(ObjectCache& cache, int64_t offset) const;
 
  private:
   // One entry of a delta chain, from the object wanted to the one stored whole.
@@ -90,6 +94,8 @@ class Pack {
   };
   Pack(std::unique_ptr<PackIndex> index, std::unique_ptr<PackFile> file, storage::NameStamp names);
   absl::StatusOr<Chain> ChainOf(int64_t offset, ObjectCache* cache, bool needs_content) const;
+  absl::StatusOr<ObjectContent> Resolve(const Chain& chain, ObjectCache* cache, int64_t bytes_max, std::string* stream) const;
+  void Keep(ObjectCache& cache, int64_t offset, const ObjectContent& object, int depth) const;
   absl::StatusOr<int64_t> BaseOffset(const Link& link) const;
 
   const std::shared_ptr<const PackIndex> index_;

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/read/cached_reader.h"
 #include "protocol/push/push_judge.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
@@ -60,9 +61,7 @@ absl::StatusOr<objects::ObjectInfo> PushedHistory::Info(const ObjectId& oid) {
 
 absl::StatusOr<objects::ObjectContent> PushedHistory::Read(const ObjectId& oid) {
   REPOTXN_RETURN_IF_ERROR(context_.check());
-  // A full read of a stored object would first list the directory of the pushed pack again.
-  absl::StatusOr<objects::ObjectContent> object = objects_->ReadListed(oid);
-  return object.ok() ? std::move(object) : objects_->ReadAtMost(oid, kPushedCommitBytesMax);
+  return objects::CachedReader(objects_).Read(oid, kPushedCommitBytesMax);
 }
 
 absl::StatusOr<bool> PushedHistory::Has(const ObjectId& commit) {

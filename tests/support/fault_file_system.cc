@@ -79,7 +79,9 @@ class FaultReadableFile final : public ReadableFile {
   }
   absl::StatusOr<storage::NameStamp> Names() const override {
     REPOTXN_RETURN_IF_ERROR(fs_->Decide(FileOperation::kStat, path_).status);
-    return base_->Names();
+    REPOTXN_ASSIGN_OR_RETURN(storage::NameStamp names, base_->Names());
+    if (fs_->hides_change_times()) names.changed = absl::UnixEpoch();
+    return names;
   }
 
  private:

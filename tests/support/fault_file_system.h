@@ -91,6 +91,9 @@ class FaultFileSystem final : public storage::FileSystem {
   void ClearRules();
   // What FreeBytes() says from now on.
   void SetFreeBytes(int64_t bytes) { free_bytes_.store(bytes); }
+  // Open files no longer show when they changed, so a write to one looks like a fault of the disk.
+  void HideChangeTimes() { hides_change_times_.store(true); }
+  bool hides_change_times() const { return hides_change_times_.load(); }
   // How often any rule fired.
   int64_t fault_count() const;
   // The calls at which they fired, with their paths.
@@ -147,6 +150,7 @@ class FaultFileSystem final : public storage::FileSystem {
   Decision Decide(FileOperation operation, const storage::StorePath& path);
 
   storage::FileSystem* const base_;
+  std::atomic<bool> hides_change_times_{false};
   std::atomic<int64_t> free_bytes_{-1};
   mutable storage::Mutex mutex_{storage::MutexRank::kInnermost};
   std::vector<ActiveRule> rules_ ABSL_GUARDED_BY(mutex_);

@@ -112,14 +112,15 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::string> ReadPath(const ObjectId& root, absl::string_view path) override {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry entry, FindPath(root, path));
-    const bool is_directory = entry.mode == objects::EntryMode::kDirectory;
-    if (is_directory || entry.mode == objects::EntryMode::kSubmodule) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("path ", objects::QuoteInput(path), " is a ",
-                       is_directory ? "directory" : "submodule", ": expected a file"));
-    }
-    return WithView([&](ObjectView& view) {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<std::string> {
+      REPOTXN_RETURN_IF_ERROR(view.Require(root).status());
+      REPOTXN_ASSIGN_OR_RETURN(const auto entry, objects::FindTreeEntry(view, root, path));
+      const bool is_directory = entry.mode == objects::EntryMode::kDirectory;
+      if (is_directory || entry.mode == objects::EntryMode::kSubmodule) {
+        return absl::FailedPreconditionError(
+            absl::StrCat("path ", objects::QuoteInput(path), " is a ",
+                         is_directory ? "directory" : "submodule", ": expected a file"));
+      }
       return objects::MustExist(objects::LoadContent(view, entry.oid, ObjectType::kBlob));
     });
   }

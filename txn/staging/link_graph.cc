@@ -19,12 +19,16 @@ struct LinkGraph::Walk {
 };
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& id) {
-  if (const StagedRepository* const staged = changes_->Find(id)) {
+  const StagedRepository* const staged = changes_->Find(id);
+  if (staged != nullptr) {
     if (staged->alternates) return *staged->alternates;
     if (staged->created) return std::vector<RepositoryId>();
   }
   if (changes_->alternates_read.insert(id).second)
     changes_->reads.files.push_back({id, "objects/info/alternates"});
+  // An open repository remembers that it has no pool, which spares each read of an object a row.
+  if (staged != nullptr && staged->live != nullptr)
+    return state_->AlternatesOf(staged->live.get(), changes_->snapshot_lsn);
   return state_->AlternatesOf(id, changes_->snapshot_lsn);
 }
 

@@ -17,21 +17,22 @@ namespace repotxn::txn {
 
 absl::Status ObjectView::Open() {
   REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(*state_, changes_).Chain(repository_->id));
-  REPOTXN_ASSIGN_OR_RETURN(current_, ObjectsOf(*state_, changes_, *repository_));
-  if (current_ == nullptr)
-    current_ = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
+  REPOTXN_ASSIGN_OR_RETURN(auto lookup, ObjectsOf(*state_, changes_, *repository_));
+  if (lookup == nullptr) lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
+  current_ = std::make_unique<objects::CachedReader>(std::move(lookup));
   return absl::OkStatus();
 }
 
-absl::StatusOr<objects::ObjectLookup*> ObjectView::AtSnapshot() {
+absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
   if (at_snapshot_ != nullptr) return at_snapshot_.get();
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain_));
-  at_snapshot_ = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
+  auto lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
   for (const storage::StorePath& directory : directories) {
-    at_snapshot_ = objects::ObjectLookup::WithQuarantine(
-        std::move(at_snapshot_), state_->file_system(), directory,
+    lookup = objects::ObjectLookup::WithQuarantine(
+        std::move(lookup), state_->file_system(), directory,
         {.is_condemned = RemovedAtSnapshot(*state_, *changes_)});
   }
+  at_snapshot_ = std::make_unique<objects::CachedReader>(std::move(lookup));
   return at_snapshot_.get();
 }
 
@@ -41,7 +42,7 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
   if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
   absl::StatusOr<T> found = query(*current_);
   if (absl::IsNotFound(found.status())) {
-    REPOTXN_ASSIGN_OR_RETURN(objects::ObjectLookup* const older, AtSnapshot());
+    REPOTXN_ASSIGN_OR_RETURN(objects::CachedReader* const older, AtSnapshot());
     found = query(*older);
   }
   if (!absl::IsNotFound(found.status())) return found;
@@ -52,12 +53,12 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
 
 absl::StatusOr<objects::ObjectInfo> ObjectView::Info(const ObjectId& oid) {
   return Find<objects::ObjectInfo>(
-      oid, [&oid](objects::ObjectLookup& lookup) { return lookup.Info(oid); });
+      oid, [&oid](objects::CachedReader& reader) { return reader.Info(oid); });
 }
 
 absl::StatusOr<objects::ObjectContent> ObjectView::Read(const ObjectId& oid) {
-  auto object = Find<objects::ObjectContent>(oid, [&oid](objects::ObjectLookup& lookup) {
-    return lookup.ReadAtMost(oid, objects::kObjectBytesMax);
+  auto object = Find<objects::ObjectContent>(oid, [&oid](objects::CachedReader& reader) {
+    return reader.Read(oid, objects::kObjectBytesMax);
   });
   if (!absl::IsOutOfRange(object.status())) return object;
   return absl::OutOfRangeError(absl::StrCat("object ", oid.ToHex(),

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "objects/read/cached_reader.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
@@ -37,19 +38,22 @@ class ObjectView final : public objects::ObjectSource {
   ObjectFormat format() const override { return repository_->format(); }
   absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override;
   absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override;
+  std::optional<objects::CachedObject> Peek(const ObjectId& oid) override {
+    return current_->Peek(oid);
+  }
   absl::StatusOr<bool> IsShallow(const ObjectId& commit) override;
 
  private:
   template <typename T, typename Query>
   absl::StatusOr<T> Find(const ObjectId& oid, Query query);
-  absl::StatusOr<objects::ObjectLookup*> AtSnapshot();
+  absl::StatusOr<objects::CachedReader*> AtSnapshot();
 
   CommittedState* const state_;
   StagedChanges* const changes_;
   StagedRepository* const repository_;
   std::vector<RepositoryId> chain_;
-  std::shared_ptr<objects::ObjectLookup> current_;
-  std::shared_ptr<objects::ObjectLookup> at_snapshot_;  // opened at the first miss
+  std::unique_ptr<objects::CachedReader> current_;
+  std::unique_ptr<objects::CachedReader> at_snapshot_;  // opened at the first miss
   std::optional<objects::ShallowCommits> shallow_;
 };
 

@@ -3,12 +3,16 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
+#include <vector>
 
+#include "objects/read/cached_reader.h"
 #include "objects/write/small_pack.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_file_system.h"
+#include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::objects {
@@ -66,24 +70,80 @@ TEST_F(ObjectCacheTest, DropsTheLeastRecentlyUsed) {
   for (int64_t i = 1; i < 100; ++i) EXPECT_EQ(cache.Find({0, i}).has_value(), i >= 82) << i;
 }
 
+TEST_F(ObjectCacheTest, EitherKindTakesAtMostHalfFromTheOther) {
+  const auto key = [](bool is_pushed, int i) {
+    return is_pushed ? ObjectCache::Key(0, IdOf(Version(i))) : ObjectCache::Key(0, int64_t{i});
+  };
+  const CachedObject object{.content = ShareBytes(std::string(10'000, 'x'))};
+  for (const bool is_pushed : {false, true}) {
+    for (const int kept : {0, 9, 10, 11, 20}) {
+      ObjectCache cache(210'000);  // This holds twenty.
+      for (int i = 0; i < kept; ++i) cache.Keep(key(is_pushed, i), object);
+      for (int i = 0; i < 100; ++i) cache.Keep(key(!is_pushed, i), object);
+      for (int i = 0; i < kept; ++i)
+        EXPECT_EQ(cache.Find(key(is_pushed, i)).has_value(), i >= kept - 10);
+      for (int i = 0; i < 100; ++i)
+        EXPECT_EQ(cache.Find(key(!is_pushed, i)).has_value(), i >= 80 + std::min(kept, 10));
+    }
+  }
+}
+
+TEST_F(ObjectCacheTest, AScanOfLargeBlobsLeavesWhatAPushNeeds) {
+  packs_ = std::make_shared<OpenPacks>(OpenPacks::Limits{.cached_object_bytes = 160'000});
+  const auto pushed = Open("a");
+  ASSERT_TRUE(Takes(*pushed, Versions(0, 1)));
+  PackBuilder pack(kSha1);
+  std::vector<std::string> blobs;
+  for (size_t i = 0; i < 60; ++i)
+    pack.Add(ObjectType::kBlob, blobs.emplace_back(i % 2 == 0 ? 9'000 + i : 10'000 + i, 'x'));
+  const auto scanned = Open("b");
+  Link(*scanned, pack.Pack(), pack.Index());
+  const auto reads = [&] { return fs_.CallCount(repotxn::testing::FileOperation::kReadAt); };
+  for (const std::string& blob : blobs) {
+    EXPECT_EQ(CachedReader(scanned).Read(IdOf(blob), 20'000).value().content, blob);
+    const int64_t before = reads();
+    EXPECT_EQ(CachedReader(scanned).Read(IdOf(blob), 20'000).value().content, blob);
+    EXPECT_EQ(reads() == before, blob.size() < 10'000);
+    EXPECT_TRUE(absl::IsOutOfRange(CachedReader(scanned).Read(IdOf(blob), 8'999).status()));
+  }
+  EXPECT_TRUE(pushed->FindCached(IdOf(Version(0))) && pushed->FindCached(IdOf(Version(1))));
+}
+
+TEST_F(ObjectCacheTest, ReadersInAnyOrderGetWhatTheDiskHas) {
+  packs_ = std::make_shared<OpenPacks>(OpenPacks::Limits{.cached_object_bytes = 10'000});
+  const auto lookup = Open("a");
+  Link(*lookup, Versions(0, 99).Pack(), Versions(0, 99).Index());
+  repotxn::testing::SeededRandom random(1);
+  CachedReader reader(lookup);
+  for (int step = 0; step < 500; ++step) {
+    const std::string blob = Version(static_cast<int>(random.Below(100)));
+    ASSERT_EQ(reader.Info(IdOf(blob)).value(), (ObjectInfo{ObjectType::kBlob, 5}));
+    if (step % 3 == 0) continue;
+    ASSERT_EQ(step % 3 == 1 ? reader.Read(IdOf(blob), 100).value().content
+                            : *lookup->ReadCached(IdOf(blob), 100, false).value().content,
+              blob);
+  }
+}
+
 TEST_F(ObjectCacheTest, MakesNoObjectPresent) {
   const auto lookup = Open("a");
   PackBuilder tree(kSha1);
   tree.Add(ObjectType::kTree, std::string("100644 f\0", 9) + std::string(IdOf(Version(1)).bytes()));
-  const auto expect = [&](ObjectLookup& in, bool is_present) {
-    EXPECT_EQ(Takes(in, Versions(2, 2)), is_present);
-    EXPECT_EQ(Takes(in, tree), is_present);
+  const auto expect = [&](const std::shared_ptr<ObjectLookup>& in, bool is_present) {
+    EXPECT_EQ(Takes(*in, Versions(2, 2)), is_present);
+    EXPECT_EQ(Takes(*in, tree), is_present);
+    EXPECT_EQ(CachedReader(in).Read(IdOf(Version(1)), 100).ok(), is_present);
   };
   ASSERT_TRUE(Takes(*lookup, Versions(0, 1)));
-  expect(*lookup, false);
+  expect(lookup, false);
   Link(*lookup, Versions(0, 1).Pack(), Versions(0, 1).Index());
-  expect(*lookup, true);
-  expect(*Open("b"), false);
+  expect(lookup, true);
+  expect(Open("b"), false);
   is_condemned_ = true;
-  expect(*lookup, false);
+  expect(lookup, false);
   is_condemned_ = false;
   ASSERT_TRUE(fs_.Remove(lookup->directory() / "pack/pack-1.pack").ok());
-  expect(*lookup, false);
+  expect(lookup, false);
 }
 
 TEST_F(ObjectCacheTest, ServesTheNextPushFromAnyPackButNoOtherReader) {
