@@ -87,8 +87,8 @@ struct RefLogPage {
 };
 
 struct RefRestoreOptions {
-  // An LSN names the state after that entry. A time names the state after the repository's newest
-  // change whose time is not later. kFailedPrecondition if the clock went back across that time.
+  // An LSN names the state after that entry. A time names the state before the repository's first
+  // change whose time is later. kFailedPrecondition if the clock went back across that time.
   std::variant<wal::Lsn, absl::Time> at;
   // Unset: all refs and HEAD. A symbolic ref is restored itself, not the ref that it names.
   std::optional<refs::RefName> ref{};

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -14,7 +15,9 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
+#include "txn/format/catalogue.h"
 #include "txn/format/transaction_id.h"
+#include "txn/history/history_row.h"
 #include "txn/read_only.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
@@ -50,6 +53,7 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
   committer.admission.queue_max = root_->options().admission_queue_max;
   committer.admission.in_flight_max = root_->options().commits_in_flight_max;
   committer.clock = root_->clock();
+  committer.set_time = std::bind_front(&CommitPipeline::SetEntryTime, this);
   committer_ = std::make_unique<Committer>(
       queue_.get(), state_->publisher(), state_->registry(),
       [applier](const PendingCommit& commit) {
@@ -172,16 +176,57 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   commit->prepared = *std::move(prepared);
   REPOTXN_RETURN_IF_ERROR(SplitFootprint(manifest, reads, commit));
   if (*payload == nullptr) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR((*payload)->Seal());
-  std::vector<wal::PayloadFile> files = (*payload)->files();
+  return StagePayload(commit->id, **payload);
+}
+
+absl::Status CommitPipeline::StagePayload(const TransactionId& id, TransactionPayload& payload) {
+  REPOTXN_RETURN_IF_ERROR(payload.Seal());
+  std::vector<wal::PayloadFile> files = payload.files();
   if (files.empty()) return absl::OkStatus();
   const absl::Duration begun = root_->clock()->Monotonic();
-  absl::Status staged = replicator_->StagePayload(manifest.transaction_id, files);
+  absl::Status staged = replicator_->StagePayload(id, files);
   // The commits whose payload has travelled together arrive here together, and share the sync.
-  if (staged.ok()) staged = (*payload)->AwaitJournal();
+  if (staged.ok()) staged = payload.AwaitJournal();
   payload_times_.Add(root_->clock()->Monotonic() - begun);
   if (staged.ok()) role_->TryJournalLevel();
   return staged;
+}
+
+absl::Status CommitPipeline::SetEntryTime(absl::Time time, PendingCommit* commit) {
+  // A waiting commit does not keep its manifest, which can be large.
+  wal::PreparedEntry& entry = commit->prepared;
+  std::string encoded = entry.body;
+  if (entry.body_is_payload()) {
+    REPOTXN_ASSIGN_OR_RETURN(encoded, payloads_->store()->Read(commit->id, entry.body_payload));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest, wal::DecodeManifest(encoded));
+  manifest.created_at = time;
+  // A purge names the time of the deletion, and a release has both in one entry.
+  std::set<RepositoryId> deleted;
+  for (wal::Operation& operation : manifest.operations) {
+    auto* const removal = std::get_if<wal::RemoveRepository>(&operation);
+    if (removal == nullptr) continue;
+    if (!removal->purge) {
+      deleted.insert(removal->id);
+    } else if (deleted.contains(removal->id)) {
+      removal->facts.removed_at_ns = absl::ToUnixNanos(time);
+    }
+  }
+  EntryEffects& effects = commit->effects;
+  effects.created_at = time;
+  effects.keys = ChangesBesideOutcome(manifest);
+  effects.outcome = OutcomeRowOf(manifest);
+  if (!effects.history.empty()) effects.history = EncodeEntryHistory(manifest);
+  encoded = wal::EncodeManifest(manifest);
+  if (!entry.body_is_payload()) {
+    REPOTXN_ASSIGN_OR_RETURN(entry, wal::PrepareEncodedEntry(commit->id, std::move(encoded)));
+    return absl::OkStatus();
+  }
+  // Like that of an earlier attempt, the old manifest is removed with the rest of the payload.
+  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(commit->id);
+  REPOTXN_ASSIGN_OR_RETURN(const wal::PayloadFile body, payload->AddBytes(encoded));
+  REPOTXN_ASSIGN_OR_RETURN(entry, wal::PreparePayloadEntry(commit->id, body));
+  return StagePayload(commit->id, *payload);
 }
 
 wal::Manifest CommitPipeline::NewOwnManifest() {

@@ -91,6 +91,11 @@ class CommitPipeline {
   void AddTo(StoreMetrics* metrics) const;
 
  private:
+  // Makes `payload` durable, in a cluster also on other nodes.
+  absl::Status StagePayload(const TransactionId& id, TransactionPayload& payload);
+  // Replaces the time of a prepared entry, and all of its effects that follow from the time.
+  absl::Status SetEntryTime(absl::Time time, PendingCommit* commit);
+
   StoreRoot* const root_;
   CommittedState* const state_;
   NodeRole* const role_;

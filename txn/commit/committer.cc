@@ -13,6 +13,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"
+#include "txn/history/time_cut.h"
 #include "txn/state/repository_state.h"
 #include "wal/format/manifest_codec.h"
 
@@ -169,6 +170,32 @@ void Committer::AwaitNoneUnderWay() {
   drain_waiters_.fetch_sub(1);
 }
 
+absl::Status Committer::RenewTime(PendingCommit* commit) {
+  if (!set_time_) return absl::OkStatus();
+  // A manifest in a payload file has to be synced and sent again, which is itself a delay. The first round measures that,
+  // and the second allows for it. The third only takes back a time that has turned out to lie in the future.
+  for (int round = 0; round < 3; ++round) {
+    const absl::Time now = clock_->Now();
+    const absl::Duration age = now - commit->effects.created_at;
+    if (absl::AbsDuration(age) <= kEntryTimeErrorMax) break;
+    if (!commit->prepared.body_is_payload()) {
+      absl::Status set = set_time_(now, commit);
+      if (set.ok()) continue;
+      Leave();
+      return set;
+    }
+    const bool is_late = age > absl::ZeroDuration();
+    // An entry that nothing has overtaken is in order, so it is spared the cost.
+    if (is_late && (round == 2 || queue_->reserved_lsn() <= commit->snapshot_lsn)) break;
+    // A change of owner waits for admitted commits, and must not wait for a transfer.
+    Leave();
+    REPOTXN_RETURN_IF_ERROR(commit->limit.Check());
+    REPOTXN_RETURN_IF_ERROR(set_time_(is_late && round == 1 ? now + age : now, commit));
+    REPOTXN_RETURN_IF_ERROR(Admit(*commit));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   const wal::Lsn oldest = registry_->OldestReader();
   std::string encoded_drops;
@@ -218,6 +245,7 @@ absl::Status Committer::Reserve(PendingCommit* commit) {
   commit->looks_outdated_by = wal::Lsn::Zero();
   if (!commit->begun_at) commit->begun_at = clock_->Monotonic();
   REPOTXN_RETURN_IF_ERROR(Admit(*commit));
+  REPOTXN_RETURN_IF_ERROR(RenewTime(commit));
   // A packing waits for its committer: its effects are cut to what the critical section left of it.
   commit->is_ready.store(!commit->effects.has_directory_work() && commit->packings.empty(),
                          std::memory_order_relaxed);
@@ -226,6 +254,7 @@ absl::Status Committer::Reserve(PendingCommit* commit) {
   for (int i = 0; i < kSpaceTries && absl::IsResourceExhausted(status); ++i) {
     status = prepare_space_();
     if (!status.ok()) break;
+    REPOTXN_RETURN_IF_ERROR(RenewTime(commit));
     status = CheckAndReserve(commit);
   }
   if (!status.ok()) {

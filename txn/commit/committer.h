@@ -3,7 +3,7 @@
 // Steps
 //   1  admit         at once while there is room, else through the partitions' queues (txn/commit/admission.h); a full queue
 //                    is kResourceExhausted, the caller's limit kDeadlineExceeded or kCancelled. If we die here: nothing
-//                    happened.
+//                    happened. An entry that was delayed until here gets a new time (RenewTime).
 //   2  check and     the critical section (CheckAndReserve): conflict check in every partition involved, LSN and log
 //      reserve       space, history. If we die here: the entry is nowhere, not committed.
 //   3  make durable  the leader of the group writes and syncs. If we die here: recovery finds the entry or does not.
@@ -59,6 +59,8 @@ class Committer {
   struct Options {
     Admission::Options admission;
     storage::Clock* clock = storage::Clock::System();  // must outlive the committer
+    // Gives a prepared entry another time; may do I/O. If it is unset, entries keep theirs.
+    std::function<absl::Status(absl::Time, PendingCommit*)> set_time = nullptr;
   };
   // Does the directory work of a durable entry.
   using DirectoryWork = std::function<absl::Status(const PendingCommit&)>;
@@ -74,6 +76,7 @@ class Committer {
         registry_(registry),
         directory_work_(std::move(directory_work)),
         prepare_space_(std::move(prepare_space)),
+        set_time_(options.set_time),
         clock_(options.clock),
         admission_(options.admission) {}
 
@@ -144,6 +147,8 @@ class Committer {
   absl::Status Admit(const PendingCommit& commit);
   void Leave() ABSL_LOCKS_EXCLUDED(drain_mutex_);
   void WakeDrain() ABSL_LOCKS_EXCLUDED(drain_mutex_);
+  // Keeps the time of an admitted commit close to the clock. After an error the commit is no longer admitted.
+  absl::Status RenewTime(PendingCommit* commit);
   absl::Status CheckAndReserve(PendingCommit* commit);
   // Step 4 of a durable entry; it is ready to be published afterwards.
   void DoDirectoryWork(PendingCommit* commit);
@@ -162,6 +167,7 @@ class Committer {
   const SnapshotRegistry* const registry_;
   const DirectoryWork directory_work_;
   const PrepareSpace prepare_space_;
+  const std::function<absl::Status(absl::Time, PendingCommit*)> set_time_;
   storage::Clock* const clock_;
   Admission admission_;
   std::atomic<bool> is_draining_{false};

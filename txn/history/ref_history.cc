@@ -90,8 +90,9 @@ absl::Status CheckPointIsPast(const RefRestoreOptions& options, wal::Lsn snapsho
                    FormatRefLogTime(now)));
 }
 
-absl::Status CheckTimeIsUnique(const HistoryTable& table, const RepositoryId& id, wal::Lsn snapshot,
-                               absl::Time wanted, absl::Time now) {
+// Fails unless `wanted` names one place in the history.
+absl::StatusOr<wal::Lsn> FirstChangeAfter(const HistoryTable& table, const RepositoryId& id,
+                                          wal::Lsn snapshot, absl::Time wanted, absl::Time now) {
   TimeCut cut(wanted);
   const auto add = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
     // A time that has yet to come is the wrong one, and casts no doubt on the records after it.
@@ -100,12 +101,20 @@ absl::Status CheckTimeIsUnique(const HistoryTable& table, const RepositoryId& id
   };
   const absl::Status visited = table.Visit(id, {.lsn = snapshot}, add);
   // Damage must fail only a restore that needs the row.
-  return visited.ok() || absl::IsDataLoss(visited) ? cut.CheckIsUnique() : visited;
+  if (!absl::IsDataLoss(visited)) REPOTXN_RETURN_IF_ERROR(visited);
+  REPOTXN_RETURN_IF_ERROR(cut.CheckIsUnique());
+  return cut.first_later();
 }
 
 // The values at the point of the selected refs that changed between it and `snapshot`.
 absl::StatusOr<RefValuesByName> ValuesAtPoint(const HistoryTable& table, const RepositoryId& id,
-                                              wal::Lsn snapshot, const RefRestoreOptions& options) {
+                                              wal::Lsn snapshot, const RefRestoreOptions& options,
+                                              absl::Time now) {
+  // A change that was overtaken has an earlier time than the one before it, yet came after it.
+  wal::Lsn first_later = wal::Lsn::Max();
+  if (const auto* const time = std::get_if<absl::Time>(&options.at)) {
+    REPOTXN_ASSIGN_OR_RETURN(first_later, FirstChangeAfter(table, id, snapshot, *time, now));
+  }
   HistoryStartFinder starts(&table, id);
   const RefLogStart recorded = table.recorded_since();
   RefValuesByName values;
@@ -113,7 +122,8 @@ absl::StatusOr<RefValuesByName> ValuesAtPoint(const HistoryTable& table, const R
   const auto undo = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
     // Unrecorded changes may lie between this record and the one read before.
     if (record.lsn <= recorded.lsn) return false;
-    has_reached_point = IsAtOrBeforePoint(record.lsn, record.time, options);
+    has_reached_point =
+        record.lsn < first_later && IsAtOrBeforePoint(record.lsn, record.time, options);
     if (has_reached_point) return false;
     if (const auto start = starts.At(record)) return BeforeHistoryStart(*start);
     REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
@@ -219,9 +229,8 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
   const wal::Lsn snapshot = transaction.snapshot_lsn();
   const absl::Time present = state_->root().clock()->Now();
   REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, present));
-  if (const auto* const time = std::get_if<absl::Time>(&options.at))
-    REPOTXN_RETURN_IF_ERROR(CheckTimeIsUnique(*table_, id, snapshot, *time, present));
-  const absl::StatusOr<RefValuesByName> read = ValuesAtPoint(*table_, id, snapshot, options);
+  const absl::StatusOr<RefValuesByName> read =
+      ValuesAtPoint(*table_, id, snapshot, options, present);
   // A purge on demand removes the history under open transactions, and what is left of it would
   // say that nothing has changed.
   REPOTXN_ASSIGN_OR_RETURN(const auto at_snapshot, state_->RowOf(id, snapshot));

@@ -12,6 +12,10 @@
 
 namespace repotxn::txn {
 
+// An entry whose time is further than this from the clock gets a new one before it gets its LSN.
+// Only the writer can tell a delay from a clock that went back.
+inline constexpr absl::Duration kEntryTimeErrorMax = absl::Seconds(4);
+
 class TimeCut {
  public:
   explicit TimeCut(absl::Time wanted) : wanted_(wanted) {}
@@ -23,6 +27,9 @@ class TimeCut {
     if (time <= wanted_) last_earlier_ = std::max(last_earlier_, lsn);
     if (time < wanted_ - kDisorderMax) last_much_earlier_ = std::max(last_much_earlier_, lsn);
   }
+
+  // This entry and all after it were committed after the time. Lsn::Max() if there is none.
+  wal::Lsn first_later() const { return first_later_; }
 
   // kFailedPrecondition, with the LSNs to choose from, if the clock went back across the time.
   absl::Status CheckIsUnique() const {
@@ -38,6 +45,7 @@ class TimeCut {
  private:
   // Concurrent commits read the clock before they get their LSNs.
   static constexpr absl::Duration kDisorderMax = absl::Seconds(10);
+  static_assert(absl::Seconds(5) > kEntryTimeErrorMax, "Two entries can err in opposite ways.");
 
   const absl::Time wanted_;
   wal::Lsn first_later_ = wal::Lsn::Max(), first_much_later_ = wal::Lsn::Max();

@@ -349,6 +349,19 @@ TEST_F(RefHistoryTest, AClockThatWasBehindMakesATimeAmbiguousAndHidesNothing) {
   EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(1));
 }
 
+TEST_F(RefHistoryTest, AnOvertakenChangeDoesNotBringALaterOneAlong) {
+  Set("main", 1);
+  const absl::Time time = world_.clock().Now() + absl::Minutes(1);
+  world_.clock().SetWallClock(time);
+  Set("main", -1);
+  world_.clock().SetWallClock(time - absl::Seconds(2));
+  Set("slow", 2);
+  world_.clock().Advance(kDay);
+  EXPECT_EQ(Refusal({.at = time}), "OK");
+  EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(1));
+  EXPECT_TRUE(world_.Read(id_, Branch("slow")).is_absent());
+}
+
 TEST_F(RefHistoryTest, ExpiresOnlyTheOldestChangesAndRemembersWhereTheyEnded) {
   const auto set_in_own_row = [&](int commit) {
     const wal::Lsn lsn = Set("main", commit);
