@@ -268,8 +268,15 @@ absl::Status PushGuards::CheckFastForwards(PushReport* report) {
     const bool is_branch = absl::StartsWith(command.name, "refs/heads/") ||
                            absl::StartsWith(ref.target, "refs/heads/");
     if (!ref.is_applied() || !is_update || !is_branch) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, IsFastForward(i, &history));
-    if (is_fast_forward) continue;
+    const absl::StatusOr<bool> is_fast_forward = IsFastForward(i, &history);
+    // A tip that was pruned, or is no commit, says nothing about the other refs.
+    if (history != nullptr && absl::IsFailedPrecondition(is_fast_forward.status())) {
+      ref.refusal = CleanLine(storage::ClientMessage(is_fast_forward.status()));
+      ref.has_lost_tip = true;
+      continue;
+    }
+    REPOTXN_RETURN_IF_ERROR(is_fast_forward.status());
+    if (*is_fast_forward) continue;
     ref.refusal = std::string(reason::kNonFastForward);
     ref.detail =
         absl::StrCat("error: denying non-fast-forward ", command.name, " (you should pull first)");

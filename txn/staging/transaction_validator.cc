@@ -31,6 +31,20 @@ wal::Lsn FirstLookAtObjects(const StagedChanges& changes) {
   return first;
 }
 
+// Whether the object that `error` is marked to have lost was gone before the transaction began.
+// Only a pack that was indexed earlier makes that a race, and each retry would bring the same pack.
+bool WasLostBeforeBegin(absl::Status error, const StagedChanges& changes,
+                        CommitPipeline& pipeline) {
+  const std::optional<LostRace> race = TakeLostRace(&error);
+  if (race->rule == locks::ConflictRule::kObjectRemoved)
+    return !race->is_winner_unknown && race->winner <= changes.first_snapshot_lsn;
+  // The mark of an unlink has no LSN.
+  locks::DeclaredReads link;
+  link.files.push_back({race->key.id, "objects/info/alternates"});
+  return changes.snapshot_lsn == changes.first_snapshot_lsn &&
+         pipeline.CheckReadsSince(link, changes.snapshot_lsn).ok();
+}
+
 }  // namespace
 
 absl::Status TransactionValidator::DryRunChanges(const StagedChanges& changes) {
@@ -71,7 +85,8 @@ absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* cha
   const bool has_seen_objects = absl::c_any_of(changes->repositories, [](const auto& each) {
     return !each.second.needed_objects.empty() || each.second.refs.has_new_objects();
   });
-  if (has_seen_objects || absl::IsAborted(Validate(*changes))) {
+  if ((has_seen_objects && !WasLostBeforeBegin(error, *changes, *pipeline_)) ||
+      absl::IsAborted(Validate(*changes))) {
     const std::optional<LostRace> race = TakeLostRace(&error);
     const absl::Status aborted = absl::AbortedError(locks::ConflictRuleText(race->rule));
     error = WithLostRace(objects::WithDetail(aborted, "oid", ObjectNamedBy(error)->ToHex()), *race);

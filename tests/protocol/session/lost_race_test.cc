@@ -1,8 +1,11 @@
 // A push that loses a race before its transaction begins is counted and put down to the winner.
 #include <functional>
 #include <string>
+#include <thread>
+#include <tuple>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "gmock/gmock.h"
 #include "protocol/server.h"
 #include "tests/protocol/session/protocol_fixture.h"
@@ -89,6 +92,51 @@ TEST_F(LostPushTest, ItsBaseIsPruned) {
 TEST_F(LostPushTest, ItsTipIsPruned) {
   PushAndLose(base_, [this] { PruneBase(); });
   ExpectOneLossTo("by 'pruner' pruned objects in app");
+}
+
+// The parameters say whether the lost tip comes first, the push is atomic, and ancestry is checked.
+class LostTipTest : public LostPushTest,
+                    public ::testing::WithParamInterface<std::tuple<bool, bool, bool>> {};
+
+TEST_P(LostTipTest, RefusesOnlyItsRefUnlessThePushIsAtomic) {
+  const auto [is_first, is_atomic, checks_ancestry] = GetParam();
+  if (checks_ancestry) Configure("[receive]\ndenyNonFastForwards = true\n");
+  SetBranch("lost");
+  git_.Must("work", {"reset", "-q", "--hard", first_});
+  const std::string good = git_.Commit("work", "file", "other");
+  std::string one = absl::StrCat(std::string(40, '0'), " ", good, " refs/heads/good");
+  std::string two = absl::StrCat(first_, " ", base_, " refs/heads/lost");
+  if (is_first) std::swap(one, two);
+  absl::StrAppend(&one, std::string(1, '\0'), "report-status", is_atomic ? " atomic" : "");
+  OvertakenClient client(Packet(one) + Packet(two) + "0000", Pack(), [this] { PruneBase(); });
+  EXPECT_EQ(Serve(push_, client).committed(), !is_atomic);
+  ExpectOneLossTo("by 'pruner' pruned objects in app");
+  const std::string listed = Succeeds("work", {"ls-remote", "host:app"});
+  EXPECT_THAT(listed, ::testing::HasSubstr(first_ + "\trefs/heads/lost"));
+  EXPECT_EQ(absl::StrContains(listed, good), !is_atomic);
+}
+
+INSTANTIATE_TEST_SUITE_P(Pushes, LostTipTest,
+                         ::testing::Combine(::testing::Bool(), ::testing::Bool(),
+                                            ::testing::Bool()));
+
+TEST_F(LostPushTest, ATipThatIsPrunedDuringTheTransactionCostsOneRetry) {
+  git_.Must("work", {"reset", "-q", "--hard", first_});
+  const std::string good = git_.Commit("work", "file", "other");
+  int attempts = 0;
+  options_.push.policy = [&](auto&) {
+    if (++attempts == 1) std::thread([this] { PruneBase(); }).join();
+    return absl::OkStatus();
+  };
+  const std::string zero(40, '0');
+  StringStream client(Packet(absl::StrCat(zero, " ", good, " refs/heads/a", std::string(1, '\0'),
+                                          "report-status")) +
+                      Packet(absl::StrCat(zero, " ", base_, " refs/heads/z")) + "0000" + Pack());
+  EXPECT_TRUE(Serve(push_, client).committed());
+  EXPECT_EQ(attempts, 2);
+  EXPECT_THAT(
+      Succeeds("work", {"ls-remote", "host:app"}),
+      ::testing::AllOf(::testing::HasSubstr(good), ::testing::Not(::testing::HasSubstr(base_))));
 }
 
 TEST_F(LostPushTest, OneThatWasOutOfDateFromTheStartHasLostNoRace) {
