@@ -9,9 +9,9 @@
 // includes others is refused by CheckRepositoryConfig(): the included file is outside the snapshot
 // and outside the log.
 //
-// ClosedArguments() and ClosedEnvironment() are pure; whoever streams to a child by itself
-// (upload-pack) uses them with storage::ChildProcess. RunGit() is for children whose output is
-// small.
+// Whoever streams to a child by itself (upload-pack) uses ClosedArguments() and ClosedEnvironment()
+// with storage::ChildProcess. They read nothing but the repository's pack.threads, which wins if it
+// is lower than ours. RunGit() is for children whose output is small.
 //
 // Thread-safe.
 #ifndef REPOTXN_OBJECTS_GIT_CHILD_H_

@@ -11,10 +11,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
+#include "objects/child/pack_threads.h"
 #include "storage/base/guarded_call.h"
 #include "storage/base/thread.h"
 #include "storage/child_process.h"
-#include "storage/os/usable_cpus.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -82,8 +82,7 @@ absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& comma
       "core.pager=cat",
       "credential.helper=",
       "gpg.program=false",
-      // Git would start one for each CPU of the machine, whatever a container may use.
-      absl::StrCat("pack.threads=", std::min(storage::UsableCpus(), 4)),
+      PackThreadsSetting(OwnPackThreadsIn(command.repository)),
       "grep.threads=1",
       "index.threads=1",
       "gc.auto=0",

@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
+#include "objects/child/pack_threads.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -26,8 +27,10 @@ absl::Status IndexPackInScratch(storage::FileSystem& fs, const RepositoryState& 
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, scratch / "objects"));
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, scratch / "refs"));
   REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, scratch / "HEAD", "ref: refs/heads/main\n"));
-  REPOTXN_RETURN_IF_ERROR(
-      storage::WriteFile(fs, scratch / "config", objects::SkeletonConfig(state.format())));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string live, fs.AbsolutePath(state.directory()));
+  const std::string threads = objects::PackThreadsConfig(objects::OwnPackThreadsIn(live));
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, scratch / "config",
+                                             objects::SkeletonConfig(state.format()) + threads));
   const std::string index =
       absl::StrCat(directory, "/", objects::PackFileName(pack, PathKind::kPackIndex));
   REPOTXN_ASSIGN_OR_RETURN(

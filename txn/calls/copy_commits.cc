@@ -7,12 +7,14 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/pack_threads.h"
 #include "objects/git_stream.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/live_objects.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -78,8 +80,12 @@ absl::Status CopyAsPack(const TransactionParts& parts, const RepositoryId& from,
   REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
                            ObjectScratch::Make(parts, from, /*reads_history=*/true));
   // With a bitmap Git would leave out all that the boundary reaches, which a shallow target lacks.
-  const objects::GitCommand command = scratch.Command(
+  objects::GitCommand command = scratch.Command(
       {"pack-objects", "-q", "--revs", "--stdout", "--delta-base-offset", "--no-use-bitmap-index"});
+  if (const auto& live = changes->repositories.at(from).live) {
+    command.settings.push_back(
+        objects::PackThreadsSetting(OwnPackThreadsAt(*live, changes->snapshot_lsn)));
+  }
   REPOTXN_ASSIGN_OR_RETURN(
       const auto stream,
       objects::GitStream::Start(command, objects::TextSource(std::move(revisions)),

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/pack_threads.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/write/quarantine.h"
@@ -362,6 +363,8 @@ class HookCopy final : public HookDirectory {
     REPOTXN_ASSIGN_OR_RETURN(const auto staged, StagedObjects::Create(context, id, live_, format_));
     objects::GitCommand git;
     git.repository = gathered->absolute_path();
+    git.settings = {
+        objects::PackThreadsSetting(objects::OwnPackThreadsIn(staged->absolute_path()))};
     git.lock_fd = context_.lock_descriptor;
     REPOTXN_RETURN_IF_ERROR(
         StageNewObjects(&fs_, gathered->directory(), format_, found, git, staged.get()).status());

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "objects/child/pack_threads.h"
 #include "objects/config/parsed_config.h"
 #include "objects/format/git_path.h"
 #include "objects/read/pack_list.h"
@@ -34,6 +35,13 @@ absl::Status FollowDeltaSettings(RepositoryState& live, wal::Lsn at, const Stage
   storage::FileSystem& fs = *staged.context().fs;
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, staged.directory() / "info"));
   return storage::WriteFile(fs, staged.directory() / "info/attributes", *attributes);
+}
+
+int64_t OwnPackThreadsAt(RepositoryState& live, wal::Lsn at) {
+  return objects::OwnPackThreads([&](absl::string_view name) {
+    const auto text = live.ReadFile(name, at).value_or(FileState()).content;
+    return text != nullptr ? *text : std::string();
+  });
 }
 
 absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id) {

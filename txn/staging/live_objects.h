@@ -30,6 +30,9 @@ objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, Ob
 // for deltas, so the reads are not declared, and a file that cannot be read counts as absent.
 absl::Status FollowDeltaSettings(RepositoryState& live, wal::Lsn at, const StagedObjects& staged, objects::ObjectPackingOptions* options);
 
+// objects::OwnPackThreads() at `at`, a snapshot in use. These reads are not declared either.
+int64_t OwnPackThreadsAt(RepositoryState& live, wal::Lsn at);
+
 // Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/read/pack_list.h). Removed ones are left out.
 absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id);
 

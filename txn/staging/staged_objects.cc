@@ -8,6 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/pack_threads.h"
 #include "objects/format/git_path.h"
 #include "objects/read/object_links.h"
 #include "objects/repack/pack_filter.h"
@@ -20,6 +21,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/live_objects.h"
 #include "txn/staging/private_files.h"
 #include "txn/state/file_hold.h"
 
@@ -94,6 +96,13 @@ absl::Status StagedObjects::MakeDirectory() {
   REPOTXN_RETURN_IF_ERROR(UnlessPurged(objects::MakeObjectSnapshot(*context_.fs, directory_, options)));
   if (!context_.options.borrowed.empty()) {
     REPOTXN_RETURN_IF_ERROR(objects::BorrowFrom(*context_.fs, directory_, context_.options.borrowed));
+  }
+  if (live_ != nullptr && context_.registry != nullptr) {
+    // Git works here in place of the repository, whose configuration it does not see.
+    const std::string threads = objects::PackThreadsConfig(OwnPackThreadsAt(*live_, ScopedSnapshot(context_.registry.get()).lsn()));
+    if (!threads.empty()) {
+      REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*context_.fs, directory_ / "config", objects::SkeletonConfig(format_) + threads));
+    }
   }
   is_directory_made_ = true;
   return absl::OkStatus();
