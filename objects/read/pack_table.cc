@@ -9,13 +9,13 @@
 
 #include "objects/format/big_endian.h"
 #include "objects/format/git_path.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/format/whole_zlib.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
 
-constexpr int64_t kTableObjectBytesMax = 64 << 20;
 constexpr size_t kTableCacheBytes = 64 << 20;
 // Approximates the bookkeeping of a cached object.
 constexpr size_t kTableCacheOverhead = 128;
@@ -264,7 +264,9 @@ PackTable::Content PackTable::Reader::Remember(uint32_t entry, std::string conte
 }
 
 absl::StatusOr<PackTable::Content> PackTable::Read(uint32_t object) {
-  return reader_.Read(object, kTableObjectBytesMax);
+  if (Reaches(EntryOf(object).size, Threshold::kHugeObjectBytes))
+    return absl::OutOfRangeError("object exceeds the size limit");
+  return reader_.Read(object, SizeAt(Threshold::kHugeObjectBytes) - 1);
 }
 
 absl::Status PackTable::VisitLinks(bool with_trees, const LinkVisitor& visit) {
@@ -279,7 +281,7 @@ absl::Status PackTable::VisitLinks(bool with_trees, const LinkVisitor& visit) {
 }
 
 absl::StatusOr<std::string> PackTable::ReadWithBase(uint32_t object, absl::string_view base) const {
-  return reader_.ReadEntry(EntryOf(object), base, kTableObjectBytesMax);
+  return reader_.ReadEntry(EntryOf(object), base, SizeAt(Threshold::kHugeObjectBytes) - 1);
 }
 
 absl::StatusOr<PackTable::Content> PackTable::Reader::Read(uint32_t object, int64_t bytes_max) {

@@ -8,13 +8,14 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/reference_cursor.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/object_reader.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
 
-// Bounds the nesting of trees and of tags, which only damage can make cyclic.
+// Bounds the nesting of tags, which only damage can make cyclic.
 constexpr int kWalkDepthMax = 256;
 constexpr size_t kWalkPathBytesMax = 64 << 10;
 constexpr size_t kLastTreesBytesMax = 64 << 20;
@@ -73,7 +74,8 @@ absl::Status ReachabilityWalk::AddContents(uint32_t object, ObjectBits* bits) {
 
 absl::Status ReachabilityWalk::AddAtPath(uint32_t object, int depth, ObjectBits* bits) {
   if (bits->Has(object)) return absl::OkStatus();
-  if (depth == kWalkDepthMax || path_.size() > kWalkPathBytesMax) return IrregularHistory();
+  if (Reaches(depth, Threshold::kDeepTreeLevels) || path_.size() > kWalkPathBytesMax)
+    return IrregularHistory();
   visit_(object, path_);
   if (table_->TypeOf(object) == ObjectType::kTree) {
     REPOTXN_ASSIGN_OR_RETURN(PackTable::Content tree, table_->Read(object));

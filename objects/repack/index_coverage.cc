@@ -7,6 +7,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/pack_file.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/pack_list.h"
 
 namespace repotxn::objects {
@@ -14,10 +15,6 @@ namespace {
 
 // The index must cover this many times as many objects as it leaves out.
 constexpr int64_t kCoveredRatioMin = 16;
-// A smaller index costs next to nothing to rewrite.
-constexpr int64_t kCoveredObjectsMin = 1000;
-// The packs of a kept index are not merged, so this bounds their number.
-constexpr size_t kCoveredPacksMax = 16;
 
 }  // namespace
 
@@ -29,7 +26,7 @@ std::vector<std::string> PacksOfCurrentIndex(storage::FileSystem& fs,
   const auto file = fs.OpenForRead(path);
   if (!file.ok()) return {};
   const auto names = ReadPackNames(**file, path.text(), format);
-  if (!names.ok() || names->size() > kCoveredPacksMax) return {};
+  if (!names.ok() || Reaches(std::ssize(*names), Threshold::kRewrittenIndexPacks)) return {};
   size_t found = 0;
   int64_t covered = 0;
   int64_t uncovered = 0;
@@ -41,7 +38,8 @@ std::vector<std::string> PacksOfCurrentIndex(storage::FileSystem& fs,
     (is_named ? covered : uncovered) += (*pack)->count();
   }
   const bool is_current = found == names->size() &&
-                          covered >= std::max(kCoveredObjectsMin, kCoveredRatioMin * uncovered);
+                          Reaches(covered, Threshold::kKeptIndexObjects) &&
+                          covered >= kCoveredRatioMin * uncovered;
   return is_current ? *names : std::vector<std::string>();
 }
 

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "objects/format/size_thresholds.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_table.h"
@@ -19,10 +20,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-constexpr int64_t kSmallBorrowerObjects = 100;
-// This bounds the memory of a PackTable.
-constexpr int64_t kBorrowerObjectsInProcessMax = 250'000;
 
 // What a borrower needs of `own`, the objects of the repository: named by an object or a ref of its, and not its own.
 class NeedsOfBorrower {
@@ -47,7 +44,7 @@ class NeedsOfBorrower {
                              objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.is_condemned));
     // Its table takes longer to set up than a small fork to read.
     std::optional<objects::RecentIds> recent;
-    if (theirs->count() > kSmallBorrowerObjects) recent.emplace();
+    if (objects::Reaches(theirs->count(), objects::Threshold::kLargeBorrowerObjects)) recent.emplace();
     const auto consider = [&](const ObjectId& oid) -> absl::Status {
       if (recent && !recent->Insert(oid)) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(const bool is_ours, own_.Holds(oid));
@@ -67,7 +64,7 @@ class NeedsOfBorrower {
     bool is_done = false;
     REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_, [&]() -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(is_done, HasAllOfOurs(*theirs));
-      if (is_done || theirs->count() > kBorrowerObjectsInProcessMax) return absl::OkStatus();
+      if (is_done || objects::Reaches(theirs->count(), objects::Threshold::kHugeBorrowerObjects)) return absl::OkStatus();
       // Two Git processes for each small fork would cost more than the repack. They still take loose objects, and judge damage.
       const auto table = objects::PackTable::Open(fs, objects / "pack", packs, borrower->format(), options.cancellation);
       is_done = table.ok() && std::ssize((*table)->entries()) == theirs->count() && (*table)->VisitLinks(/*with_trees=*/true, visit).ok();
@@ -86,7 +83,7 @@ class NeedsOfBorrower {
   }
 
  private:
-  // So it is for a member with links to the packs of its pool.
+  // This often holds for the founder of a network once it has outgrown the pool.
   absl::StatusOr<bool> HasAllOfOurs(const objects::ObjectSet& theirs) const {
     if (theirs.count() < own_.count()) return false;
     for (objects::ObjectSet::Cursor cursor(&own_);;) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/size_thresholds.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -15,8 +16,6 @@
 namespace repotxn::txn {
 namespace {
 
-// Git's default for receive.unpackLimit. It keeps a pushed pack of this many objects as it is.
-constexpr int64_t kWholePackObjectsMin = 100;
 constexpr int kOriginRowsAtOnce = 1000;
 constexpr absl::string_view kSearchedRecord = "searched";
 constexpr absl::string_view kJoinedRecord = "joined";
@@ -55,8 +54,9 @@ PackDeltas DeltasOf(CommittedState& committed, const RepositoryState& live,
     return info.ok() ? info->size : 0;
   };
   const int64_t count = ObjectsInIndexOf(size_of(objects::PathKind::kPackIndex), live.format());
-  const PackOrigin unrecorded =
-      count < kWholePackObjectsMin ? PackOrigin::kSmall : PackOrigin::kUnknown;
+  const PackOrigin unrecorded = objects::Reaches(count, objects::Threshold::kWholePackObjects)
+                                    ? PackOrigin::kUnknown
+                                    : PackOrigin::kSmall;
   return {pack, RecordedOrigin(committed, live, pack).value_or(unrecorded), count,
           size_of(objects::PathKind::kPack)};
 }
@@ -91,7 +91,8 @@ void StagePack(wal::AddPack pack, PackOrigin origin, StagedRepository* repositor
 }
 
 bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format) {
-  return ObjectsInIndexOf(pack.index.size, format) < kWholePackObjectsMin;
+  return !objects::Reaches(ObjectsInIndexOf(pack.index.size, format),
+                           objects::Threshold::kWholePackObjects);
 }
 
 wal::PutKey OriginRecord(const StagedRepository& repository, const std::string& pack,
