@@ -397,6 +397,12 @@ std::string ModelTransaction::Unlink(const Context& c) {
     const std::string key = absl::StrCat(member, ":object:", object);
     if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
   }
+  if (IsNetwork(pool)) {
+    // The member leaves its unused copies of the pool's objects behind.
+    for (const std::string& object : PossibleObjects(view_, {pool}))
+      view_.Put(absl::StrCat(member, ":object:", object), kOptionalObject);
+    has_maintained_ = true;
+  }
   view_.Put(member + ":rewritten", "unlinked");
   view_.Put(member + ":pools", absl::StrJoin(pools, " "));
   if (pools.empty()) view_.Erase(member + ":pools");

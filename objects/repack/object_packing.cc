@@ -11,6 +11,7 @@
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/git_stream.h"
 #include "objects/repack/rewrite_check.h"
 #include "objects/write/pack_indexer.h"
@@ -86,9 +87,6 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
   return absl::InternalError("pack does not contain exactly the requested objects");
 }
 
-// Only a large pack is worth taking several cores from pushes and fetches for its delta search.
-constexpr int64_t kThreadedSearchObjectsMin = 50'000;
-
 absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
                                              const PacksInDirectory& sources, const ObjectPackingOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
@@ -115,7 +113,7 @@ GitCommand PackCommand(const std::string& snapshot, const std::string& destinati
                        const ObjectPackingOptions& options) {
   GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
   command.settings = {"pack.windowMemory=256m", "pack.writeReverseIndex=true"};
-  if (options.uses_one_core || objects < kThreadedSearchObjectsMin) command.settings.emplace_back("pack.threads=1");
+  if (options.uses_one_core || !Reaches(objects, Threshold::kThreadedSearchObjects)) command.settings.emplace_back("pack.threads=1");
   if (options.big_file_threshold >= 0) command.settings.push_back(absl::StrCat("core.bigFileThreshold=", options.big_file_threshold));
   if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
   if (!options.reuses_entries) command.arguments.insert(command.arguments.begin() + 1, "--no-reuse-object");
@@ -172,11 +170,17 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
 
 absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects,
                                     const ObjectPackingOptions& options) {
+  return MeasurePackUpTo(snapshot, std::move(lines), objects, INT64_MAX, options);
+}
+
+absl::StatusOr<int64_t> MeasurePackUpTo(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
+                                        const ObjectPackingOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> packer,
                            GitStream::Start(PackCommand(snapshot, "--stdout", objects, options), std::move(lines), options.timeout));
   std::vector<char> buffer(64 << 10);
   int64_t bytes = 0;
   for (size_t got = 1; got > 0; bytes += static_cast<int64_t>(got)) {
+    if (bytes > bytes_max) return bytes;
     REPOTXN_ASSIGN_OR_RETURN(got, packer->Read(absl::MakeSpan(buffer)));
   }
   REPOTXN_ASSIGN_OR_RETURN(const GitResult result, packer->Finish());

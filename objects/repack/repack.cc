@@ -16,6 +16,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/format/pack_index.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
@@ -25,6 +26,7 @@
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/path_hints.h"
 #include "objects/repack/repack_writer.h"
+#include "objects/repack/whole_history.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
@@ -37,13 +39,10 @@ using repack::OldPack;
 using repack::WhenShort;
 using storage::StorePath;
 
-// An incremental repack keeps a pack of this size, if it is also kKeptPackGrowth times as large as all smaller ones
+// An incremental repack keeps a large pack if it is kKeptPackGrowth times as large as all smaller ones
 // together and at most one part in kKeptGarbageDivisor of it is unreachable.
-constexpr int64_t kKeptPackBytesMin = 4 << 20;
 constexpr int64_t kKeptPackGrowth = 2;
 constexpr int64_t kKeptGarbageDivisor = 8;
-// Up to so many objects are cheaper to hash one by one than the packs that hold them.
-constexpr size_t kHashedCopiesMax = 10'000;
 
 bool Goes(Fate fate) { return fate == Fate::kExpired || fate == Fate::kBorrowed; }
 
@@ -67,14 +66,20 @@ class Repacking {
     REPOTXN_ASSIGN_OR_RETURN(own_, CollectOwn(packs_));
     REPOTXN_RETURN_IF_ERROR(MarkBorrowed());
     REPOTXN_RETURN_IF_ERROR(MarkReachable());
-    KeepYoungBorrowed();
+    REPOTXN_RETURN_IF_ERROR(KeepWholeHistory());
+    REPOTXN_RETURN_IF_ERROR(KeepYoungBorrowed());
     REPOTXN_RETURN_IF_ERROR(MarkExpired());
     if (request_.is_incremental) {
       REPOTXN_RETURN_IF_ERROR(KeepIndexedPacks());
       REPOTXN_RETURN_IF_ERROR(KeepLargePacks());
-      REPOTXN_RETURN_IF_ERROR(KeepPacksOfGarbage(kKeptPackBytesMin));
+      REPOTXN_RETURN_IF_ERROR(KeepPacksOfGarbage(SizeAt(Threshold::kKeptPackBytes)));
     }
     REPOTXN_ASSIGN_OR_RETURN(RepackedObjects result, Write(WhenShort::kGiveUp));
+    if (!result.put_off.ok() && !copies_.objects.empty()) {
+      // The copies only make clones faster, so they wait for room and hold up nothing else.
+      copies_ = {};
+      REPOTXN_ASSIGN_OR_RETURN(result, Write(WhenShort::kGiveUp));
+    }
     if (!result.put_off.ok()) {
       if (!request_.does_what_fits) return result.put_off;
       const bool removes = std::ranges::any_of(own_.fates, Goes);
@@ -82,7 +87,8 @@ class Repacking {
     }
     result.borrowed = own_.With(Fate::kBorrowed);
     result.expired = own_.With(Fate::kExpired);
-    result.reachable = std::ssize(reachable_);
+    result.copied = std::ssize(copies_.objects);
+    result.reachable = std::ranges::count(own_.fates, Fate::kReachable) + result.copied;
     result.cruft = std::ranges::count(own_.fates, Fate::kUnreachable);
     REPOTXN_RETURN_IF_ERROR(ProveClosure(result));
     REPOTXN_RETURN_IF_ERROR(VerifyRemainingCopies(result));
@@ -110,7 +116,7 @@ class Repacking {
 
   // False also if it cannot tell.
   bool AreIntactInAlternates(const std::vector<ObjectId>& ids) const {
-    if (!request_.stays_out_of_alternates || ids.size() > kHashedCopiesMax) return false;
+    if (!request_.stays_out_of_alternates || Reaches(std::ssize(ids), Threshold::kUnhashedCopies)) return false;
     std::shared_ptr<ObjectLookup> lookup;
     for (const StorePath& pool : request_.alternates) lookup = LookupOf(pool, std::move(lookup));
     return std::all_of(ids.begin(), ids.end(), [&](const ObjectId& oid) {
@@ -174,7 +180,10 @@ class Repacking {
 
   // Step 1; the names go with the ids to the packer.
   absl::Status MarkReachable() {
-    const bool walks_all = request_.is_chain_shallow || !young_borrowed_.empty();
+    may_outgrow_ = request_.whole_history_bytes_max > 0 && borrowed_ != nullptr && !request_.is_chain_shallow &&
+                   Reaches(std::ranges::count(own_.fates, Fate::kUnreachable), Threshold::kOutgrowingObjects);
+    const bool walks_all = request_.is_chain_shallow || !young_borrowed_.empty() || may_outgrow_;
+    is_listed_.assign(own_.ids.size(), false);
     for (const ObjectId& tip : request_.tips) {
       const bool is_own = own_.Find(tip).has_value();
       bool is_borrowed = false;
@@ -183,6 +192,7 @@ class Repacking {
       }
       if (!is_own && !is_borrowed && tip == EmptyTree(options_.format)) continue;  // needs nothing to be there
       if (is_borrowed && !walks_all) continue;
+      if (!is_own && may_outgrow_) beyond_.insert(tip);
       if (is_borrowed && !is_own && request_.stays_out_of_alternates && !request_.is_chain_shallow) continue;
       if (!is_own && !is_borrowed) return WithDetail(absl::DataLossError("a referenced object is missing"), "oid", tip.ToHex());
       roots_.push_back(tip);
@@ -194,6 +204,7 @@ class Repacking {
       if (absl::IsCancelled(walked)) return walked;
       // What was marked so far is reachable, so Git only adds to it. But the walk has not finished the trees that it met.
       own_.is_met.assign(own_.ids.size(), false);
+      may_outgrow_ = false;
     }
     REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
     return WalkWithGit();
@@ -246,6 +257,7 @@ class Repacking {
     ReachabilityWalk walk(table.get(), [&](uint32_t object, absl::string_view path) { Meet(places[object], path); });
     walk.EndAt([this](const ObjectId& oid, ObjectType type) {
       if (type == ObjectType::kCommit) boundary_.insert(oid);
+      if (may_outgrow_) beyond_.insert(oid);
       return borrowed_ != nullptr && borrowed_->Holds(oid).value_or(false);
     });
     std::vector<ObjectId> own_roots = roots_;
@@ -255,10 +267,23 @@ class Repacking {
 
   void Meet(size_t at, absl::string_view path) {
     own_.is_met[at] = true;
-    if (own_.fates[at] != Fate::kUnreachable) return;
-    own_.fates[at] = Fate::kReachable;
+    if (is_listed_[at]) return;
+    is_listed_[at] = true;
+    if (own_.fates[at] == Fate::kUnreachable) own_.fates[at] = Fate::kReachable;
     reachable_.push_back(at);
     absl::StrAppend(&paths_, PathHint(path, options_), "\n");
+  }
+
+  absl::Status KeepWholeHistory() {
+    if (!may_outgrow_) return absl::OkStatus();
+    auto copies = PlanWholeHistory(snapshot_, request_.whole_history_bytes_max, options_, packs_, own_, beyond_,
+                                   [this](size_t at, absl::string_view path) { Meet(at, path); });
+    // Damage in an alternate must not stop the upkeep of its borrowers.
+    if (absl::IsDataLoss(copies.status())) return absl::OkStatus();
+    if (!copies.ok() || !*copies) return copies.status();
+    copies_ = **std::move(copies);
+    for (const size_t at : reachable_) own_.fates[at] = Fate::kReachable;
+    return absl::OkStatus();
   }
 
   // The bytes of the unreachable objects in an ordinary pack. Nothing if the pack has to be rewritten: it holds an object
@@ -283,7 +308,7 @@ class Repacking {
   absl::Status KeepIfWorthIt(const std::vector<OldPack*>& packs) {
     int64_t bytes = 0, garbage = 0;
     for (const OldPack* pack : packs) bytes += pack->bytes;
-    if (bytes < kKeptPackBytesMin || !std::ranges::all_of(packs, &OldPack::is_searched)) return absl::OkStatus();
+    if (!Reaches(bytes, Threshold::kKeptPackBytes) || !std::ranges::all_of(packs, &OldPack::is_searched)) return absl::OkStatus();
     for (const OldPack* pack : packs) {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> more, GarbageIn(*pack));
       if (!more) return absl::OkStatus();
@@ -343,10 +368,43 @@ class Repacking {
   }
 
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
-  void KeepYoungBorrowed() {
-    for (const size_t i : young_borrowed_) {
-      if (own_.fates[i] == Fate::kBorrowed && !own_.is_met[i]) own_.fates[i] = Fate::kUnreachable;
+  absl::Status KeepYoungBorrowed() {
+    std::erase_if(young_borrowed_, [this](size_t i) { return own_.fates[i] != Fate::kBorrowed || own_.is_met[i]; });
+    std::vector<bool> is_used(own_.ids.size(), true);
+    if (request_.sheds_unused_copies && !request_.is_chain_shallow && !young_borrowed_.empty()) {
+      auto reached = ReachedByUnexpiring();
+      if (!absl::IsDataLoss(reached.status())) {
+        REPOTXN_ASSIGN_OR_RETURN(is_used, std::move(reached));
+      }
     }
+    for (const size_t i : young_borrowed_) {
+      if (is_used[i] || std::ranges::binary_search(request_.expiring, own_.ids[i])) own_.fates[i] = Fate::kUnreachable;
+    }
+    return absl::OkStatus();
+  }
+
+  // Marks at least those own objects that an own one of `unexpiring` leads to and the tips do not.
+  absl::StatusOr<std::vector<bool>> ReachedByUnexpiring() {
+    std::vector<bool> is_reached(own_.ids.size());
+    std::string lines;
+    for (const ObjectId& oid : request_.unexpiring) {
+      if (const auto at = own_.Find(oid); at && !own_.is_met[*at]) AddRevision(oid, /*is_excluded=*/false, &lines);
+    }
+    if (!lines.empty()) REPOTXN_RETURN_IF_ERROR(WalkGarbage(std::move(lines), [&](size_t at) { is_reached[at] = true; }));
+    return is_reached;
+  }
+
+  // Shows the own objects that the revisions in `lines` lead to. It may leave out the reachable ones.
+  absl::Status WalkGarbage(std::string lines, absl::FunctionRef<void(size_t at)> visit) {
+    for (const ObjectId& root : roots_) AddRevision(root, /*is_excluded=*/true, &lines);
+    if (exclusions_.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
+    }
+    lines += exclusions_;
+    return WalkObjects(snapshot_, TextSource(std::move(lines)), options_, [&](const ObjectId& oid, absl::string_view) {
+      if (const auto at = own_.Find(oid)) visit(*at);
+      return absl::OkStatus();
+    });
   }
 
   // Steps 2 and 3.
@@ -367,17 +425,9 @@ class Repacking {
       }
     }
     if (!has_old || young.empty()) return absl::OkStatus();
-    for (const ObjectId& root : roots_) AddRevision(root, /*is_excluded=*/true, &young);
-    if (exclusions_.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
-    }
-    young += exclusions_;
-    const absl::Status walked =
-        WalkObjects(snapshot_, TextSource(std::move(young)), options_, [&](const ObjectId& oid, absl::string_view) {
-          const auto at = own_.Find(oid);
-          if (at && own_.fates[*at] == Fate::kExpired) own_.fates[*at] = Fate::kUnreachable;
-          return absl::OkStatus();
-        });
+    const absl::Status walked = WalkGarbage(std::move(young), [this](size_t at) {
+      if (own_.fates[at] == Fate::kExpired) own_.fates[at] = Fate::kUnreachable;
+    });
     return absl::IsDataLoss(walked) ? KeepWhatYoungGarbageNeeds() : walked;
   }
 
@@ -409,13 +459,13 @@ class Repacking {
     for (const size_t at : reachable_) {
       const absl::string_view path = paths.substr(0, paths.find('\n'));
       paths.remove_prefix(path.size() + 1);
-      if (!own_.is_in_kept_pack[at]) objects.push_back({at, path});
+      if (own_.fates[at] == Fate::kReachable && !own_.is_in_kept_pack[at]) objects.push_back({at, path});
     }
     return objects;
   }
 
   absl::StatusOr<RepackedObjects> Write(WhenShort when_short) {
-    return repack::RepackWriter(fs_, request_, options_, packs_, own_, when_short).Write(ReachableToPack());
+    return repack::RepackWriter(fs_, request_, options_, packs_, own_, copies_, when_short).Write(ReachableToPack());
   }
 
   // Keeps one pack after the other, those with the most to be copied first, until the rest can be written. `first` is the
@@ -520,6 +570,10 @@ class Repacking {
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them
+  std::vector<bool> is_listed_;          // in reachable_, which also has objects that are given up
+  bool may_outgrow_ = false;
+  std::set<ObjectId> beyond_;            // with may_outgrow_, all borrowed objects at which the walk has ended
+  repack::Copies copies_;
 };
 
 }  // namespace

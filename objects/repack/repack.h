@@ -83,6 +83,12 @@ struct RepackRequest {
   bool links_garbage = false;
   // Packs of the repository that are not among `packs`, because an alternate has them too. They stay.
   std::vector<std::string> linked_packs = {};
+  // If the repository has outgrown its alternates, it keeps or copies all that `tips` reach, unless that takes more than so many
+  // bytes. It has outgrown them if it would at most double.
+  int64_t whole_history_bytes_max = 0;
+  // Gives up a young unreachable object that an ordinary pack of an alternate has too, unless one of `unexpiring` leads to it.
+  // Its grace period has yet to begin there.
+  bool sheds_unused_copies = false;
 };
 
 struct RepackedObjects {
@@ -101,6 +107,8 @@ struct RepackedObjects {
   bool has_left_out_search = false;
   // The error of `before_writing` if some of the work was left undone. The result is valid all the same.
   absl::Status put_off = {};
+  // The objects of `reachable_pack` that only the alternates had.
+  int64_t copied = 0;
 };
 
 // Errors

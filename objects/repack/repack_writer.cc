@@ -7,17 +7,12 @@
 #include "objects/child/id_file.h"
 #include "objects/format/cruft_times.h"
 #include "objects/format/git_path.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/file_check.h"
 #include "objects/repack/fresh_deltas.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects::repack {
-namespace {
-
-// A search that saves less is not worth a new pack, which every node and backup has to fetch.
-constexpr int64_t kSearchGainBytesMin = 2 << 10;
-
-}  // namespace
 
 absl::StatusOr<RepackedObjects> RepackWriter::Write(std::vector<ObjectAtPath> reachable) {
   const absl::Status written = WriteAll(std::move(reachable));
@@ -52,15 +47,19 @@ absl::Status RepackWriter::WriteAll(std::vector<ObjectAtPath> reachable) {
 }
 
 absl::StatusOr<std::string> RepackWriter::PackOrKeep(Fate fate, std::vector<ObjectAtPath> objects) {
-  if (objects.empty()) return "";
-  REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(fate, std::ssize(objects)));
-  if (same == nullptr || (!same->is_searched && same->bytes > 2 * kSearchGainBytesMin)) {
+  const OldPack* same = nullptr;
+  if (fate != Fate::kReachable || copies_.objects.empty()) {
+    if (objects.empty()) return "";
+    REPOTXN_ASSIGN_OR_RETURN(same, FindSame(fate, std::ssize(objects)));
+  }
+  if (same == nullptr ||
+      (!same->is_searched && same->bytes > 2 * SizeAt(Threshold::kSearchGainBytes))) {
     REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, WritePack(fate, std::move(objects)));
     if (same == nullptr) return packed.pack_name;
     REPOTXN_ASSIGN_OR_RETURN(
         const storage::FileInfo written,
         fs_.Stat(request_.snapshot / PackFilePath(packed.pack_name, PathKind::kPack)));
-    if (same->bytes - written.size >= kSearchGainBytesMin) return packed.pack_name;
+    if (Reaches(same->bytes - written.size, Threshold::kSearchGainBytes)) return packed.pack_name;
     result_.searched_packs.push_back(same->name);
   }
   result_.kept_packs.push_back(same->name);
@@ -89,11 +88,13 @@ absl::StatusOr<PackedObjects> RepackWriter::WritePack(Fate fate,
       objects.begin(), objects.end(),
       [this](const ObjectAtPath& each) { return !own_.is_searched[each.at]; });
   const auto unsearched = static_cast<size_t>(searched - objects.begin());
-  REPOTXN_ASSIGN_OR_RETURN(const size_t to_search, FindRoom(objects, unsearched));
+  const Copies none;
+  const Copies& copies = fate == Fate::kReachable ? copies_ : none;
+  REPOTXN_ASSIGN_OR_RETURN(const size_t to_search, FindRoom(objects, unsearched, copies));
   result_.has_left_out_search |= to_search < unsearched;
   ObjectPackingOptions options = options_;
   // If all are to be searched, one pass does it.
-  if (to_search == objects.size()) options.reuses_entries = false;
+  if (to_search == objects.size() + copies.objects.size()) options.reuses_entries = false;
   REPOTXN_ASSIGN_OR_RETURN(const auto list,
                            IdFile::Create(&fs_, request_.snapshot / "packed-objects"));
   REPOTXN_ASSIGN_OR_RETURN(const auto fresh,
@@ -104,6 +105,7 @@ absl::StatusOr<PackedObjects> RepackWriter::WritePack(Fate fate,
     if (options.reuses_entries && i < to_search)
       REPOTXN_RETURN_IF_ERROR(fresh->Append(own_.ids[at], path));
   }
+  for (const auto& [oid, path] : copies.objects) REPOTXN_RETURN_IF_ERROR(list->Append(oid, path));
   REPOTXN_RETURN_IF_ERROR(fresh->Finish());
   REPOTXN_RETURN_IF_ERROR(list->Finish());
   return WithFreshDeltas(fs_, request_.snapshot, *fresh, options, [&] {
@@ -117,17 +119,18 @@ absl::StatusOr<PackedObjects> RepackWriter::WritePack(Fate fate,
   });
 }
 
-absl::StatusOr<size_t> RepackWriter::FindRoom(Objects objects, size_t fresh) {
+absl::StatusOr<size_t> RepackWriter::FindRoom(Objects objects, size_t fresh, const Copies& copies) {
   if (!request_.before_writing) return fresh;
+  const size_t count = objects.size() + copies.objects.size();
   const auto fits = [&](int64_t bytes) {
-    result_.put_off = request_.before_writing(bytes, std::ssize(objects));
+    result_.put_off = request_.before_writing(bytes + copies.bytes, static_cast<int64_t>(count));
     return result_.put_off.ok();
   };
   // Beside other objects, the fresh ones are first written to a scratch pack.
-  const int64_t copies = fresh < objects.size() ? 2 : 1;
+  const int64_t passes = fresh < count ? 2 : 1;
   REPOTXN_ASSIGN_OR_RETURN(const int64_t stored_fresh, StoredBytes(objects.first(fresh)));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t stored_rest, StoredBytes(objects.subspan(fresh)));
-  if (fits(copies * stored_fresh + stored_rest)) return fresh;
+  if (fits(passes * stored_fresh + stored_rest)) return fresh;
   if (when_short_ == WhenShort::kGiveUp) return result_.put_off;
   int64_t least = INT64_MAX;
   if (when_short_ == WhenShort::kLeaveOutSearch || fresh == 0) {
@@ -137,7 +140,7 @@ absl::StatusOr<size_t> RepackWriter::FindRoom(Objects objects, size_t fresh) {
   if (fresh == 0) return result_.put_off;
   REPOTXN_ASSIGN_OR_RETURN(const int64_t searched,
                            MeasuredBytes(objects.first(fresh), /*searches=*/true));
-  const int64_t with_search = copies * searched + stored_rest;
+  const int64_t with_search = passes * searched + stored_rest;
   if (with_search < least && fits(with_search)) return fresh;
   return result_.put_off;
 }

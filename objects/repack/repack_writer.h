@@ -8,6 +8,7 @@
 
 #include "objects/repack/own_objects.h"
 #include "objects/repack/repack.h"
+#include "objects/repack/whole_history.h"
 
 namespace repotxn::objects::repack {
 
@@ -29,12 +30,13 @@ class RepackWriter {
  public:
   RepackWriter(storage::FileSystem& fs, const RepackRequest& request,
                const ObjectPackingOptions& options, const std::vector<OldPack>& packs,
-               const OwnObjects& own, WhenShort when_short)
+               const OwnObjects& own, const Copies& copies, WhenShort when_short)
       : fs_(fs),
         request_(request),
         options_(options),
         packs_(packs),
         own_(own),
+        copies_(copies),
         when_short_(when_short) {}
 
   // Packs `reachable`, and the unreachable objects that are in no kept pack. The result has only
@@ -53,7 +55,7 @@ class RepackWriter {
   absl::StatusOr<PackedObjects> WritePack(Fate fate, std::vector<ObjectAtPath> objects);
   // Sets room aside for `objects`, of which the first `fresh` are unsearched. Returns how many of
   // them are to be searched.
-  absl::StatusOr<size_t> FindRoom(Objects objects, size_t fresh);
+  absl::StatusOr<size_t> FindRoom(Objects objects, size_t fresh, const Copies& copies);
   absl::StatusOr<int64_t> StoredBytes(Objects objects) const;
   absl::StatusOr<int64_t> MeasuredBytes(Objects objects, bool searches) const;
   // Makes a cruft pack of a kept pack that has only garbage, so that it ages without being copied.
@@ -65,6 +67,7 @@ class RepackWriter {
   const ObjectPackingOptions& options_;
   const std::vector<OldPack>& packs_;
   const OwnObjects& own_;
+  const Copies& copies_;  // They go into the pack of the reachable objects.
   const WhenShort when_short_;
   std::vector<std::string> sources_;  // The packs that are not kept.
   RepackedObjects result_;

@@ -1,7 +1,7 @@
 #include "services/housekeeping/after_repack.h"
 
 #include "absl/strings/str_cat.h"
-#include "services/housekeeping/outgrown_pool.h"
+#include "services/housekeeping/job_transaction.h"
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -19,12 +19,9 @@ void FollowUpRepack(CommittedState& state, TransactionManager& transactions,
       MarkAsHousekeeping(transaction);
       return transaction.SharePacks(id).status();
     };
-    // The repack may have shrunk the member.
-    const bool links = terms.linked_pool && OutgrownPool(state, transactions, repository);
-    // Either concerns all packs, so it keeps its turn and no merge begins meanwhile.
-    const CommitResult shared = links ? LinkPoolPacks(transactions, id, terms, limit)
-                                      : RunAsJob(transactions, *transactions.stager()->pack_jobs(),
-                                                 id, terms, limit, share);
+    // Sharing concerns all packs, so it keeps its turn and no merge begins meanwhile.
+    const CommitResult shared =
+        RunAsJob(transactions, *transactions.stager()->pack_jobs(), id, terms, limit, share);
     // A repository that was deleted since its repack has nothing left to do. On a full disk, the
     // next repack shares.
     if (!absl::IsNotFound(shared.status) && !storage::IsOutOfSpace(shared.status))

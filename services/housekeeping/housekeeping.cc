@@ -593,8 +593,8 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     result->did_work = result->refs_packed > 0;
     return;
   }
-  // Whoever wants objects gone at once must not find them in a link after the pool has pruned them.
-  if (!run.grace && run.expire_now.empty()) terms.linked_pool = OutgrownPool(*state_, *transactions_, repository);
+  // An error costs only the bitmap of a member, until its next repack.
+  if (result->task == HousekeepingTask::kRepack) terms.whole_history_bytes_max = RoomForWholeHistory(*transactions_, id).value_or(0);
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);

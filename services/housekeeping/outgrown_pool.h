@@ -1,22 +1,17 @@
-// Decides which members of a fork network get links to the packs of their pool
-// (txn/calls/pool_links.h), and makes them. Thread-safe.
+// Decides how large a member of a fork network may grow by copies from its pool
+// (objects/repack/whole_history.h). Thread-safe.
 #ifndef REPOTXN_SERVICES_HOUSEKEEPING_OUTGROWN_POOL_H_
 #define REPOTXN_SERVICES_HOUSEKEEPING_OUTGROWN_POOL_H_
 
-#include <optional>
+#include <cstdint>
 
-#include "services/housekeeping/job_transaction.h"
-#include "txn/state/committed_state.h"
+#include "txn/calls/transaction_manager.h"
 
 namespace repotxn::txn {
 
-// The pool that `member` should have links to. Nothing also if it cannot tell, which costs only the
-// member's bitmap.
-std::optional<RepositoryId> OutgrownPool(CommittedState& state, TransactionManager& transactions,
-                                         RepositoryState* member);
-
-CommitResult LinkPoolPacks(TransactionManager& transactions, const RepositoryId& member,
-                           PackJob::Terms terms, const storage::WaitLimit& limit);
+// Zero if the repository should have no copies. Errors: those of a read-only transaction.
+absl::StatusOr<int64_t> RoomForWholeHistory(TransactionManager& transactions,
+                                            const RepositoryId& id);
 
 }  // namespace repotxn::txn
 

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/repository_settings.h"
 #include "txn/staging/link_graph.h"
@@ -89,7 +90,7 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member, /*has_borrowers=*/true));
     REPOTXN_RETURN_IF_ERROR(
         ConflictOr(*state_, *validator_, changes_.get(), member,
-                   StageBorrowedObjects(*state_, *validator_, *stager_, changes_.get(), borrower, pool)));
+                   StageBorrowedObjects(*state_, *validator_, *stager_, *applier_->history(), changes_.get(), borrower, pool)));
     alternates.erase(link);
     // An undeletion restores the links that it names.
     for (wal::Operation& operation : borrower->operations) {

@@ -13,13 +13,14 @@
 #include "absl/strings/match.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/derived_files.h"
+#include "objects/repack/whole_history.h"
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/job_room.h"
-#include "txn/calls/pool_links.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
@@ -108,7 +109,16 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   // The indexes describe the committed packs, which depend on the committed links whatever is staged.
   REPOTXN_RETURN_IF_ERROR(transaction.Alternates(id).status());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(const bool needs_no_pool, HoldWholePool(committed, *changes, *live, request.packs));
+  for (const std::string& pack : request.packs) changes->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
+  bool needs_no_pool = false;
+  if (alternates.size() == 1 && objects::Reaches(count, objects::Threshold::kOutgrowingObjects)) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_member, IsPoolOfNetwork(committed, *changes, alternates[0]));
+    REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
+      needs_no_pool = is_member && objects::HoldAllCommits(*committed.file_system(), {request.live / objects::kPackDirectory, request.packs},
+                                                           request.tips, request.format, request.cancellation);
+      return changes->limit.Check();
+    }));
+  }
   // Git then cannot see the pool, so the indexes name only what the member has itself.
   if (needs_no_pool) alternates.clear();
   for (const RepositoryId& pool : alternates) {
@@ -124,7 +134,9 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   request.has_bitmap_of_all_commits = is_network;
   request.has_bitmap = is_whole && (is_network || !request.tips.empty());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, changes->snapshot_lsn));
-  request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
+  // The unreachable commits of a member may have their parents in the pool.
+  request.has_all_commits =
+      !needs_no_pool && std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
 
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
                            objects::ListDerivedFiles(*committed.file_system(), request.live));
@@ -134,7 +146,6 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
     // Git copies the ids into the multi-pack-index without checking them.
     REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*committed.file_system(), request.live / "objects/pack", pack,
                                                     objects::PathKind::kPackIndex));
-    changes->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
   }
   const auto list_loose = [&] {
     return objects::ListLooseObjects(*committed.file_system(), request.live / "objects", live->format());

@@ -16,6 +16,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
+#include "objects/format/size_thresholds.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
@@ -29,7 +30,6 @@
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/job_room.h"
-#include "txn/calls/pool_links.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/layout.h"
 #include "txn/staging/delta_records.h"
@@ -50,19 +50,15 @@
 namespace repotxn::txn {
 namespace {
 
+using objects::Threshold;
+
 // A pack that stays holds so many times as many objects as all smaller ones together.
 constexpr int64_t kPackGrowth = 2;
 // Packs that hold no more than so many of the largest small ones together are copied in this process.
 constexpr int64_t kCopiedSmallPacks = 16;
-// In a flood, larger packs are merged by tiers. All smaller ones together can usually be copied in this process.
-constexpr int64_t kTieredPackBytesMin = 4 << 20;
+// In a flood, large packs are merged once so many are of a similar size.
 constexpr int64_t kPacksInTier = 16;
-// A routine merge of more objects is streamed, and leaves the search for deltas to a repack.
-constexpr int64_t kSearchedObjectsMax = 250'000;
-// Searched packs are costly to merge, so a routine merge leaves up to this many of them to the next repack.
-constexpr size_t kSearchedPacksLeftMax = 8;
-// Joined packs of this size, and of this share of the other packs, make a clone noticeably larger.
-constexpr int64_t kBloatingBytesMin = 512 << 10;
+// Joined packs of this share of the other packs make a clone noticeably larger.
 constexpr int64_t kBloatingShareDivisor = 8;
 
 struct ChosenPacks {
@@ -70,6 +66,8 @@ struct ChosenPacks {
   int64_t objects = 0;
   int64_t bytes = 0;
   bool are_searched = false;
+
+  bool can_be_searched() const { return !objects::Reaches(objects, Threshold::kStreamedMergeObjects); }
 };
 
 // Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
@@ -114,18 +112,18 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
       REPOTXN_ASSIGN_OR_RETURN(
           pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
     }
-    if (may_be_long || pack->size() < kTieredPackBytesMin) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+    if (may_be_long || !objects::Reaches(pack->size(), Threshold::kTieredPackBytes)) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
     objects_and_bytes[name] = {pack->count(), pack->size()};
   }
   const auto is_searched = [&](const std::string& name) { return RecordedOrigin(committed, live, name) == PackOrigin::kSearched; };
   if (is_incremental && !all) {
     std::ranges::stable_sort(sizes, std::greater(), [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
-    size_t left = 0;
+    int64_t left = 0;
     std::vector<objects::PackSize> searched, others;
     for (objects::PackSize& pack : sizes) {
       if (!is_searched(pack.name)) {
         others.push_back(std::move(pack));
-      } else if (++left > kSearchedPacksLeftMax) {
+      } else if (objects::Reaches(++left, Threshold::kMergedSearchedPacks)) {
         (changes.is_in_flood ? others : searched).push_back(std::move(pack));
       }
     }
@@ -139,7 +137,7 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
   }
   ChosenPacks chosen{std::move(names)};
   if (!all) {
-    chosen.names = changes.is_in_flood ? objects::PacksToMergeInFlood(sizes, kPackGrowth, kTieredPackBytesMin, kPacksInTier)
+    chosen.names = changes.is_in_flood ? objects::PacksToMergeInFlood(sizes, kPackGrowth, objects::SizeAt(Threshold::kTieredPackBytes), kPacksInTier)
                                        : objects::PacksToMerge(sizes, kPackGrowth);
   }
   for (const std::string& name : chosen.names) {
@@ -154,7 +152,7 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
 // all objects or none, so it does not help beside many that have been searched.
 bool WouldBloatClones(CommittedState& committed, const RepositoryState& live, const std::vector<std::string>& names,
                       const ChosenPacks& input) {
-  if (input.bytes < kBloatingBytesMin) return false;
+  if (input.bytes < objects::SizeAt(Threshold::kBloatingBytes)) return false;
   PackDeltas joined, others;
   for (const std::string& name : names) {
     const PackDeltas pack = DeltasOf(committed, live, name);
@@ -163,8 +161,8 @@ bool WouldBloatClones(CommittedState& committed, const RepositoryState& live, co
     (is_chosen ? joined : others).bytes += pack.bytes;
     (is_chosen ? joined : others).objects += pack.objects;
   }
-  return joined.bytes >= std::max(kBloatingBytesMin, others.bytes / kBloatingShareDivisor) &&
-         others.objects > kSearchedPerUnsearchedMax * joined.objects && input.objects <= kSearchedObjectsMax;
+  return objects::Reaches(joined.bytes, Threshold::kBloatingBytes) && joined.bytes >= others.bytes / kBloatingShareDivisor &&
+         others.objects > kSearchedPerUnsearchedMax * joined.objects && input.can_be_searched();
 }
 
 absl::Status SetRoomAsideForMerge(CommittedState& committed, const StagedChanges& changes, const RepositoryState& live,
@@ -263,7 +261,6 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
-  REPOTXN_RETURN_IF_ERROR(LeaveOutPoolLinks(committed, changes, id, &names));
   const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
   REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
   const std::vector<std::string>& chosen = input.names;
@@ -286,10 +283,10 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   merge.loose_objects = static_cast<int64_t>(loose.size());
   const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
   const bool has_time = may_be_long && !changes->is_in_flood;
-  const bool is_large = input.bytes > std::max(bytes_max, kTieredPackBytesMin);
+  const bool is_large = objects::Reaches(input.bytes, Threshold::kTieredPackBytes) && input.bytes > bytes_max;
   // Git would compare most objects of a large merge anyway, so it compares all, and the repack need not do that again.
   const bool searches_for_good =
-      changes->is_incremental && has_time && is_large && !input.are_searched && input.objects <= kSearchedObjectsMax;
+      changes->is_incremental && has_time && is_large && !input.are_searched && input.can_be_searched();
   const bool searches_all =
       searches_for_good || (changes->is_incremental && has_time && WouldBloatClones(committed, *live, names, input));
   // Git compares the whole objects of different packs by their paths, which is all that a repack would do for searched ones.
@@ -320,7 +317,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
     REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live, changes->snapshot_lsn, *staged, &packing));
     packing.searches_deltas =
-        ends_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.objects <= kSearchedObjectsMax);
+        ends_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.can_be_searched());
     packing.reuses_entries = !searches_all;
     const auto rewrite = [&] {
       if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);

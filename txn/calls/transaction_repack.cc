@@ -20,7 +20,6 @@
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/job_room.h"
-#include "txn/calls/pool_links.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
@@ -160,9 +159,6 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
     if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
     REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
-    all_packs_ = request_.packs;
-    REPOTXN_RETURN_IF_ERROR(LeaveOutPoolLinks(committed_, changes_, id_, &request_.packs));
-    std::ranges::set_difference(all_packs_, request_.packs, std::back_inserter(request_.linked_packs));
     for (const std::string& name : request_.packs) {
       const PackDeltas pack = DeltasOf(committed_, *live_, name);
       const bool is_unknown = pack.origin == PackOrigin::kUnknown;
@@ -182,7 +178,7 @@ class RepackStaging {
     removal_->format = live_->format();
     WatchedUser& own = removal_->watched[id_];
     own.live = live_;
-    own.packs.insert(all_packs_.begin(), all_packs_.end());
+    own.packs.insert(request_.packs.begin(), request_.packs.end());
     own.refs_seen = changes_->snapshot_lsn;
     REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
@@ -190,7 +186,7 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_,
                                                     live_->format(), {request_.objects}, &removal_->watched, &needs));
     // A borrower may use a pack that came after the snapshot. That pack stays, and the commit looks at what it refers to.
-    PacksOf repacked(&fs_, *live_, all_packs_);
+    PacksOf repacked(&fs_, *live_, request_.packs);
     for (const ObjectId& need : needs) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_repacked, repacked.Contains(need));
       if (is_repacked) request_.tips.push_back(need);
@@ -206,6 +202,13 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(request_.alternates, CommittedPoolDirectories(committed_, *changes_, id_));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, committed_.AlternatesOf(id_, changes_->snapshot_lsn));
     request_.stays_out_of_alternates = request_.is_incremental && !pools.empty();
+    for (const RepositoryId& pool : pools) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed_, *changes_, pool));
+      request_.sheds_unused_copies |= is_network;
+      if (!is_network || pools.size() > 1 || changes_->job == nullptr) continue;
+      request_.whole_history_bytes_max = changes_->job->whole_history_bytes_max();
+      network_ = pool;
+    }
     // No guard covers the packs of the pools, so even a job has to keep those.
     return committed_.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles});
   }
@@ -253,7 +256,7 @@ class RepackStaging {
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed_, id_));
-      if (now != all_packs_) {
+      if (now != request_.packs) {
         return LostToPackChange("packs of the repository changed concurrently", id_);
       }
     }
@@ -288,7 +291,14 @@ class RepackStaging {
     for (const std::string& name : packed.searched_packs) repository_->operations.push_back(OriginRecord(*repository_, name, searched));
     // A new pack that has taken in one of unknown origin is of unknown origin itself.
     for (const std::string& name : packed.kept_packs) trusted_unknown_.erase(name);
-    const PackOrigin origin = trusted_unknown_.empty() ? searched : PackOrigin::kUnknown;
+    PackOrigin origin = trusted_unknown_.empty() ? searched : PackOrigin::kUnknown;
+    if (packed.copied > 0) {
+      // What the pool prunes or expunges meanwhile must not come back as a copy.
+      repository_->has_unproved_links = true;
+      // The copies keep their stored deltas.
+      const auto lent = DeltasOfChain(committed_, network_, changes_->snapshot_lsn);
+      if (lent.ok() && NeedSearchWhenCopied(*lent)) origin = PackOrigin::kJoined;
+    }
     std::vector<std::string> cruft_packs = packed.linked_cruft_packs;
     if (!packed.cruft_pack.empty()) cruft_packs.push_back(packed.cruft_pack);
     for (const std::string& cruft_pack : cruft_packs) {
@@ -351,10 +361,10 @@ class RepackStaging {
   storage::FileSystem& fs_ = *committed_.file_system();
   const StagingOptions staging_{.keeps_replaced_packs = changes_->job == nullptr};
 
-  std::vector<std::string> all_packs_;  // With the links to packs of the pool.
   objects::RepackRequest request_;
   std::set<std::string> trusted_unknown_;  // Packs without a record whose deltas are reused.
   std::set<RepositoryId> borrowers_;
+  RepositoryId network_;  // The pool from which objects may be copied.
   std::unique_ptr<ObjectRemoval> removal_ = std::make_unique<ObjectRemoval>();
   std::shared_ptr<StagedObjects> staged_;
 };

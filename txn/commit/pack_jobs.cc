@@ -39,7 +39,7 @@ PackJob::PackJob(PackJobs* jobs, const RepositoryId& id, Terms terms)
     : table_(jobs),
       id_(id),
       scope_(terms.scope),
-      linked_pool_(terms.linked_pool),
+      whole_history_bytes_max_(terms.whole_history_bytes_max),
       is_background_(terms.is_background) {
   const storage::MutexLock lock(&table_->mutex_);
   table_->jobs_.push_back(this);

@@ -64,8 +64,8 @@ class PackJob {
   struct Terms {
     Scope scope = Scope::kAllPacks;
     bool is_background = false;
-    // The repository keeps its links to the packs of this pool (txn/calls/pool_links.h).
-    std::optional<RepositoryId> linked_pool = std::nullopt;
+    // See objects::RepackRequest.
+    int64_t whole_history_bytes_max = 0;
   };
 
   // `jobs` must outlive it.
@@ -80,7 +80,7 @@ class PackJob {
   std::set<std::string> ReservedByOthers() const;
   // False also while a job waits for all packs, which long merges in a row would starve.
   bool MayBeLong() const;
-  const std::optional<RepositoryId>& linked_pool() const { return linked_pool_; }
+  int64_t whole_history_bytes_max() const { return whole_history_bytes_max_; }
   bool takes_loose_objects() const { return scope_ >= Scope::kFreePacksAndLooseObjects; }
   // Replaces the job's reservation. kAborted if one of `packs` is in ReservedByOthers().
   absl::Status Reserve(const std::vector<std::string>& packs, bool is_long);
@@ -106,7 +106,7 @@ class PackJob {
   PackJobs* const table_;
   const RepositoryId id_;
   const Scope scope_;
-  const std::optional<RepositoryId> linked_pool_;
+  const int64_t whole_history_bytes_max_;
   const bool is_background_;
   absl::Status put_off_;
   // The table's mutex guards the rest.

@@ -63,6 +63,20 @@ absl::Status CheckIsNotNetworkPool(CommittedState& committed, const StagedChange
       "the store manages the pool of a fork network: expected one of its members");
 }
 
+absl::Status LeavePacksToPool(CommittedState& committed, StagedChanges* changes,
+                              const std::vector<std::string>& packs, StagedRepository* member) {
+  if (packs.empty()) return absl::OkStatus();
+  for (const std::string& name : packs) {
+    member->operations.emplace_back(wal::RemovePack{member->id, name});
+    if (RecordedOrigin(committed, *member->live, name))
+      member->operations.emplace_back(OriginRemoval(*member, name));
+  }
+  REPOTXN_RETURN_IF_ERROR(
+      StageDropOfPackIndexes(committed, changes, member, {packs.begin(), packs.end()}));
+  // The pool may prune commits that the member's graph would go on naming.
+  return StageDropOfCommitGraph(committed, changes, member);
+}
+
 NetworkStaging::~NetworkStaging() {
   for (auto& [id, saved] : saved_) {
     const auto found = changes_->repositories.find(id);
@@ -168,7 +182,7 @@ absl::StatusOr<RepositoryId> NetworkStaging::Found(const RepositoryId& founder,
   // The switch refuses every change but those of housekeeping, in earlier releases too.
   REPOTXN_RETURN_IF_ERROR(SetReadOnly(transaction_, id, true));
   REPOTXN_RETURN_IF_ERROR(ReplaceLinks(member, id));
-  REPOTXN_RETURN_IF_ERROR(RemovePacks(moved, member));
+  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed_, changes_, moved, member));
   return id;
 }
 
@@ -305,36 +319,6 @@ absl::StatusOr<std::vector<std::string>> NetworkStaging::MovablePacks(
   return ListPacksAt(committed_, *member.live, changes_->snapshot_lsn);
 }
 
-absl::Status NetworkStaging::RemovePacks(const std::vector<std::string>& packs,
-                                         StagedRepository* member) {
-  if (packs.empty()) return absl::OkStatus();
-  for (const std::string& name : packs) {
-    member->operations.emplace_back(wal::RemovePack{member->id, name});
-    if (RecordedOrigin(committed_, *member->live, name))
-      member->operations.emplace_back(OriginRemoval(*member, name));
-  }
-  REPOTXN_RETURN_IF_ERROR(
-      StageDropOfPackIndexes(committed_, changes_, member, {packs.begin(), packs.end()}));
-  // The pool may prune commits that the member's graph would go on naming.
-  return StageDropOfCommitGraph(committed_, changes_, member);
-}
-
-absl::Status NetworkStaging::LinkPoolPacks(const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const member, Change(id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto pool, PoolOf(id));
-  if (!pool) return absl::OkStatus();
-  for (const RepositoryId& each : {id, *pool}) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, IsShallow(each));
-    if (is_shallow) return absl::OkStatus();
-  }
-  // A pack that the pool prunes or expunges meanwhile must not come back as a link.
-  changes_->reads.directories.push_back({*pool, std::string(objects::kPackDirectory)});
-  REPOTXN_RETURN_IF_ERROR(
-      Link(id, {.from = {*pool}, .except = {id}, .is_long_step = true}, member));
-  member->has_unproved_links = !member->packs.empty();
-  return absl::OkStatus();
-}
-
 absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const member, Change(id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pool_id, PoolOf(id));
@@ -348,7 +332,7 @@ absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
   // Packs that the pool seems to have are added all the same, since a prune may be removing them.
   REPOTXN_RETURN_IF_ERROR(Link(id, {.from = {id}, .is_long_step = true}, pool));
   pool->has_unproved_links = true;
-  REPOTXN_RETURN_IF_ERROR(RemovePacks(packs, member));
+  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed_, changes_, packs, member));
   return std::ssize(packs);
 }
 

@@ -30,6 +30,10 @@ absl::StatusOr<bool> IsPoolOfNetwork(CommittedState& committed, const StagedChan
 absl::Status CheckIsNotNetworkPool(CommittedState& committed, const StagedChanges& changes,
                                    const RepositoryId& id);
 
+// Stages the removal of `packs` from `member`, with their records and the indexes that name them.
+absl::Status LeavePacksToPool(CommittedState& committed, StagedChanges* changes,
+                              const std::vector<std::string>& packs, StagedRepository* member);
+
 class NetworkStaging {
  public:
   // Stages a repository with this id and path like `founder`, without taking the path.
@@ -55,9 +59,6 @@ class NetworkStaging {
                       const RepositoryId& fork);
   // See Transaction::SharePacks(). The snapshot may advance.
   absl::StatusOr<int64_t> Share(const RepositoryId& id);
-  // Gives a member hard links to the packs of its pool (txn/calls/pool_links.h). The snapshot may
-  // advance.
-  absl::Status LinkPoolPacks(const RepositoryId& id);
   // Founding a network adds a link to every chain, and cannot relink a deleted fork. This shortens
   // the chain of `source` if that left no room for such a fork. The snapshot may advance.
   absl::Status MakeRoomBelow(const RepositoryId& source);
@@ -90,7 +91,6 @@ class NetworkStaging {
   absl::StatusOr<bool> FeedsPool(const RepositoryId& member, const RepositoryId& pool);
   // All packs of the snapshot, guarded against removal, or none if any of them has to stay.
   absl::StatusOr<std::vector<std::string>> MovablePacks(const StagedRepository& member);
-  absl::Status RemovePacks(const std::vector<std::string>& packs, StagedRepository* member);
 
   Transaction& transaction_;
   CommittedState& committed_;

@@ -5,20 +5,26 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_list.h"
 #include "objects/repack/borrowed_objects.h"
+#include "objects/repack/unused_copies.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
+#include "txn/staging/network_staging.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
+#include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
@@ -116,11 +122,46 @@ absl::StatusOr<std::vector<RepositoryId>> KeptChain(CommittedState& committed,
   return kept;
 }
 
+// What a member must not take out of its network.
+absl::StatusOr<objects::UnusedCopies> CopiesToLeave(
+    CommittedState& committed, TransactionValidator& validator, const HistoryTable& history,
+    StagedChanges* changes, const StagedRepository& member, const RepositoryId& pool,
+    const objects::BorrowedObjects& request) {
+  storage::FileSystem& fs = *committed.file_system();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed, *changes, pool));
+  // A transaction rewrites the packs of a repository only once.
+  if (!is_network || member.removes_packs()) return objects::UnusedCopies();
+  for (const RepositoryId& id : {member.id, pool}) {
+    // A walk of a cut history does not meet all that is in use.
+    REPOTXN_ASSIGN_OR_RETURN(const auto cut, ReadContentOrEmpty(committed, changes, id, "shallow"));
+    if (!cut.empty() || member.files.contains("shallow")) return objects::UnusedCopies();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(auto packs, ListPacksAt(committed, *member.live, changes->snapshot_lsn));
+  // An entry cannot both add and remove a pack.
+  for (const StagedObjects* staging : member.stagings()) std::erase(packs, staging->pack_name());
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::set<RepositoryId> users,
+      LinkGraph(committed, changes).Borrowers(member.id, LinkGraph::Deleted::kInclude));
+  users.insert(member.id);
+  REPOTXN_ASSIGN_OR_RETURN(
+      const std::vector<ObjectId> remembered,
+      HistoryRoots(history, users, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, {pool}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pooled,
+                           objects::ObjectSet::Open(fs, directories, member.format(),
+                                                    RemovedAtSnapshot(committed, *changes)));
+  return validator.RunLongStep(changes, [&] {
+    return objects::FindUnusedCopies(fs, request, packs, *pooled, remembered,
+                                     PackingOptions(committed, member.format(), changes->limit));
+  });
+}
+
 }  // namespace
 
 absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, StagedChanges* changes,
-                                  StagedRepository* member, const RepositoryId& pool) {
+                                  ObjectStager& stager, const HistoryTable& history,
+                                  StagedChanges* changes, StagedRepository* member,
+                                  const RepositoryId& pool) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
   objects::BorrowedObjects request;
@@ -146,13 +187,28 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   const auto lent = DeltasOfChain(committed, pool, changes->snapshot_lsn);
   const PackOrigin origin =
       lent.ok() && NeedSearchWhenCopied(*lent) ? PackOrigin::kJoined : PackOrigin::kUnknown;
-  return validator.RunLongStep(changes, [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(
-        const objects::PackedObjects packed,
-        objects::PackBorrowedObjects(fs, request,
-                                     PackingOptions(committed, member->format(), changes->limit)));
-    return StagePacked(packed, std::move(staged), origin, member);
-  });
+
+  // The packs that are left behind count as the pool's, so whatever is needed of them is copied.
+  REPOTXN_ASSIGN_OR_RETURN(
+      const objects::UnusedCopies left,
+      CopiesToLeave(committed, validator, history, changes, *member, pool, request));
+  request.tips.insert(request.tips.end(), left.others.begin(), left.others.end());
+  auto options = PackingOptions(committed, member->format(), changes->limit);
+  options.is_condemned = [&, is_removed = options.is_condemned](const storage::StorePath& file) {
+    return is_removed(file) ||
+           (file.IsWithin(request.objects) &&
+            left.packs.contains(std::string(objects::ClassifyInPacks(file.Name()).pack)));
+  };
+  const auto copy = [&] { return objects::PackBorrowedObjects(fs, request, options); };
+  REPOTXN_ASSIGN_OR_RETURN(const auto packed, validator.RunLongStep(changes, copy));
+  std::vector<std::string> removed(left.packs.begin(), left.packs.end());
+  std::erase(removed, packed.pack_name);
+  absl::Cleanup undo = [member, before = member->operations] { member->operations = before; };
+  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed, changes, removed, member));
+  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(
+      changes, [&] { return StagePacked(packed, std::move(staged), origin, member); }));
+  std::move(undo).Cancel();
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::txn

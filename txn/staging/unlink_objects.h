@@ -3,6 +3,7 @@
 #define REPOTXN_TXN_UNLINK_OBJECTS_H_
 
 #include "absl/status/status.h"
+#include "txn/history/history_table.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_validator.h"
@@ -12,9 +13,13 @@ namespace repotxn::txn {
 
 // Stages a pack for `member` with every object that it or its borrowers use, in committed or staged
 // state, and would lose without the link to `pool`. Runs Git. Stages nothing on error.
+//
+// If `pool` is that of a network, this also removes the member's copies of its objects, unless they
+// are in use or `history` leads to them.
 absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, StagedChanges* changes,
-                                  StagedRepository* member, const RepositoryId& pool);
+                                  ObjectStager& stager, const HistoryTable& history,
+                                  StagedChanges* changes, StagedRepository* member,
+                                  const RepositoryId& pool);
 
 }  // namespace repotxn::txn
 

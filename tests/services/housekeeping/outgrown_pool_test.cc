@@ -13,13 +13,14 @@
 #include "txn/commit/pack_jobs.h"
 #include "txn/fork_network.h"
 #include "txn/quota.h"
+#include "txn/repository_objects.h"
 
 REPOTXN_LABEL("*/0", kSlow);
 
 namespace repotxn::txn {
 namespace {
 
-class PoolLinksTest : public ::testing::TestWithParam<ObjectFormat> {
+class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
  protected:
   using GitStore = repotxn::testing::GitStore;
 
@@ -84,7 +85,7 @@ class PoolLinksTest : public ::testing::TestWithParam<ObjectFormat> {
   RepositoryId fork_, pool_;
 };
 
-TEST_P(PoolLinksTest, TheFounderGetsABitmapWithoutACopyAndGivesNothingAway) {
+TEST_P(OutgrownPoolTest, TheFounderGetsABitmapAndGivesNothingAway) {
   EXPECT_TRUE(Tend(pool()));
   EXPECT_TRUE(Tend("r"));
   const wal::Lsn settled = world_.store().committed_lsn();
@@ -93,13 +94,51 @@ TEST_P(PoolLinksTest, TheFounderGetsABitmapWithoutACopyAndGivesNothingAway) {
   EXPECT_FALSE(Tend("fork"));
   EXPECT_FALSE(Sees(pool_, "main~419"));
   ExpectWhole();
-  EXPECT_EQ(world_.git().Run(absl::StrCat(
-                "for p in ", GitStore::Directory(pool_), "/objects/pack/*.pack; do [ $p -ef ",
-                GitStore::Directory(id_), "/objects/pack/${p##*/} ] && echo linked; done")),
-            "linked\n");
 }
 
-TEST_P(PoolLinksTest, ThePoolHasABitmapAfterAllRefsHaveLeftIt) {
+// Each commit has three objects, and the pool has the first 40.
+TEST_P(OutgrownPoolTest, AMemberNeedsAThousandObjects) {
+  ASSERT_OK(world_.Push("work", "main~87", "fork", "refs/heads/main", "^main~420"));
+  EXPECT_FALSE(Tend("fork"));
+  ASSERT_OK(world_.Push("work", "main~86", "fork", "refs/heads/main", "^main~87"));
+  EXPECT_TRUE(Tend("fork"));
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.UnlinkAlternate(fork_, pool_); }));
+  EXPECT_FALSE(Sees(fork_, "side"));
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, AMemberAtMostDoubles) {
+  EXPECT_TRUE(Tend("r"));
+  const auto used = [&] { return ReadQuotaUsage(world_.store(), id_)->used_bytes; };
+  const int64_t before = used();
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return SetSharing(txn, fork_, true); }));
+  repotxn::testing::SeededRandom random(1);
+  for (const int64_t percent : {70, 100}) {
+    std::string noise(static_cast<size_t>(before * percent / 100), '\0');
+    for (char& byte : noise) byte = static_cast<char>(random.Below(256));
+    refs::RefUpdate tag{.name = refs::RefName::Literal("refs/tags/noise")};
+    ASSERT_OK(world_.Do([&](Transaction& txn) {
+      tag.value = refs::RefValue::Object(txn.Objects(fork_).value()->WriteBlob(noise).value());
+      return txn.UpdateRef(fork_, tag);
+    }));
+    Tend("fork");
+    ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.UpdateRef(id_, tag); }));
+    EXPECT_EQ(Tend("r", Prune()), percent < 100);
+    EXPECT_EQ(used() > before, percent < 100);
+  }
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, AnUnlinkKeepsTheCopiesThatTheRefHistoryReaches) {
+  EXPECT_TRUE(Tend("r"));
+  DeleteSide();
+  EXPECT_TRUE(Tend("r", Routine()));
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.UnlinkAlternate(id_, pool_); }));
+  EXPECT_TRUE(Sees(id_, "side:file"));
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, ThePoolHasABitmapAfterAllRefsHaveLeftIt) {
   DeleteSide();
   ASSERT_OK(world_.Push("work", "main~419", "fork", "refs/heads/main", "^main~420"));
   EXPECT_TRUE(Tend(pool()));
@@ -110,7 +149,7 @@ TEST_P(PoolLinksTest, ThePoolHasABitmapAfterAllRefsHaveLeftIt) {
       ::testing::HasSubstr("OK!"));
 }
 
-TEST_P(PoolLinksTest, LinksGiveWayToAQuota) {
+TEST_P(OutgrownPoolTest, CopiesGiveWayToAQuota) {
   EXPECT_TRUE(Tend("r"));
   const int64_t used = ReadQuotaUsage(world_.store(), id_)->used_bytes;
   ASSERT_OK(world_.Do([&](Transaction& txn) { return SetQuota(txn, id_, used); }));
@@ -118,7 +157,7 @@ TEST_P(PoolLinksTest, LinksGiveWayToAQuota) {
   EXPECT_LT(ReadQuotaUsage(world_.store(), id_)->used_bytes, used);
 }
 
-TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorPrunes) {
+TEST_P(OutgrownPoolTest, ACopyDoesNotKeepWhatAnOperatorPrunes) {
   EXPECT_TRUE(Tend("r"));
   DeleteSide();
   Tend("r", Prune());
@@ -127,7 +166,7 @@ TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorPrunes) {
   ExpectWhole();
 }
 
-TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorExpunges) {
+TEST_P(OutgrownPoolTest, ACopyDoesNotKeepWhatAnOperatorExpunges) {
   EXPECT_TRUE(Tend("r"));
   DeleteSide();
   ASSERT_OK_AND_ASSIGN(const auto report, world_.store().expunger()->Expunge(
@@ -136,26 +175,24 @@ TEST_P(PoolLinksTest, ALinkDoesNotKeepWhatAnOperatorExpunges) {
   ExpectWhole();
 }
 
-// The pool keeps nothing for a member that has its own copy, so only the link has `side` then.
-TEST_P(PoolLinksTest, ARepackLosesIfThePoolDropsAPackThatItLeftOut) {
-  EXPECT_TRUE(Tend("r"));
-  ASSERT_OK(world_.Push("work", "main", "r", "refs/heads/main", "^main~20"));
+TEST_P(OutgrownPoolTest, ARepackLosesIfThePoolPrunesWhatItHasCopied) {
   {
     const auto repack = world_.store().Begin({}).value();
     const auto parts = TransactionParts::Of(*repack, id_).value();
-    PackJob job(parts.stager->pack_jobs(), id_, {.linked_pool = pool_});
+    PackJob job(parts.stager->pack_jobs(), id_, {.whole_history_bytes_max = INT64_MAX});
     ASSERT_OK(job.AwaitTurn({}));
     parts.changes->job = &job;
     ASSERT_OK(repack->RepackObjects(id_, {}));
+    DeleteSide();
     Tend(pool(), Prune());
     EXPECT_THAT(repack->Commit().status, repotxn::testing::StatusIs(absl::StatusCode::kAborted));
   }
-  EXPECT_FALSE(Sees(pool_, "side"));
+  EXPECT_FALSE(Sees(id_, "side"));
   EXPECT_TRUE(Tend("r"));
   ExpectWhole();
 }
 
-TEST_P(PoolLinksTest, MembersStayWholeUnderAnyOrderOfUpkeep) {
+TEST_P(OutgrownPoolTest, MembersStayWholeUnderAnyOrderOfUpkeep) {
   int behind = 20;
   std::array<std::function<void()>, 8> steps = {
       [&] { EXPECT_TRUE(Tend("r")); }, [&] { EXPECT_TRUE(Tend("r", Routine())); },
@@ -179,7 +216,7 @@ TEST_P(PoolLinksTest, MembersStayWholeUnderAnyOrderOfUpkeep) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Formats, PoolLinksTest,
+INSTANTIATE_TEST_SUITE_P(Formats, OutgrownPoolTest,
                          ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
 
 }  // namespace

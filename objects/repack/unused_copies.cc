@@ -1,0 +1,62 @@
+#include "objects/repack/unused_copies.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "objects/repack/own_objects.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+
+absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
+                                              const BorrowedObjects& request,
+                                              const std::vector<std::string>& packs,
+                                              const ObjectSet& pool,
+                                              const std::vector<ObjectId>& remembered,
+                                              const ObjectPackingOptions& options) {
+  using repack::Fate;
+  std::vector<repack::OldPack> opened;
+  for (const std::string& name : packs) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        opened.emplace_back(),
+        repack::OpenOldPack(fs, request.objects / "pack", name, options.format, std::nullopt));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(repack::OwnObjects own, repack::CollectOwn(opened));
+  for (size_t at = 0; at < own.ids.size(); ++at) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_copy, pool.Holds(own.ids[at]));
+    if (is_copy) own.fates[at] = Fate::kBorrowed;
+  }
+  for (const ObjectId& oid : remembered) {
+    if (const auto at = own.Find(oid)) own.fates[*at] = Fate::kUnreachable;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string snapshot, fs.AbsolutePath(request.snapshot));
+  const auto walk_from = [&](const std::vector<ObjectId>& roots) {
+    if (roots.empty() || std::ranges::count(own.fates, Fate::kBorrowed) == 0)
+      return absl::OkStatus();
+    std::string lines;
+    for (const ObjectId& oid : roots) absl::StrAppend(&lines, oid.ToHex(), "\n");
+    return WalkObjects(snapshot, TextSource(std::move(lines)), options,
+                       [&own](const ObjectId& oid, absl::string_view) {
+                         if (const auto at = own.Find(oid)) own.fates[*at] = Fate::kReachable;
+                         return absl::OkStatus();
+                       });
+  };
+  // The tips usually account for every copy, and then Git need not parse any garbage.
+  REPOTXN_RETURN_IF_ERROR(walk_from(request.tips));
+  REPOTXN_RETURN_IF_ERROR(walk_from(own.With(Fate::kUnreachable)));
+
+  UnusedCopies found;
+  for (const repack::OldPack& pack : opened) {
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t unused, own.CountIn(pack, Fate::kBorrowed));
+    if (unused == 0) continue;
+    found.packs.insert(pack.name);
+    REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t) {
+      if (own.fates[*own.Find(oid)] != Fate::kBorrowed) found.others.push_back(oid);
+      return absl::OkStatus();
+    }));
+  }
+  return found;
+}
+
+}  // namespace repotxn::objects
