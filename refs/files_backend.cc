@@ -96,10 +96,11 @@ std::string FirstChangedName(const Map& a, const Map& b, const IsSame& is_same) 
 class FilesImage final : public RefImage {
  public:
   FilesImage(std::shared_ptr<const PackedRefs> packed, Singles loose, Faults faults,
-             size_t written_bytes = 0)
+             size_t written_bytes = 0, bool has_directories = false)
       : RefImage(std::make_shared<const Singles>(std::move(loose)), std::move(faults),
                  written_bytes),
-        packed_(std::move(packed)) {}
+        packed_(std::move(packed)),
+        has_directories_(has_directories) {}
 
   const RefBackend& backend() const override { return FilesBackend(); }
   ObjectFormat object_format() const override { return packed_->format(); }
@@ -164,10 +165,10 @@ class FilesImage final : public RefImage {
       loose.insert_or_assign(*name, state->value);
       left.erase(*name);
     }
-    REPOTXN_RETURN_IF_ERROR(MakeFilesDirectories(directory));
+    if (!has_directories_ || is_retry) REPOTXN_RETURN_IF_ERROR(MakeFilesDirectories(directory));
     if (is_trusted && has_packed) directory.RecordChecksum(kPackedRefsPath, packed->content());
     return std::make_shared<const FilesImage>(std::move(packed), std::move(loose), std::move(left),
-                                              written);
+                                              written, /*has_directories=*/true);
   }
 
   absl::StatusOr<std::string> FindChangedFile(storage::FileSystem& fs,
@@ -211,6 +212,8 @@ class FilesImage final : public RefImage {
   }
 
   const std::shared_ptr<const PackedRefs> packed_;
+  // Whether a batch has made kFilesDirectories since the refs were loaded. No batch removes them.
+  const bool has_directories_;
 };
 
 class FilesRefBackend final : public RefBackend {

@@ -311,6 +311,38 @@ TEST_F(MaterializerTest, MovesUnknownThingsInTheWayToLostFound) {
   EXPECT_THAT(storage::ReadFile(fs, directory_ / "info/refs"), IsOkAndHolds("unknown"));
 }
 
+TEST_F(MaterializerTest, MakesRefDirectoriesOnlyWhereTheyMayBeMissing) {
+  const auto write = [&](int n) {
+    EXPECT_TRUE(world_.Set(id_, Ref("refs/x"), World::At(n)).committed());
+    return world_.store().Materialize();
+  };
+  const storage::StorePath heads = directory_ / "refs/heads";
+  ASSERT_THAT(Reopen(), IsOk());
+  ASSERT_THAT(world_.fs().RemoveDirectory(heads), IsOk());
+  ASSERT_THAT(write(1), IsOk());
+  EXPECT_THAT(world_.fs().Stat(heads), IsOk());
+
+  const int64_t calls = fault_->CallCount(FileOperation::kMakeDirectory);
+  ASSERT_THAT(write(2), IsOk());
+  EXPECT_EQ(fault_->CallCount(FileOperation::kMakeDirectory), calls);
+
+  // A batch that follows a failure takes nothing for granted.
+  ASSERT_THAT(world_.fs().RemoveDirectory(heads), IsOk());
+  fault_->AddRule({.operation = FileOperation::kRename,
+                   .path_suffix = "refs/x",
+                   .status = absl::ResourceExhaustedError("no space left on device"),
+                   .is_sticky = true});
+  ASSERT_FALSE(write(3).ok());
+  fault_->ClearRules();
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+
+  // A branch brings its directory back in any batch.
+  ASSERT_THAT(world_.fs().RemoveDirectory(heads), IsOk());
+  ASSERT_TRUE(Set("b", 4).committed());
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+  EXPECT_EQ(Loose("b"), Hex(4));
+}
+
 // A batch that failed half way leaves the disk between two states: the next must not take it for the old one.
 TEST_F(MaterializerTest, WritesTheDiskRightAfterABatchThatFailedHalfWay) {
   ASSERT_TRUE(Set("a", 1).committed());
@@ -527,10 +559,10 @@ INSTANTIATE_TEST_SUITE_P(Both, HalfWrittenBatchTest, ::testing::Bool(),
 TEST_P(HalfWrittenBatchTest, IsPutRightByTheNextHoweverOldItsTarget) {
   Publish(5, {{"refs/heads/y", 1}});
   ASSERT_THAT(Materialize(5), IsOk());
-  Publish(9, {{"refs/heads/y", 2}, {"refs/heads/z", 2}});
+  PublishStates(9, {{"refs/heads/y", {World::At(2), /*is_packed=*/GetParam()}}, {"refs/heads/z", {World::At(2)}}});
   // After y, or after packed-refs.
-  fault_.AddRule({.operation = GetParam() ? FileOperation::kMakeDirectory : FileOperation::kRename,
-                  .path_suffix = GetParam() ? "refs/tags" : "refs/heads/z",
+  fault_.AddRule({.operation = FileOperation::kRename,
+                  .path_suffix = "refs/heads/z",
                   .status = absl::ResourceExhaustedError("no space left on device"),
                   .is_sticky = true});
   ASSERT_FALSE(Materialize(9).ok());
