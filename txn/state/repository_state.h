@@ -259,7 +259,7 @@ class RepositoryState : public PackCounts {
   absl::StatusOr<std::vector<refs::NamedRef>> NewestLooseRefs() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Drops versions that were kept for snapshots below `oldest`.
-  void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_) { Lock(&versions_)->Trim(oldest); }
+  void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
   // See VersionTable::DropReplaced().
   int64_t DropReplacedVersions() ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->DropReplacedFiles(); }
   bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->has_dirty(); }

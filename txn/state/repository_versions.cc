@@ -76,8 +76,9 @@ absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::
   return false;
 }
 
-RepositoryVersions::Changes RepositoryVersions::DirtyAt(wal::Lsn target) const {
-  Changes changes{refs_.DirtyAt(target), files_.DirtyAt(target)};
+RepositoryVersions::Changes RepositoryVersions::DirtyAt(wal::Lsn target,
+                                                        BeforeName before_ref) const {
+  Changes changes{refs_.DirtyAt(target, before_ref), files_.DirtyAt(target)};
   // A conversion is not repeated because a later one is due: it would remove files that are
   // ordinary ones by then.
   const auto* const format = formats_.has_dirty() ? formats_.FindAt(kFormatName, target) : nullptr;
@@ -85,19 +86,24 @@ RepositoryVersions::Changes RepositoryVersions::DirtyAt(wal::Lsn target) const {
   return changes;
 }
 
-RepositoryVersions::Batch RepositoryVersions::BeginBatch(wal::Lsn target) {
+RepositoryVersions::Batch RepositoryVersions::BeginBatch(wal::Lsn target, BeforeName before_ref) {
   // A snapshot may have been ahead of a round that began before it, and may have failed half way.
   // The disk never goes back.
   target = std::max({target, materialized_lsn_, unfinished_target_});
-  Batch batch{DirtyAt(target), target, disk_, has_unfinished_batch()};
+  Batch batch{DirtyAt(target, before_ref), target, disk_, has_unfinished_batch()};
   unfinished_target_ = target;
   return batch;
 }
 
 void RepositoryVersions::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
-                                     wal::Lsn oldest) {
+                                     wal::Lsn oldest, BeforeName before_ref) {
+  REPOTXN_DCHECK(unfinished_target_ == batch.target);
+  // Readers may come between any two refs. Every base is therefore captured before the image is
+  // replaced, and versions go only afterwards.
   for (const auto& [name, version] : batch.refs) {
-    if (version.lsn > oldest && refs_.NeedsBase(name, oldest)) {
+    if (version.lsn <= oldest) continue;
+    before_ref();
+    if (refs_.NeedsBase(name, oldest)) {
       refs_.CaptureBase(name, wal::Lsn::Zero(), RefState{disk_->Find(name)});
     }
   }
@@ -111,14 +117,17 @@ void RepositoryVersions::FinishBatch(const Batch& batch, std::shared_ptr<const r
     loose_refs_bound_ = kLooseRefsUnknown;
   }
   disk_ = std::move(disk);
-  for (const auto& [name, version] : batch.refs) refs_.Materialized(name, batch.target, oldest);
   for (const auto& [path, version] : batch.files) files_.Materialized(path, batch.target, oldest);
+  for (const auto& [name, version] : batch.refs) {
+    before_ref();
+    refs_.Materialized(name, batch.target, oldest);
+  }
   materialized_lsn_ = batch.target;
   unfinished_target_ = wal::Lsn::Zero();
 }
 
-void RepositoryVersions::Trim(wal::Lsn oldest) {
-  refs_.TrimClean(oldest);
+void RepositoryVersions::Trim(wal::Lsn oldest, BeforeName before_ref) {
+  refs_.TrimClean(oldest, before_ref);
   files_.TrimClean(oldest);
   formats_.TrimClean(oldest);
   std::erase_if(young_packs_, [oldest](const auto& pack) { return pack.second.lsn <= oldest; });

@@ -127,17 +127,18 @@ class RepositoryVersions {
   // kAborted: the pack may have been there, and was removed and added again since.
   absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const;
 
-  Changes DirtyAt(wal::Lsn target) const;
+  Changes DirtyAt(wal::Lsn target, BeforeName before_ref = KeepMutex) const;
   // The steps of a batch, in their order. `oldest` is the oldest snapshot in use.
-  Batch BeginBatch(wal::Lsn target);
+  Batch BeginBatch(wal::Lsn target, BeforeName before_ref = KeepMutex);
   void CaptureFileBase(const std::string& path, FileState base) {
     files_.CaptureBase(path, wal::Lsn::Zero(), std::move(base));
   }
   void BeginConversion() { is_converting_ = true; }
-  void FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk, wal::Lsn oldest);
+  void FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk, wal::Lsn oldest,
+                   BeforeName before_ref = KeepMutex);
   bool has_unfinished_batch() const { return unfinished_target_ != wal::Lsn::Zero(); }
 
-  void Trim(wal::Lsn oldest);
+  void Trim(wal::Lsn oldest, BeforeName before_ref = KeepMutex);
   int64_t DropReplacedFiles() { return files_.DropReplaced(); }
   wal::Lsn next_trim() const;
   bool empty() const {

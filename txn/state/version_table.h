@@ -24,11 +24,17 @@
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/container/inlined_vector.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "storage/base/check.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
+
+// Work on many names calls this before each one. It may release the owner's mutex for a moment, in which others may read,
+// publish and trim. Nobody else may call Materialized() while DirtyAt() runs.
+using BeforeName = absl::FunctionRef<void()>;
+inline void KeepMutex() {}
 
 template <typename State>
 class VersionTable {
@@ -102,10 +108,14 @@ class VersionTable {
   }
 
   // Names whose newest version at or below `target` is to be written, with it.
-  std::vector<std::pair<std::string, Version>> DirtyAt(wal::Lsn target) const {
+  std::vector<std::pair<std::string, Version>> DirtyAt(wal::Lsn target, BeforeName before_name = KeepMutex) const {
     std::vector<std::pair<std::string, Version>> found;
     found.reserve(dirty_.size());
-    for (const auto& it : dirty_) {
+    // Names that become dirty meanwhile are appended, and are newer than a committed `target`.
+    for (size_t i = 0, count = dirty_.size(); i < count; ++i) {
+      before_name();
+      REPOTXN_DCHECK(count <= dirty_.size());
+      const auto it = dirty_[i];
       const Version* version = NewestAt(it->second, target);
       if (version != nullptr) found.emplace_back(it->first, *version);
     }
@@ -120,8 +130,11 @@ class VersionTable {
     Trim(it, oldest);
   }
   // Drops what snapshots kept and no longer need. Visits only the chains that have such a version.
-  void TrimClean(wal::Lsn oldest) {
-    while (!trim_at_.empty() && trim_at_.begin()->first <= oldest) {
+  void TrimClean(wal::Lsn oldest, BeforeName before_name = KeepMutex) {
+    const auto is_due = [&] { return !trim_at_.empty() && trim_at_.begin()->first <= oldest; };
+    while (is_due()) {
+      before_name();
+      if (!is_due()) break;
       const auto it = chains_.find(trim_at_.begin()->second);
       trim_at_.erase(trim_at_.begin());
       if (it != chains_.end()) Trim(it, oldest);
