@@ -153,7 +153,8 @@ class Activity {
 
   // After OK the transaction never commits, its id cannot be used again, and Store::Run() does not
   // retry it. Its calls fail with kCancelled and a message that names `by`. Its snapshot is
-  // released at once, or when a call that is under way returns. May be repeated while it is listed.
+  // released at once, or when a call returns that is under way and does not wait for a stream. May
+  // be repeated while it is listed.
   //
   // Errors
   //   kNotFound            no such transaction is open on this node.
@@ -195,6 +196,9 @@ class Activity {
                                                       absl::string_view /*origin*/) {
     return nullptr;
   }
+  // A sentence that names an old transaction which keeps many packs or much memory. Empty if none
+  // does.
+  virtual std::string DescribeOldTransaction() { return ""; }
 };
 
 struct HealthReason {

@@ -29,6 +29,10 @@ constexpr size_t kActivitySamplesMax = 720;
 constexpr absl::Duration kDiskWalkPerRound = absl::Milliseconds(5);
 constexpr size_t kSetAsideNamedMax = 10;
 constexpr size_t kHoldsNamedMax = 20;
+// From about this many replaced packs on, pushes get noticeably slower.
+constexpr int64_t kBurdensomePacksMin = 100;
+// A flood replaces that many while an ordinary transaction runs.
+constexpr absl::Duration kBurdensomeAgeMin = absl::Seconds(5);
 // Keeps frequent requests for the status from taking more than a hundredth of a core.
 constexpr int kUnreadableKeptFactor = 100;
 constexpr int kUnreadablePageSize = 1000;
@@ -290,8 +294,7 @@ std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
   return lines;
 }
 
-std::vector<HeldFiles> ActivityMonitor::Holds() {
-  if (root_->is_closed()) return {};
+std::vector<std::pair<int64_t, HoldTerms>> ActivityMonitor::CountHeldPacks() {
   const wal::Lsn committed = state_->committed_lsn();
   std::vector<HoldTerms> holds = state_->registry()->Holds();
   const wal::Positions positions = positions_();
@@ -300,7 +303,7 @@ std::vector<HeldFiles> ActivityMonitor::Holds() {
   }
   std::map<std::optional<RepositoryId>, std::vector<FileRemoval>> by_scope;
   for (const CondemnedFiles::Pack& pack : state_->condemned().RemovedUpTo(committed)) {
-    by_scope[pack.id].push_back(state_->DeletionOfPack(pack.id, pack.lsn));
+    by_scope[pack.id].push_back(state_->DeletionOf(pack));
     by_scope[std::nullopt].push_back(by_scope[pack.id].back());
   }
   std::vector<std::pair<int64_t, HoldTerms>> counted;
@@ -315,6 +318,12 @@ std::vector<HeldFiles> ActivityMonitor::Holds() {
   absl::c_stable_sort(counted, [](const auto& a, const auto& b) {
     return std::tie(b.first, a.second.since) < std::tie(a.first, b.second.since);
   });
+  return counted;
+}
+
+std::vector<HeldFiles> ActivityMonitor::Holds() {
+  if (root_->is_closed()) return {};
+  auto counted = CountHeldPacks();
   counted.resize(std::min(counted.size(), kHoldsNamedMax));
   std::vector<HeldFiles> list;
   list.reserve(counted.size());
@@ -325,6 +334,34 @@ std::vector<HeldFiles> ActivityMonitor::Holds() {
                     hold.since != kCurrentFiles ? std::optional(hold.since) : std::nullopt, packs});
   }
   return list;
+}
+
+std::string ActivityMonitor::DescribeOldTransaction() {
+  if (root_->is_closed()) return "";
+  // The hold of a transaction that has waited for a stream is newer than its snapshot.
+  const auto blame = [this](wal::Lsn since, const std::string& kept) -> std::string {
+    OpenTransaction found;
+    for (OpenTransaction& open : OpenTransactions()) {
+      if (open.snapshot_lsn > found.snapshot_lsn && open.snapshot_lsn <= since)
+        found = std::move(open);
+    }
+    if (found.age < kBurdensomeAgeMin || since >= state_->committed_lsn()) return "";
+    return absl::StrCat("transaction ", found.id.ToHex(), " has been open for ",
+                        absl::ToInt64Seconds(found.age), " s and keeps ", kept);
+  };
+  if (state_->condemned().size() >= kBurdensomePacksMin) {
+    for (const auto& [packs, hold] : CountHeldPacks()) {
+      const bool is_transaction =
+          hold.owner == HoldOwner::kSnapshot || hold.owner == HoldOwner::kTransaction;
+      if (packs < kBurdensomePacksMin || !is_transaction) continue;
+      std::string text = blame(hold.since, absl::StrCat(packs, " replaced packs"));
+      if (!text.empty()) return text;
+    }
+  }
+  const int64_t bytes = state_->OverlayBytes();
+  if (bytes <= root_->options().old_versions_bytes_max / 4) return "";
+  return blame(state_->registry()->OldestReader(),
+               absl::StrCat("up to ", (bytes >> 20) + 1, " MiB of old versions"));
 }
 
 UnreadableRepositories ActivityMonitor::RepositoriesGitCannotRead() {

@@ -47,9 +47,12 @@ class ActivityMonitor final : public Activity {
   absl::StatusOr<int64_t> FreeBytes() override;
   std::vector<std::string> RepositoriesSetAside() override;
   std::vector<HeldFiles> Holds() override;
+  std::string DescribeOldTransaction() override;
   UnreadableRepositories RepositoriesGitCannotRead() override ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  // Each hold with the number of replaced packs that it keeps, most first.
+  std::vector<std::pair<int64_t, HoldTerms>> CountHeldPacks();
   absl::Status Interrupt(const TransactionId& id, const absl::Status& why);
   void SampleIfDue() ABSL_LOCKS_EXCLUDED(mutex_);
   UnreadableRepositories FindUnreadable();

@@ -196,6 +196,8 @@ std::vector<HealthReason> CheckHealth(Store& store) {
          absl::StrCat("internal checks that have failed: ", broken,
                       "; report the log's lines with `broken invariant` as a bug, and restart")});
   }
+  if (const std::string old = store.activity()->DescribeOldTransaction(); !old.empty())
+    reasons.push_back({"old_transaction", absl::StrCat(old, "; see `txn list`"), true});
   CheckScrubHealth(store.ScrubStatus(), reasons);
   if (const auto unreadable = store.activity()->RepositoriesGitCannotRead(); unreadable.count > 0) {
     reasons.push_back(

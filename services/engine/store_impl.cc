@@ -410,7 +410,7 @@ absl::Status Store::Impl::Readiness() {
   REPOTXN_RETURN_IF_ERROR(state_->metadata()->Health());
   if (state_->OverlayBytes() > root_.options().overlay_bytes_max)
     return absl::ResourceExhaustedError(
-        "too many committed changes are waiting to be materialized");
+        "too many committed changes are waiting to be materialized, or kept for old snapshots");
   return background_.failure();
 }
 

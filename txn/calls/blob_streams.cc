@@ -13,6 +13,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
@@ -59,7 +60,8 @@ absl::Status StreamBlobFromGit(const TransactionParts& parts, const RepositoryId
   };
   // The sink sets the pace, so only the transaction's deadline applies.
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           StreamGit(parts, command, nullptr, absl::InfiniteDuration(), count));
+                           AwaitGit(parts, id, /*needs_snapshot=*/false, command, nullptr,
+                                    absl::InfiniteDuration(), count));
   if (result.exit_code == 0 && given == blob.size) return absl::OkStatus();
   const absl::Status damaged = absl::DataLossError(absl::StrCat(
       "cannot read blob ", blob.oid.ToHex(), ": got ", given, " of ", blob.size, " bytes; ",
@@ -128,7 +130,7 @@ absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, co
       return FindBlob(view, blob);
     }));
     if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
-    return found.content->empty() ? absl::OkStatus() : sink(*found.content);
+    return found.content->empty() ? absl::OkStatus() : AwaitSink(parts, sink, *found.content);
   });
 }
 
@@ -139,7 +141,7 @@ absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const Reposit
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
       REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
-      absl::StatusOr<size_t> size = ReadFromSource(source, out);
+      absl::StatusOr<size_t> size = AwaitSource(parts, source, out);
       if (parts.changes->has_ended)
         return absl::FailedPreconditionError("a callback has ended the transaction");
       return size;

@@ -18,10 +18,11 @@ auto RunTransactionCall(OutcomeTable* outcomes, TransactionValidator* validator,
   const ActiveCall call(outcomes, changes);
   auto result = body(call);
   if (result.ok()) return result;
+  const bool holds_snapshot = call.CheckOpen().ok() && changes->life->CheckNotEnded().ok();
   if constexpr (std::is_same_v<decltype(result), absl::Status>) {
-    result = validator->Report(result, changes, call.CheckOpen().ok());
+    result = validator->Report(result, changes, holds_snapshot);
   } else {
-    result = validator->Report(result.status(), changes, call.CheckOpen().ok());
+    result = validator->Report(result.status(), changes, holds_snapshot);
   }
   return result;
 }

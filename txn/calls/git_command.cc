@@ -8,6 +8,7 @@
 #include "objects/child/id_file.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
@@ -51,9 +52,10 @@ class CommandRun {
     GitRun run;
     run.changes.id = id_;
     const ByteSink collect = StringSink(&run.output, options_.output_bytes_max);
-    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                             StreamGit(parts_, command, std::move(input), options_.timeout,
-                                       options_.output ? options_.output : collect));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult result,
+        AwaitGit(parts_, id_, options_.stages_changes, command, std::move(input), options_.timeout,
+                 options_.output ? options_.output : collect));
     if (!options_.allows_failure)
       REPOTXN_RETURN_IF_ERROR(view_->WithAdvice(CheckGitSucceeded(command, result)));
     run.exit_code = result.exit_code;
@@ -75,7 +77,7 @@ class CommandRun {
     while (true) {
       REPOTXN_RETURN_IF_ERROR(parts_.changes->limit.Check());
       REPOTXN_ASSIGN_OR_RETURN(const size_t size,
-                               ReadFromSource(options_.input, absl::MakeSpan(piece)));
+                               AwaitSource(parts_, options_.input, absl::MakeSpan(piece)));
       if (size == 0) break;
       REPOTXN_RETURN_IF_ERROR(file->Append(absl::string_view(piece.data(), size)));
     }

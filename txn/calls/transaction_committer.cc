@@ -149,9 +149,9 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   commit->begun_at = root_->clock()->Monotonic();
   commit->actor = changes->record->actor();
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
-    return NotCommitted(
-        changes->id,
-        absl::ResourceExhaustedError("too many committed changes are waiting to be materialized"));
+    return NotCommitted(changes->id,
+                        absl::ResourceExhaustedError("too many committed changes are waiting to be "
+                                                     "materialized, or kept for old snapshots"));
   }
   if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
     return NotCommitted(changes->id, std::move(sealed));

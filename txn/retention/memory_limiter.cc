@@ -11,6 +11,7 @@
 #include "locks/footprint.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
+#include "objects/format/input_errors.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "txn/staging/long_step.h"
@@ -39,9 +40,14 @@ bool IsNearMemoryBound(int64_t overlay_bytes, int64_t history_bytes, const Store
 
 }  // namespace
 
-void MemoryLimiter::GiveUp(const std::vector<SnapshotRegistry::Ended>& ended) {
-  // The attempts of Run share one id, which lives on: Run plays the body again.
+void MemoryLimiter::GiveUp(const std::vector<SnapshotRegistry::Ended>& ended, absl::string_view why) {
+  const auto records = outcomes_->live()->Records();
   for (const SnapshotRegistry::Ended& transaction : ended) {
+    const auto record = records.find(transaction.id);
+    const std::string actor = record != records.end() ? record->second->Describe().actor : "";
+    storage::LogWarning(absl::StrCat("aborted transaction ", transaction.id.ToHex(),
+                                     actor.empty() ? "" : " by " + objects::QuoteInput(actor), ": ", why));
+    // The attempts of Run share one id, which lives on: Run plays the body again.
     if (!transaction.is_attempt) outcomes_->live()->GiveUp(transaction.id);
   }
 }
@@ -53,9 +59,8 @@ void MemoryLimiter::EndIdleTransactions() {
       root_->clock()->Monotonic() - lease,
       objects::WithDetail(absl::AbortedError("transaction was idle longer than its lease"), "lease", absl::FormatDuration(lease)));
   if (ended.empty()) return;
-  GiveUp(ended);
+  GiveUp(ended, "it was idle longer than its lease");
   ended_idle_.fetch_add(static_cast<int64_t>(ended.size()), std::memory_order_relaxed);
-  storage::LogWarning("aborted transactions that were idle longer than their lease");
 }
 
 void MemoryLimiter::TrimToOldestReader() {
@@ -109,10 +114,8 @@ void MemoryLimiter::EndOldestTransactionsBeyondBounds() {
     const auto ended = state_->registry()->EndOldest([&](wal::Lsn snapshot) { return TooOld(snapshot, newest); });
     // Nobody to end, or a call is under way in each of them: those end with it, and the next round trims.
     if (ended.empty()) return;
-    GiveUp(ended);
+    GiveUp(ended, "it was the oldest, and snapshots exceeded the memory limit");
     ended_too_old_.fetch_add(static_cast<int64_t>(ended.size()), std::memory_order_relaxed);
-    storage::LogWarning(
-        "aborted the oldest transactions: their snapshots exceeded the memory limit");
     TrimToOldestReader();
   }
 }

@@ -29,7 +29,7 @@ class MemoryLimiter {
   void CloseUnusedRepositories();
   void SlowAdmission(int64_t overlay_bytes);
   bool SnapshotsKeepTooMuch() const;
-  void GiveUp(const std::vector<SnapshotRegistry::Ended>& ended);
+  void GiveUp(const std::vector<SnapshotRegistry::Ended>& ended, absl::string_view why);
 
   StoreRoot* const root_;
   CommittedState* const state_;

@@ -39,6 +39,7 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   for (const CondemnedFiles::Pack& pack : packs) {
     // Added again meanwhile; and perhaps removed once more, for which others are still there.
     if (committed.condemned().RemovalOf(id, pack.name) != pack.lsn) continue;
+    committed.condemned().NoteUnlinking(id, pack.lsn);
     for (const objects::PathKind kind : kUnlinkOrder) {
       const absl::Status removed = committed.file_system()->Remove(layout::PackFile(id, pack.name, kind));
       if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
@@ -63,10 +64,12 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   if (applier.materializer()->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
   // Its row must be in the metadata store, so that it can be deleted there.
   const wal::Lsn written = applier.materialized_lsn();
+  committed.condemned().ForgetUnlinkedUpTo(committed.registry()->OldestReader());
+  if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestReader()));
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->ReleaseMergedPacks()));
   std::erase_if(packs, [&](const auto& pack) {
-    return committed.registry()->HolderOf(committed.DeletionOfPack(pack.id, pack.lsn)).has_value();
+    return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
   });
   while (!packs.empty()) {
     // Those of one repository together, in the order of removals.

@@ -71,6 +71,9 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
     if (!was_there.ok()) return LostToPackChange(was_there.status().message(), live.id(), name);
     if (*was_there) packs.push_back(name);
   }
+  if (committed.condemned().HasUnlinkedAfter(live.id(), at)) {
+    return LostToPackChange("packs of the repository were removed concurrently", live.id());
+  }
   return packs;
 }
 

@@ -207,10 +207,9 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes) {
-  return [condemned = &committed.condemned(),
-          at = changes.snapshot_lsn](const storage::StorePath& file) {
-    const wal::Lsn removed = condemned->RemovalOf(file);
-    return removed != wal::Lsn::Zero() && removed <= at;
+  return [condemned = &committed.condemned(), at = changes.snapshot_lsn,
+          merged = changes.life->merged_lsn()](const storage::StorePath& file) {
+    return condemned->IsGoneFor(file, at, merged);
   };
 }
 

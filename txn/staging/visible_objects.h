@@ -43,8 +43,9 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
                                                         const StagedObjects& staging,
                                                         objects::ObjectLookup& lookup);
 
-// Hides only the packs that were removed at or before the snapshot. Later removals leave their
-// files in place while the transaction is open, so a listing misses no object of the snapshot.
+// Hides the packs that were removed at or before the snapshot, and those that were merged while the
+// transaction waited for a stream. All others stay in place during a call, so a listing misses no
+// object of the snapshot.
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes);
 

@@ -324,12 +324,20 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     }
     state->NoteObjectsRemoved(lsn);
   }
+  for (const ChangedAlternates& changed : effects.alternates) {
+    if (std::ranges::count(effects.created, changed.id, &wal::CreateRepository::id) == 0)
+      relinked_lsn_.store(lsn.value());
+  }
+  // Without a prune, the objects of a removed pack stay in its repository or in a pool. A snapshot
+  // that is older than the link to that pool would not look there.
+  wal::Lsn redundant_since = effects.only_merges_packs ? wal::Lsn() : wal::Lsn(relinked_lsn_);
+  if (!effects.objects_removed.empty()) redundant_since = lsn;
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(pack.id);
     // This comes first, so that a prune that misses the pack knows why.
     if (state != nullptr && !effects.only_merges_packs) state->NoteObjectsGivenUp(lsn);
-    condemned_.Condemn({pack.id, pack.name, lsn});
+    condemned_.Condemn({pack.id, pack.name, lsn, redundant_since});
     if (state != nullptr) state->NotePacksChanged(lsn);
   }
   // An unlink copies only the objects that are needed. Git still finds the others in a removed pack
@@ -433,6 +441,12 @@ FileRemoval CommittedState::DeletionOfPack(const RepositoryId& id, wal::Lsn remo
   return {.repository = id,
           .lsn = removed,
           .objects_removed = state != nullptr ? state->objects_removed() : wal::Lsn::Max()};
+}
+
+FileRemoval CommittedState::DeletionOf(const CondemnedFiles::Pack& pack) const {
+  FileRemoval removal = DeletionOfPack(pack.id, pack.lsn);
+  removal.redundant_since = pack.redundant_since;
+  return removal;
 }
 
 int64_t CommittedState::DropReplacedVersions() {

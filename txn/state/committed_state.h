@@ -119,6 +119,7 @@ class CommittedState {
   absl::StatusOr<FileHold> HoldOnly(std::vector<RepositoryId> ids, const HoldRequest& request);
   // The deletion of a pack that the entry at `removed` has replaced.
   FileRemoval DeletionOfPack(const RepositoryId& id, wal::Lsn removed) const;
+  FileRemoval DeletionOf(const CondemnedFiles::Pack& pack) const;
   // Null unless the store uses a bucket.
   PackGate* gate() const { return gate_.load(std::memory_order_acquire); }
   void set_gate(PackGate* gate) { gate_.store(gate); }
@@ -165,6 +166,8 @@ class CommittedState {
   std::atomic<int64_t> overlay_bytes_{0};
   std::atomic<uint64_t> unlinks_{0};
   std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge
+  // The newest entry that changed the links of a repository that it did not create.
+  std::atomic<uint64_t> relinked_lsn_{0};
 };
 
 }  // namespace repotxn::txn

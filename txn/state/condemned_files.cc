@@ -100,4 +100,29 @@ void CondemnedFiles::Forget(const RepositoryId& id, absl::string_view name) {
   size_.store(static_cast<int64_t>(packs_.size()));
 }
 
+bool CondemnedFiles::IsGoneFor(const storage::StorePath& file, wal::Lsn snapshot, wal::Lsn merged) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto found = packs_.find(file);
+  if (found == packs_.end()) return false;
+  const Pack& pack = found->second;
+  return pack.lsn <= snapshot || (pack.lsn <= merged && pack.redundant_since <= snapshot);
+}
+
+void CondemnedFiles::NoteUnlinking(const RepositoryId& id, wal::Lsn removal) {
+  const storage::MutexLock lock(&mutex_);
+  wal::Lsn& newest = unlinked_[id];
+  newest = std::max(newest, removal);
+}
+
+bool CondemnedFiles::HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto found = unlinked_.find(id);
+  return found != unlinked_.end() && found->second > snapshot;
+}
+
+void CondemnedFiles::ForgetUnlinkedUpTo(wal::Lsn oldest_snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  absl::erase_if(unlinked_, [&](const auto& entry) { return entry.second <= oldest_snapshot; });
+}
+
 }  // namespace repotxn::txn

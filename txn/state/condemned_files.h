@@ -37,6 +37,8 @@ class CondemnedFiles {
     RepositoryId id;
     std::string name;  // "pack-<hex>"
     wal::Lsn lsn;      // of the removal
+    // Snapshots from this one on find all its objects in other packs.
+    wal::Lsn redundant_since = wal::Lsn::Max();
   };
 
   // A removal of a pack that has been pardoned is older than the addition: it names only packs that it has seen, and meets one
@@ -62,6 +64,14 @@ class CondemnedFiles {
   std::vector<Pack> RemovedUpTo(wal::Lsn lsn) const ABSL_LOCKS_EXCLUDED(mutex_);
   void Forget(const RepositoryId& id, absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Whether a transaction must do without `file`; see TransactionLife::merged_lsn().
+  bool IsGoneFor(const storage::StorePath& file, wal::Lsn snapshot, wal::Lsn merged) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Such a transaction cannot tell from the directory which packs its snapshot had. So the newest removal whose files have
+  // begun to go is remembered for each repository, until no snapshot is older.
+  void NoteUnlinking(const RepositoryId& id, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const ABSL_LOCKS_EXCLUDED(mutex_);
+  void ForgetUnlinkedUpTo(wal::Lsn oldest_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+
   int64_t size() const { return size_.load(std::memory_order_relaxed); }
 
  private:
@@ -70,6 +80,7 @@ class CondemnedFiles {
   absl::flat_hash_map<storage::StorePath, Pack> packs_ ABSL_GUARDED_BY(mutex_);
   mutable wal::Lsn oldest_ ABSL_GUARDED_BY(mutex_);  // no removal in packs_ is older
   absl::flat_hash_map<storage::StorePath, bool> pardoned_ ABSL_GUARDED_BY(mutex_);  // and whether there is a removal
+  absl::flat_hash_map<RepositoryId, wal::Lsn> unlinked_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

@@ -10,7 +10,10 @@ bool HoldPrevents(const HoldTerms& hold, const FileRemoval& removal) {
   switch (removal.kind) {
     case FileRemoval::Kind::kDeletion:
       if (hold.strength > HoldStrength::kOnDisk || hold.since >= removal.lsn) return false;
-      return hold.strength != HoldStrength::kObjects || hold.since < removal.objects_removed;
+      if (hold.strength != HoldStrength::kObjects) return true;
+      // A snapshot follows its own links, and every other holder the newest.
+      return hold.since < (hold.owner == HoldOwner::kSnapshot ? removal.redundant_since
+                                                              : removal.objects_removed);
     case FileRemoval::Kind::kEviction:
       return hold.strength == HoldStrength::kOnDisk;
     case FileRemoval::Kind::kPayload:

@@ -66,6 +66,8 @@ struct FileRemoval {
   wal::Lsn objects_removed = wal::Lsn::Max();
   // For payload, the weakest hold that needs any of its files.
   HoldStrength needed_by = HoldStrength::kPayload;
+  // For a deletion, snapshots from this one on find all objects of the file elsewhere.
+  wal::Lsn redundant_since = wal::Lsn::Max();
 };
 
 // Returns the oldest of `holds` that keeps the file, or nothing if it may go.

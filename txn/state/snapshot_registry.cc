@@ -81,11 +81,33 @@ wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
   return life->registered_lsn_;
 }
 
+void SnapshotRegistry::Count(const TransactionLife& life) {
+  Add(std::max(life.registered_lsn_, life.merged_lsn()), &readers_);
+  if (life.registered_lsn_ < life.merged_lsn()) Add(life.registered_lsn_, &object_readers_);
+}
+
+void SnapshotRegistry::Uncount(const TransactionLife& life, wal::Lsn merged) {
+  Drop(std::max(life.registered_lsn_, merged), &readers_);
+  if (life.registered_lsn_ < merged) Drop(life.registered_lsn_, &object_readers_);
+}
+
+wal::Lsn SnapshotRegistry::ReleaseMergedPacks() {
+  const storage::MutexLock lock(&mutex_);
+  const wal::Lsn newest(committed_->load(std::memory_order_acquire));
+  for (TransactionLife* life : open_) {
+    const wal::Lsn before = life->merged_lsn();
+    if (before == newest || !life->SetMergedLsn(newest)) continue;
+    Count(*life);
+    Uncount(*life, before);
+  }
+  return OldestOfAllFiles();
+}
+
 void SnapshotRegistry::Unlink(TransactionLife* life) {
   spare_.splice(spare_.begin(), open_, life->place_);
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
-  Drop(life->registered_lsn_, &readers_);
+  Uncount(*life, life->merged_lsn());
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
 }
 
@@ -106,9 +128,9 @@ void SnapshotRegistry::Move(TransactionLife* life, wal::Lsn entered) {
 void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(life->is_registered_ && life->registered_lsn_ <= entered);
-  Add(entered, &readers_);
-  Drop(life->registered_lsn_, &readers_);
+  Uncount(*life, life->merged_lsn());
   life->registered_lsn_ = entered;
+  Count(*life);
   // Others may have come meanwhile with a newer one: back from the end, past a few.
   auto place = open_.end();
   while (place != open_.begin() && (*std::prev(place))->registered_lsn_ > entered) --place;
@@ -206,6 +228,10 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
 }
 
 wal::Lsn SnapshotRegistry::OldestReaderLocked() const {
+  return object_readers_.empty() ? OldestOfAllFiles() : std::min(OldestOfAllFiles(), object_readers_.front().first);
+}
+
+wal::Lsn SnapshotRegistry::OldestOfAllFiles() const {
   return readers_.empty() ? wal::Lsn(committed_->load(std::memory_order_acquire)) : readers_.begin()->first;
 }
 
@@ -216,7 +242,8 @@ wal::Lsn SnapshotRegistry::OldestReader() const {
 
 std::vector<HoldTerms> SnapshotRegistry::Holds() const {
   const storage::MutexLock lock(&mutex_);
-  std::vector<HoldTerms> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestReaderLocked()}};
+  std::vector<HoldTerms> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestOfAllFiles()}};
+  if (!object_readers_.empty()) holds.push_back({HoldOwner::kSnapshot, HoldStrength::kObjects, object_readers_.front().first});
   for (const auto& [key, counts] : holds_) {
     const auto& [id, owner, strength] = key;
     holds.push_back({owner, strength, counts.front().first, id});
@@ -227,7 +254,8 @@ std::vector<HoldTerms> SnapshotRegistry::Holds() const {
 std::optional<HoldTerms> SnapshotRegistry::HolderOf(const FileRemoval& removal) const {
   if (REPOTXN_PLANT("rest.hold_whole_store")) return FindHolder(removal, {HoldTerms{.since = OldestInUse()}});
   const storage::MutexLock lock(&mutex_);
-  absl::InlinedVector<HoldTerms, 8> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestReaderLocked()}};
+  absl::InlinedVector<HoldTerms, 8> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestOfAllFiles()}};
+  if (!object_readers_.empty()) holds.push_back({HoldOwner::kSnapshot, HoldStrength::kObjects, object_readers_.front().first});
   // Commits need the mutex, so the holds of other repositories are not visited.
   for (const auto& scope : {std::optional<RepositoryId>(), std::optional(removal.repository)}) {
     for (auto held = holds_.lower_bound({scope, HoldOwner{}, HoldStrength{}}); held != holds_.end(); ++held) {

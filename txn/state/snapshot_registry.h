@@ -64,6 +64,10 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
   void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Lets each transaction that waits for a stream give up the packs that were replaced so far without a loss of objects.
+  // Returns an LSN after which snapshots keep every replaced pack.
+  wal::Lsn ReleaseMergedPacks() ABSL_LOCKS_EXCLUDED(mutex_);
+
   // The snapshots of transactions that are in a long step (txn/staging/long_step.h).
   void AddMovable(std::shared_ptr<MovableSnapshot> snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   void RemoveMovable(const std::shared_ptr<MovableSnapshot>& snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -125,12 +129,19 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   static void Add(wal::Lsn lsn, Counts* counts);
   wal::Lsn Take(Counts* counts) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   static void Drop(wal::Lsn lsn, Counts* counts);
+  // Add and drop what the transaction's snapshot holds.
+  void Count(const TransactionLife& life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Uncount(const TransactionLife& life, wal::Lsn merged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  wal::Lsn OldestOfAllFiles() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestReaderLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::atomic<uint64_t>* const committed_;
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
-  Counts readers_ ABSL_GUARDED_BY(mutex_);  // The snapshots are apart, because every commit takes one.
+  // The snapshots are apart, because every commit takes one. A transaction that has given up merged packs stands here with
+  // its merged_lsn(), and in object_readers_ with its snapshot.
+  Counts readers_ ABSL_GUARDED_BY(mutex_);
+  Counts object_readers_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_

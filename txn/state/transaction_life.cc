@@ -18,27 +18,57 @@ absl::Status TransactionLife::EnterCall() {
 
 bool TransactionLife::LeaveCall(absl::Duration now) {
   const storage::MutexLock lock(&mutex_);
-  REPOTXN_DCHECK(calls_ > 0 && end_.ok());
+  REPOTXN_DCHECK(calls_ > waits_);
   used_at_ = std::max(used_at_, now);
   if (--calls_ > 0) return false;
   [[maybe_unused]] const storage::ChildScope* const inside = storage::ChildScope::MakeCurrent(scope_outside_call_);
   REPOTXN_DCHECK(inside == &children_);
-  if (asked_.ok()) return false;
+  if (!end_.ok()) children_.End(end_);
+  if (!end_.ok() || asked_.ok()) return false;
   EndFor(asked_);
+  return true;
+}
+
+void TransactionLife::EnterWait(bool needs_snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_DCHECK(waits_ < calls_);
+  ++waits_;
+  if (calls_ == 1) is_first_call_waiting_ = true;
+  if (needs_snapshot) ++waits_needing_snapshot_;
+}
+
+void TransactionLife::LeaveWait(bool needs_snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  if (--waits_ == 0) is_first_call_waiting_ = false;
+  if (needs_snapshot) --waits_needing_snapshot_;
+  REPOTXN_DCHECK(0 <= waits_needing_snapshot_ && waits_needing_snapshot_ <= waits_);
+}
+
+absl::Status TransactionLife::CheckNotEnded() const {
+  const storage::MutexLock lock(&mutex_);
+  return end_;
+}
+
+bool TransactionLife::SetMergedLsn(wal::Lsn lsn) {
+  const storage::MutexLock lock(&mutex_);
+  if (calls_ == 0 || waits_ < calls_) return false;
+  merged_lsn_.store(lsn.value());
   return true;
 }
 
 void TransactionLife::EndFor(const absl::Status& why) {
   end_ = asked_.ok() ? why : asked_;  // I2
-  children_.End(end_);
+  if (waits_ == 0 || waits_needing_snapshot_ > 0) children_.End(end_);
 }
 
 bool TransactionLife::End(const absl::Status& why) {
   REPOTXN_DCHECK(!why.ok());
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return false;
-  if (calls_ > 0) {
+  if (calls_ > waits_) {
     if (asked_.ok() && !is_exempt_) asked_ = why;  // I2
+    // The stream runs in a callback of another call, which needs the snapshot until it returns.
+    if (waits_ > 0 && !is_first_call_waiting_ && !asked_.ok()) children_.End(asked_);
     return false;
   }
   EndFor(why);
@@ -72,7 +102,7 @@ bool TransactionLife::Interrupt(const absl::Status& why) {
   has_failed_ = true;
   // A call that waits for Git would otherwise last until Git ends by itself.
   children_.End(asked_);
-  if (calls_ > 0) return false;
+  if (calls_ > waits_) return false;
   EndFor(asked_);
   return true;
 }

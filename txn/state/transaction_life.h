@@ -5,6 +5,9 @@
 // on to its end, over the snapshot that it reads, and the transaction ends with it. So what a call returned is right,
 // and every later call, Commit included, gets the reason.
 //
+// A call that waits for a stream reads nothing meanwhile, and may wait for ever. So its transaction counts as being at rest: it
+// ends at once, and need not keep the packs that are merged.
+//
 // Git children that are started during a call belong to children(), which the end of the transaction kills.
 //
 // Invariants
@@ -15,6 +18,8 @@
 #ifndef REPOTXN_TXN_TRANSACTION_LIFE_H_
 #define REPOTXN_TXN_TRANSACTION_LIFE_H_
 
+#include <atomic>
+#include <cstdint>
 #include <list>
 #include <memory>
 #include <optional>
@@ -50,6 +55,14 @@ class TransactionLife {
   // True when the transaction was ended meanwhile and this was its last call: the owner lets its snapshot go.
   [[nodiscard]] bool LeaveCall(absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Bracket a wait of the innermost call. Unless the call `needs_snapshot` afterwards, End() spares its Git children.
+  void EnterWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+  void LeaveWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The reason if it has ended, after which its snapshot must not be read.
+  absl::Status CheckNotEnded() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The packs that were replaced up to this LSN without a loss of objects may be gone. It changes only during a wait.
+  wal::Lsn merged_lsn() const { return wal::Lsn(merged_lsn_.load()); }
+
   // Ends the transaction for `why` (not OK). True: it has ended now, and its snapshot may be let go. False: it had ended
   // before, or ends with the call that is under way.
   [[nodiscard]] bool End(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -72,6 +85,8 @@ class TransactionLife {
   friend class SnapshotRegistry;
 
   void EndFor(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // False, and nothing is done, unless calls are under way and all of them wait.
+  bool SetMergedLsn(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::shared_ptr<const void> store_;
   const TransactionId id_;
@@ -86,6 +101,10 @@ class TransactionLife {
   bool has_had_long_step_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_failed_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;        // nested
+  int waits_ ABSL_GUARDED_BY(mutex_) = 0;        // at most one for each call
+  int waits_needing_snapshot_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool is_first_call_waiting_ ABSL_GUARDED_BY(mutex_) = false;
+  std::atomic<uint64_t> merged_lsn_{0};
   storage::ChildScope* scope_outside_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
 

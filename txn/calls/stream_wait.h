@@ -1,0 +1,32 @@
+// The parts of a call whose pace is set outside the store: by a host's source or sink, or by a Git
+// command that it has chosen. Meanwhile the transaction does not keep the merged packs of other
+// repositories, and can be ended at once (txn/state/transaction_life.h).
+//
+// Each must be used directly inside TransactionParts::Call(). Private to txn/. Not thread-safe.
+#ifndef REPOTXN_TXN_CALLS_STREAM_WAIT_H_
+#define REPOTXN_TXN_CALLS_STREAM_WAIT_H_
+
+#include "absl/status/statusor.h"
+#include "txn/calls/git_runner.h"
+#include "txn/calls/transaction_parts.h"
+
+namespace repotxn::txn {
+
+// ReadFromSource(). Fails with the reason if the transaction was ended meanwhile.
+absl::StatusOr<size_t> AwaitSource(const TransactionParts& parts, const ByteSource& source,
+                                   absl::Span<char> out);
+
+// Gives `bytes` to `sink`. The call must not read its snapshot afterwards.
+absl::Status AwaitSink(const TransactionParts& parts, const ByteSink& sink,
+                       absl::string_view bytes);
+
+// StreamGit() on the objects of `id`. If the call `needs_snapshot` afterwards, the end of the
+// transaction kills Git and fails this. Otherwise only an abort does.
+absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const RepositoryId& id,
+                                            bool needs_snapshot, const objects::GitCommand& command,
+                                            objects::InputSource input, absl::Duration timeout,
+                                            const ByteSink& sink);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_CALLS_STREAM_WAIT_H_
