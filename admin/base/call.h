@@ -45,6 +45,8 @@ struct Call {
   // For a commit or merge, which is a push: as in protocol::Request.
   std::any context = {};
   std::vector<std::string> hidden_refs = {};
+  // Makes `output` fail, also while it waits for the client. It is called from another thread, and may be unset.
+  std::function<void()> cut_off = {};
 
   bool is_by_operator() const { return right == Right::kAdmin && prefix.is_whole_store(); }
 };

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdint>
+#include <stop_token>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,6 +22,7 @@
 #include "objects/format/input_errors.h"
 #include "objects/read/object_graph.h"
 #include "storage/status_macros.h"
+#include "txn/activity.h"
 
 namespace repotxn::admin {
 namespace {
@@ -276,7 +278,20 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
 template <auto kRead>
 absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, TreePathOf(matched.call, "path"));
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
+  const Call& call = matched.call;
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  begin.deadline = call.deadline;
+  // A download may wait for its client for long, and an abort has to reach it there.
+  std::shared_ptr<txn::TrackedTransaction> download;
+  if (call.cut_off) {
+    begin.transaction_id = matched.store.NewTransactionId();
+    download = matched.store.activity()->TrackAs(begin.transaction_id, call.actor, call.origin);
+    download->SetStage("sending");
+  }
+  const std::stop_callback on_abort(
+      download != nullptr ? download->cancellation() : storage::CancellationToken(), call.cut_off);
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const ShownContent shown, ShownContent::Open(matched, *transaction));
   REPOTXN_RETURN_IF_ERROR(shown.fetchable());
   absl::StatusOr<Json> body = kRead(matched.call, shown, path);

@@ -82,6 +82,7 @@ class HttpExchange final : public ResponseWriter {
   bool is_started() const override { return is_started_.load(); }
   void FillSilence(absl::string_view filler, absl::Duration silence) override { response_.FillSilence(filler, silence); }
   void Abort() override { response_.Break(absl::AbortedError("the response was cut off")); }
+  void Interrupt() override { Abort(); }
   ClientState client_state() override;
   void SetHeld(bool is_held) override;
   void KeepUntilSent(const std::shared_ptr<const void>& owned) override { kept_.push_back(owned); }

@@ -103,6 +103,8 @@ class ResponseWriter {
   virtual void FillSilence(absl::string_view /*filler*/, absl::Duration /*silence*/) {}
   // Cuts off a response that has begun, so that the client cannot take it for a complete one.
   virtual void Abort() {}
+  // The same from any thread, if the writer can. It also ends a Write() that waits.
+  virtual void Interrupt() {}
   virtual ClientState client_state() { return ClientState::kWaiting; }
   // Whether the handler is waiting for its turn. After kLongHold a node that has forwarded the request is told that it is queued,
   // and cancels it if its client has left.
@@ -138,6 +140,7 @@ class ResponseFilter : public ResponseWriter {
   bool is_started() const override { return out_->is_started(); }
   void FillSilence(absl::string_view filler, absl::Duration silence) override { out_->FillSilence(filler, silence); }
   void Abort() override { out_->Abort(); }
+  void Interrupt() override { out_->Interrupt(); }
   ClientState client_state() override { return out_->client_state(); }
   void SetHeld(bool is_held) override { out_->SetHeld(is_held); }
   void KeepUntilSent(const std::shared_ptr<const void>& owned) override { out_->KeepUntilSent(owned); }

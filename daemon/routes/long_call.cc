@@ -50,6 +50,8 @@ void LongCall::Attach(admin::Call* call) {
   }
   if (kind_ == admin::CallKind::kDownload) {
     call->output = [this](absl::string_view bytes) { return SendData(bytes); };
+    // A write that waits has the mutex, so this does without.
+    call->cut_off = [out = &out_] { out->Interrupt(); };
   }
 }
 
