@@ -105,6 +105,7 @@ class FilesImage final : public RefImage {
   const RefBackend& backend() const override { return FilesBackend(); }
   ObjectFormat object_format() const override { return packed_->format(); }
   size_t bulk_size() const override { return packed_->size(); }
+  size_t packed_bytes() const override { return packed_->content().size(); }
   bool IsPeelingKnown() const override {
     return packed_->empty() || packed_->peeling() == Peeling::kFully;
   }

@@ -91,6 +91,8 @@ class RefImage {
   virtual absl::StatusOr<std::shared_ptr<const RefImage>> Write(RefDirectory& directory,
                                                                 absl::Span<const RefWrite> writes,
                                                                 bool is_retry) const = 0;
+  // How many bytes a packing of loose refs has to write again. Zero if the backend needs none.
+  virtual size_t packed_bytes() const { return 0; }
 
  protected:
   RefImage(std::shared_ptr<const Singles> singles, Faults faults, size_t written_bytes)

@@ -363,6 +363,7 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
       if (was_run[IndexOf(need.task)]) continue;
       if (!GoesOn(work)) return first_failure;
       was_run[IndexOf(need.task)] = true;
+      if (need.task == HousekeepingTask::kPackRefs && CanLooseRefsWait(id, plan->sizes)) continue;
       if (work.is_background && Postpone(id, need.task, plan->sizes)) continue;
       const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, need.task);
       if (IsEvicted(packs.status())) continue;
@@ -414,6 +415,14 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   // A new pool has packs that were indexed while its founder had them.
   if (sizes.indexed_at == absl::InfinitePast() && locks::IsNetworkPool(id, row->path)) sizes.packs_rewritten_since_indexes = true;
   return sizes;
+}
+
+bool Housekeeper::CanLooseRefsWait(const RepositoryId& id, const RepositorySizes& sizes) {
+  // Every few pushes bring a repository here, which must not rewrite a large packed-refs each time.
+  constexpr absl::Duration kWaitMax = absl::Minutes(10);
+  const std::shared_ptr<RepositoryState> state = state_->FindState(id);
+  if (state == nullptr || sizes.loose_refs > state->LooseRefsTolerated(root_->options().loose_refs_max)) return false;
+  return root_->clock()->Now() - StatusOf(id).tasks[IndexOf(HousekeepingTask::kPackRefs)].needed_since < kWaitMax;
 }
 
 bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {

@@ -146,6 +146,8 @@ class Housekeeper {
   absl::Status Tend(const RepositoryId& id, const Work& work) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::shared_ptr<RepositoryState>> Open(const RepositoryId& id);
   absl::StatusOr<RepositorySizes> Measure(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the loose refs are too few for a rewrite of packed-refs, and have not waited for long.
+  bool CanLooseRefsWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
   bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);

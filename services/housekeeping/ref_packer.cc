@@ -62,6 +62,16 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   return count;
 }
 
+absl::Status RefPacker::PackIfCrowded(RepositoryState* repository) {
+  const int loose_max = root_->options().loose_refs_max;
+  if (repository->loose_refs_bound() <= loose_max) return absl::OkStatus();
+  // The size of packed-refs is known only once the refs are loaded.
+  if (repository->disk_refs() == nullptr) {
+    REPOTXN_RETURN_IF_ERROR(repository->NewestLooseRefs().status());
+  }
+  return PackLooseRefs(repository, repository->LooseRefsTolerated(loose_max)).status();
+}
+
 wal::Lsn RefPacker::PackCrowdedRepositories() {
   const wal::Lsn judged = state_->committed_lsn();
   const int64_t before = ref_packings_.load();
@@ -72,8 +82,7 @@ wal::Lsn RefPacker::PackCrowdedRepositories() {
       if (!CheckUsable(*state_, *repository, RepositoryUse::kWriteDirectory, judged).ok()) continue;
       // One that cannot be packed must not stand in the way of the others.
       // Aborted: the next round looks again.
-      const absl::Status packed =
-          PackLooseRefs(repository.get(), root_->options().loose_refs_max).status();
+      const absl::Status packed = PackIfCrowded(repository.get());
       if (!packed.ok() && !absl::IsAborted(packed)) {
         storage::LogWarning(absl::StrCat("cannot pack the refs of repository ",
                                          repository->id().ToHex(), ": ", packed.message()));

@@ -25,6 +25,8 @@ class RefPacker {
   void AddTo(StoreMetrics* metrics) const;
 
  private:
+  absl::Status PackIfCrowded(RepositoryState* repository);
+
   StoreRoot* const root_;
   CommittedState* const state_;
   CommitPipeline* const pipeline_;

@@ -4,7 +4,9 @@
 #ifndef REPOTXN_TXN_STATE_PACK_COUNTS_H_
 #define REPOTXN_TXN_STATE_PACK_COUNTS_H_
 
+#include <algorithm>
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 
 namespace repotxn::txn {
@@ -19,11 +21,19 @@ class PackCounts {
   bool were_packs_counted() const { return were_packs_counted_.load(std::memory_order_relaxed); }
   void NotePacksCounted() { were_packs_counted_.store(true, std::memory_order_relaxed); }
 
+  // How many loose refs the background may leave for a later packing. A packing rewrites all of
+  // packed-refs, so the number grows with that file. It is `loose_max` until the refs are loaded.
+  int LooseRefsTolerated(int loose_max) const {
+    return std::max(loose_max, RefsWorthARewrite(loose_max));
+  }
+
   // Whether refs are being packed here, and more than `loose_max` changed refs await the next
   // batch. That batch then rewrites packed-refs anyway, so further refs can go straight there.
+  // A ref that just misses the batch causes a second rewrite, so the changes must be worth two.
   bool IsCrowded(int loose_max) const {
     return were_refs_packed_.load(std::memory_order_relaxed) &&
-           dirty_refs_.load(std::memory_order_relaxed) > loose_max;
+           dirty_refs_.load(std::memory_order_relaxed) >
+               std::max(loose_max, 2 * RefsWorthARewrite(loose_max));
   }
   void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
 
@@ -33,12 +43,24 @@ class PackCounts {
   ~PackCounts() = default;
   void CountAddedPack() { packs_added_.fetch_add(1, std::memory_order_relaxed); }
   void SetDirtyRefs(int64_t count) { dirty_refs_.store(count, std::memory_order_relaxed); }
+  void SetPackedBytes(size_t bytes) {
+    packed_bytes_.store(static_cast<int64_t>(bytes), std::memory_order_relaxed);
+  }
 
  private:
+  // Each ref then costs 64 KiB of a rewrite. More of them would slow down snapshot directories.
+  static constexpr int kLooseRefsPerMibMax = 16;
+
+  int RefsWorthARewrite(int loose_max) const {
+    const int per_mib = std::min(loose_max, kLooseRefsPerMibMax);
+    return static_cast<int>((per_mib * packed_bytes_.load(std::memory_order_relaxed)) >> 20);
+  }
+
   std::atomic<int> packs_added_;
   std::atomic<bool> were_packs_counted_;
   std::atomic<bool> were_refs_packed_{false};
   std::atomic<int64_t> dirty_refs_{0};
+  std::atomic<int64_t> packed_bytes_{0};
 };
 
 }  // namespace repotxn::txn

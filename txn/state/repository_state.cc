@@ -97,6 +97,7 @@ absl::Status RepositoryState::ReloadImage() {
         absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message(), ": ", absl::CHexEscape(name)));
   }
   const storage::MutexLock lock(&mutex_);
+  SetPackedBytes(disk->packed_bytes());
   versions_.SetDisk(std::move(disk));
   inventory_.Doubt();
   AnnounceVerdict();
@@ -220,6 +221,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
   const storage::MutexLock lock(&mutex_);
   // What was found says nothing about an inventory that came meanwhile.
   if (starts != inventory_.starts()) return std::vector<FileDamage>();
+  if (found.image != nullptr) SetPackedBytes(found.image->packed_bytes());
   if (found.image != known.image) versions_.SetDisk(std::move(found.image));
   inventory_.NoteCompared(found.damage, found.is_image_right);
   AnnounceVerdict();
@@ -753,6 +755,7 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
 void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
+  SetPackedBytes(disk->packed_bytes());
   versions_.FinishBatch(batch, std::move(disk), oldest, MutexBreaks(&mutex_));
   SetDirtyRefs(std::ssize(versions_.refs().dirty()));
   set_aside_.NoteBatchWritten();

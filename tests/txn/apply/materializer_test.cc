@@ -149,6 +149,104 @@ TEST_F(MaterializerTest, BackgroundRoundsPostponeRewritingALargePackedRefs) {
   EXPECT_EQ(Shown("x"), Hex(4));
 }
 
+// A repository whose packed-refs has a little more than 2 MiB.
+class LargePackedRefsTest : public MaterializerTest {
+ protected:
+  static constexpr int kTolerated = 32;
+
+  void SetUp() override {
+    MaterializerTest::SetUp();
+    for (const int first : {0, 1040}) {
+      std::vector<std::string> branches;
+      for (int i = first; i < first + 1040; ++i) branches.push_back(Old(i));
+      ASSERT_TRUE(SetAll(branches, 1).committed());
+      ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+    }
+    ASSERT_EQ(Packed().size() >> 16, size_t{kTolerated});
+    // Batches are postponed for a moment after a large write.
+    world_.clock().Advance(absl::Seconds(1));
+  }
+  static std::string Old(int i) {
+    const std::string component(240, 'n');
+    return absl::StrCat(component, "/", component, "/", component, "/", component, i);
+  }
+  void Create(absl::string_view prefix, int count) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(Set(absl::StrCat(prefix, i), 2).committed());
+  }
+  int64_t PackingsAfterRound() {
+    EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+    return world_.store().Metrics().ref_packings;
+  }
+  int64_t PackingsAfterHousekeeping() {
+    // The tasks that follow pack-refs may need Git, which cannot read this disk.
+    world_.store().RunHousekeeping().IgnoreError();
+    return world_.store().Metrics().ref_packings;
+  }
+};
+
+TEST_F(LargePackedRefsTest, IsRewrittenOnlyForEnoughChangesAndNoFileLags) {
+  const std::string before = Packed();
+  for (int i = 0; i < kTolerated; ++i) {
+    const std::string branch = i % 2 == 0 ? Old(i) : absl::StrCat("new", i);
+    ASSERT_TRUE(Set(branch, 2).committed());
+    ASSERT_EQ(PackingsAfterRound(), 0);
+    ASSERT_EQ(Loose(branch), Hex(2));
+  }
+  // A commit that reads no ref must not make the repository look small.
+  ASSERT_THAT(Reopen(), IsOk());
+  ASSERT_TRUE(world_.store().Run({}, [&](Transaction& txn) { return txn.PutFile(id_, "info/f", {"x", 0644}); }).committed());
+  EXPECT_EQ(PackingsAfterRound(), 0);
+  ASSERT_TRUE(Erase("new1").committed());
+  Create("instead", 1);
+  EXPECT_EQ(PackingsAfterRound(), 0);
+  EXPECT_EQ(Shown("new1"), "");
+  EXPECT_TRUE(Packed() == before);
+
+  Create("beyond", 1);
+  EXPECT_EQ(PackingsAfterRound(), 1);
+  EXPECT_EQ(Loose(Old(0)), "");
+  EXPECT_EQ(PackedValue(Old(0)), Hex(2));
+}
+
+TEST_F(LargePackedRefsTest, FollowsALowerOrHigherOption) {
+  for (const auto& [option, tolerated] : {std::pair(0, 0), std::pair(4, 8), std::pair(40, 40)}) {
+    options_.loose_refs_max = option;
+    ASSERT_THAT(Reopen(), IsOk());
+    Create(absl::StrCat("within", option), tolerated);
+    EXPECT_EQ(PackingsAfterRound(), 0) << option;
+    Create(absl::StrCat("beyond", option), 1);
+    EXPECT_EQ(PackingsAfterRound(), 1) << option;
+  }
+}
+
+TEST_F(LargePackedRefsTest, TakesRefsDirectlyOnlyIfTheyAreWorthTwoRewrites) {
+  Create("first", kTolerated + 1);
+  // An open transaction keeps the repository from being closed, which would forget the packing.
+  const auto reader = world_.Begin();
+  ASSERT_THAT(reader->ReadRef(id_, Branch("first0")), IsOk());
+  ASSERT_EQ(PackingsAfterRound(), 1);
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+  Create("second", 2 * kTolerated);
+  Create("last", 2);
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+  EXPECT_EQ(Loose("last0"), Hex(2));
+  EXPECT_EQ(PackedValue("last1"), Hex(2));
+}
+
+TEST_F(LargePackedRefsTest, HousekeepingPacksFewRefsAfterTenMinutes) {
+  Create("few", options_.loose_refs_max + 1);
+  EXPECT_EQ(PackingsAfterHousekeeping(), 0);
+  world_.clock().Advance(absl::Minutes(10) - absl::Seconds(1));
+  EXPECT_EQ(PackingsAfterHousekeeping(), 0);
+  world_.clock().Advance(absl::Seconds(1));
+  EXPECT_EQ(PackingsAfterHousekeeping(), 1);
+
+  Create("many", kTolerated);
+  EXPECT_EQ(PackingsAfterHousekeeping(), 1);
+  Create("beyond", 1);
+  EXPECT_EQ(PackingsAfterHousekeeping(), 2);
+}
+
 // A12, C022, C028
 TEST_F(MaterializerTest, DoesNotResurrectARefThatWasPackedAfterItsDeletionWasStaged) {
   options_.loose_refs_max = 0;
