@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_backend.h"
@@ -25,6 +26,7 @@
 #include "txn/calls/capture_copy.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/capture.h"
+#include "txn/commit/lost_objects.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/object_stager.h"
@@ -32,6 +34,7 @@
 #include "txn/staging/staged_view.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/staging/write_directories.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/committed_state.h"
@@ -203,12 +206,12 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
 // Step 4 for one repository.
 class Stager {
  public:
-  Stager(CommittedState* state, ObjectStager* stager, Transaction* transaction, StagedChanges* staged,
-         const WriteDirectories& directories, FoundChanges* found)
-      : state_(state),
-        stager_(stager),
-        transaction_(transaction),
-        staged_(staged),
+  Stager(const TransactionParts& parts, const WriteDirectories& directories, FoundChanges* found)
+      : state_(parts.state),
+        validator_(parts.validator),
+        stager_(parts.stager),
+        transaction_(parts.transaction),
+        staged_(parts.changes),
         directories_(directories),
         found_(found),
         id_(found->part->id) {}
@@ -237,12 +240,20 @@ class Stager {
     REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&fs(), found_->part->path, repository.format(), objects,
                                                                            directories_.Command(id_, {}), staged_->limit));
     found_->changes.new_objects = packed.count;
-    return AddWrittenPack(*state_, *stager_, staged_, &repository, packed.pack, std::move(shallow));
+    auto added = AddWrittenPack(*state_, *stager_, staged_, &repository, packed.pack, std::move(shallow));
+    if (added.ok() || !ObjectNamedBy(added.status())) return added;
+    // Git may have left out an object that was pruned after the snapshot. The next attempt writes it.
+    return ConflictOr(*state_, *validator_, staged_, id_, added.status());
   }
 
   absl::Status StageRefs(bool deletions) {
     for (const CapturedRef& ref : found_->changes.refs) {
       if (ref.after.is_absent() != deletions) continue;
+      // Git has seen the object, and might have fetched it otherwise. If a prune has taken it since, the update must
+      // therefore abort instead of being refused. Afterwards the staged ref stands for that need.
+      std::vector<ObjectId>& needed = staged_->repositories.at(id_).needed_objects;
+      const absl::Cleanup forget = [&needed, size = needed.size()] { needed.resize(size); };
+      if (ref.after.is_object()) needed.push_back(ref.after.oid());
       REPOTXN_RETURN_IF_ERROR(transaction_->UpdateRef(
           id_, {.name = ref.name, .expected = ref.before, .value = ref.after, .no_deref = true}));
     }
@@ -271,6 +282,7 @@ class Stager {
   }
 
   CommittedState* const state_;
+  TransactionValidator* const validator_;
   ObjectStager* const stager_;
   Transaction* const transaction_;
   StagedChanges* const staged_;
@@ -399,7 +411,7 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const Transactio
   std::vector<StagedRepository> staged_before;
   for (const FoundChanges& found : all) staged_before.push_back(changes->repositories.at(found.part->id));
   for (FoundChanges& found : all) {
-    const absl::Status staged = Stager(parts.state, parts.stager, parts.transaction, changes, *directories, &found).Stage();
+    const absl::Status staged = Stager(parts, *directories, &found).Stage();
     if (staged.ok()) continue;
     for (const StagedRepository& before : staged_before) changes->repositories.at(before.id) = before;
     return staged;

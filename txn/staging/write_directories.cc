@@ -14,6 +14,7 @@
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/lent_packs.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
@@ -106,6 +107,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
   for (Part& part : made->parts_) {
     REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
     if (HasStagedObjects(*changes)) REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
+    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
     REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*state->file_system(), part.path));
     REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
@@ -137,6 +139,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
   REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
   if (!is_for_capture) return made;
+  REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
   REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
   REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   return made;
@@ -160,6 +163,14 @@ absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
   const bool is_ahead = validator_ == nullptr && part->live != nullptr && part->live->changed_lsn() > lsn_;
   REPOTXN_ASSIGN_OR_RETURN(part->image, ShowRefsAndFiles(*state_, changes, repository,
                                                          {part->path, part->image, is_ahead}, part->staged_refs));
+  return absl::OkStatus();
+}
+
+absl::Status WriteDirectories::HideLostObjects(Part* part) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto ids, WithVisiblePools(*state_, *changes_, {part->id}));
+  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
+  const LentPacks::Request request{part->path, part->format, std::move(directories), lsn_};
+  REPOTXN_ASSIGN_OR_RETURN(part->lent_packs, LentPacks::MakeIfNeeded(*state_, *snapshots_, request));
   return absl::OkStatus();
 }
 

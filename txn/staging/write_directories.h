@@ -31,6 +31,7 @@
 namespace repotxn::txn {
 
 class CommittedState;
+class LentPacks;
 class SnapshotMaker;
 class TransactionValidator;
 struct StagedChanges;
@@ -50,6 +51,7 @@ class WriteDirectories final : public WriteSnapshot {
     refs::RefCopy refs = {};  // at the same moment
     RefValues staged_refs = {};  // what the transaction had staged by then
     std::shared_ptr<const refs::RefImage> image = nullptr;  // the refs in the directory, while it is made
+    std::shared_ptr<LentPacks> lent_packs = nullptr;  // null if it borrows from the live directories
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.
@@ -98,6 +100,7 @@ class WriteDirectories final : public WriteSnapshot {
   absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
   // Step 6.
   absl::Status ShowStaged(StagedChanges* changes, Part* part);
+  absl::Status HideLostObjects(Part* part);
   // The end of step 7.
   absl::Status TakeFirstLook(Part* part);
   void WarnOfLostChanges() const;
