@@ -19,9 +19,9 @@
 namespace repotxn::scenario {
 namespace {
 
-constexpr std::array<absl::string_view, kPausePoints> kPauseNames = {
-    "any",     "latch",    "partition", "log",  "publish",
-    "overlay", "registry", "metadata",  "leaf", "disk"};
+constexpr std::array<absl::string_view, kPausePointsWithSink> kPauseNames = {
+    "any",      "latch",    "partition", "log",  "publish", "overlay",
+    "registry", "metadata", "leaf",      "disk", "sink"};
 constexpr absl::string_view kResults[] = {
     "ok",        "committed",      "aborted",       "not-found", "already-exists",
     "refused",   "missing-object", "invalid",       "read-only", "expired",

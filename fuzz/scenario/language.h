@@ -227,9 +227,12 @@ enum class PausePoint : uint8_t {
   kRegistry,
   kMetadata,
   kLeaf,
-  kDisk
+  kDisk,
+  kSink
 };
+// Random pauses are drawn from the kinds of mutex, because few steps have a sink.
 inline constexpr int kPausePoints = 10;
+inline constexpr int kPausePointsWithSink = kPausePoints + 1;
 
 struct Pause {
   PausePoint point = PausePoint::kAny;
@@ -238,7 +241,7 @@ struct Pause {
 
 // How often a step has passed each kind of point.
 struct PointCounts {
-  std::array<int, kPausePoints> counts = {};
+  std::array<int, kPausePointsWithSink> counts = {};
 
   int at(PausePoint point) const { return counts.at(static_cast<size_t>(point)); }
   void Add(PausePoint point) { ++counts.at(static_cast<size_t>(point)); }

@@ -71,6 +71,7 @@ bool Scheduler::Start(int lane, const Pause& pause, std::function<void()> work) 
 bool Scheduler::StartOnThread(int lane, const Pause& pause, std::function<void()> work) {
   FinishLane(lane);
   Task* const task = &tasks_.emplace_back();
+  task->scheduler = this;
   task->lane = lane;
   task->thread = std::thread([this, task, work = std::move(work)] {
     self_ = task;
@@ -154,6 +155,13 @@ void Scheduler::BeforeLock(const storage::Mutex* mutex, storage::MutexRank rank)
       (pause.point == PausePoint::kAny || pause.point == PointOf(rank)) && --pause.count == 0)
     Block();
   while (IsHeld(mutex)) Block();
+}
+
+void Scheduler::PassSink() {
+  self_->passed.Add(PausePoint::kSink);
+  Pause& pause = self_->pause;
+  if (pause.point == PausePoint::kSink && pause.count > 0 && --pause.count == 0)
+    self_->scheduler->Block();
 }
 
 void Scheduler::AfterLock(const storage::Mutex* mutex, storage::MutexRank rank) {

@@ -49,6 +49,8 @@ class Scheduler final : private storage::SchedulingHook {
   void ResumeLane(int lane, const Pause& pause);
   // Called by a task, which then waits as at a pause.
   void Yield() { Block(); }
+  // Called by the sink of a stream, where a task can pause as a slow client does.
+  static void PassSink();
   // The points that the calling task has passed since it last asked.
   static PointCounts TakePassedPoints() { return std::exchange(self_->passed, {}); }
   // Continues the oldest unfinished task, if any.
@@ -62,6 +64,7 @@ class Scheduler final : private storage::SchedulingHook {
     storage::MutexRank rank;
   };
   struct Task {
+    Scheduler* scheduler = nullptr;  // Null for the driver, which never pauses.
     int lane = 0;
     Pause pause;
     PointCounts passed;

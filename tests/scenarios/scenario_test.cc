@@ -170,6 +170,19 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithHousekeeping) {
   }
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithSlowStreams) {
+  int streams = 0;
+  for (uint64_t seed = 0; seed < Seeds(100) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 5 == 0;
+    const Scenario start = seed % 3 == 2 ? Generate(seed, with_git) : *Parse("create A a");
+    const Scenario scenario = WithSlowStream(start, seed, with_git);
+    const RunResult result = ExpectPasses(scenario);
+    for (const Step& step : scenario)
+      streams += step.pause.point == PausePoint::kSink && result.HasReachedPause(step) ? 1 : 0;
+  }
+  EXPECT_GT(streams, 0);
+}
+
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithReadersAndReruns) {
   for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed)
     ExpectPasses(WithReadersAndReruns(Generate(seed, /*with_git=*/seed % 10 == 0), seed));

@@ -251,8 +251,8 @@ class StepMutator : private Dice {
                                     WithAccepts, WithReadersAndReruns});
       steps_ = add(std::move(steps_), seed);
     } else {
-      const auto add = Pick<ByGit>(
-          {WithHousekeeping, WithOptions, WithStoreCalls, WithNetworks, WithHostCalls, WithBucket});
+      const auto add = Pick<ByGit>({WithHousekeeping, WithOptions, WithStoreCalls, WithNetworks,
+                                    WithHostCalls, WithBucket, WithSlowStream});
       steps_ = add(std::move(steps_), seed, with_git_);
     }
   }
@@ -266,7 +266,7 @@ class StepMutator : private Dice {
 
 Scenario NewScenario(uint64_t seed, bool with_git) {
   const Scenario start = {{0, Verb::kCreate, {"A", "a"}}};
-  switch (std::mt19937_64(~seed)() % 12) {
+  switch (std::mt19937_64(~seed)() % 13) {
     case 0:
       return Generate(seed, with_git);
     case 1:
@@ -282,6 +282,8 @@ Scenario NewScenario(uint64_t seed, bool with_git) {
     case 5:
     case 6:
       return WithHousekeeping(start, seed, with_git);
+    case 7:
+      return WithSlowStream(start, seed, with_git);
     default:
       Scenario race = ScenarioOf(DrawSmallRace(seed, with_git));
       for (Step& step : race) {

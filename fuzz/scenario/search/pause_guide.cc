@@ -20,6 +20,8 @@ void PauseGuide::Fit(uint64_t seed, Scenario* scenario) const {
   for (Step& step : *scenario) {
     const auto known = points_.find({step.verb, step.slot == 0});
     Pause& pause = step.pause;
+    // Whether a step has a sink depends on its arguments, which are not learned.
+    if (pause.point == PausePoint::kSink) continue;
     if (known == points_.end() || pause.count <= known->second.at(pause.point)) continue;
     while (known->second.at(pause.point) == 0)
       pause.point = static_cast<PausePoint>(random() % kPausePoints);

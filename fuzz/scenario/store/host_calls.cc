@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/scheduler.h"
 #include "storage/status_macros.h"
 #include "txn/git_operations.h"
 #include "txn/quota.h"
@@ -16,9 +17,16 @@ namespace {
 // Symbolic refs are left out, because Git does not list those that dangle.
 absl::StatusOr<std::string> ListRefsWithGit(txn::Transaction& txn, const RepositoryId& id) {
   const char* const format = "--format=%(if)%(symref)%(then)%(else)%(refname) %(objectname)%(end)";
-  REPOTXN_ASSIGN_OR_RETURN(const txn::GitRun git, txn::RunGit(txn, id, {"for-each-ref", format}));
+  std::string output;
+  const auto sink = [&output](absl::string_view piece) {
+    Scheduler::PassSink();
+    absl::StrAppend(&output, piece);
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(
+      txn::RunGit(txn, id, {"for-each-ref", format}, {.output = sink}).status());
   Rows listed;
-  for (const absl::string_view line : absl::StrSplit(git.output, '\n', absl::SkipEmpty())) {
+  for (const absl::string_view line : absl::StrSplit(output, '\n', absl::SkipEmpty())) {
     const std::pair<std::string, std::string> ref = absl::StrSplit(line, ' ');
     listed[ref.first] = SampleName(ref.second);
   }

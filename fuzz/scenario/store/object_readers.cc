@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "fuzz/scenario/history.h"
+#include "fuzz/scenario/scheduler.h"
 #include "storage/status_macros.h"
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"
@@ -20,6 +21,7 @@ absl::StatusOr<std::string> StreamedBlob(txn::Transaction& txn, const Repository
                                          const ObjectId& blob) {
   std::string content;
   REPOTXN_RETURN_IF_ERROR(txn::ReadBlobStream(txn, id, blob, [&](absl::string_view piece) {
+    Scheduler::PassSink();
     absl::StrAppend(&content, piece);
     return absl::OkStatus();
   }));

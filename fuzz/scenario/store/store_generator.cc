@@ -227,6 +227,39 @@ class StepInserter {
       Insert(0, {0, kOption, {OneIn(4) ? "small-cache" : "bucket"}});
   }
 
+  void AddSlowStream(bool with_git) {
+    using enum Verb;
+    constexpr int kSlot = kTransactionSlots;
+    size_t at = Anywhere();
+    const auto add = [&](const Scenario& story) {
+      for (const Step& step : story) Insert(at++, step);
+    };
+    const std::vector<std::string> letters = {LetterNear(at), "S"};
+    add({OneIn(3) ? Step{0, kFork, {letters[0], "S", "s"}} : Step{0, kCreate, {"S", "s"}}});
+    for (const std::string& letter : letters) {
+      add({{0, kPush, {letter, "c2", "full"}},
+           {0, kPush, {letter, "c4", "full"}},
+           {0, kSetRef, {letter, "refs/tags/v", "c4"}}});
+    }
+    if (OneIn(3)) add({{kSlot, kBeginReadOnly}});
+    if (OneIn(3)) add({UseOfObjects(kSlot, Pick(letters), with_git)});
+    const Pause slow{PausePoint::kSink, 1};
+    add({with_git && OneIn(2) ? Step{kSlot, kGitRefs, {Pick(letters)}, slow}
+                              : Step{kSlot, kReadObject, {Pick(letters), "c4", "stream"}, slow}});
+    const Step round{0, kBackground};
+    for (const std::string& letter : letters) {
+      if (!OneIn(4)) add({{0, kMerge, {letter, "all"}}, {0, kMaterialize}, round});
+      if (with_git && OneIn(2))
+        add({{0, kSetRef, {letter, "refs/tags/v", "-"}}, {0, kRepack, {letter, "prune"}}, round});
+    }
+    if (OneIn(2)) add({{0, kDelete, {Pick(letters)}}, {0, kClock, {"2h"}}, round});
+    // The stream may end in the middle of a round.
+    if (steps_[at - 1].verb == kBackground) steps_[at - 1] = Paused(round);
+    for (const std::string& letter : letters)
+      add({{kSlot, kReadObject, {letter, "c4", Sample(Argument::kReader)}}});
+    add({UseOfObjects(kSlot, Pick(letters), with_git), {kSlot, kCommit}});
+  }
+
   Scenario Finish() { return Numbered(std::move(steps_)); }
 
  private:
@@ -287,6 +320,19 @@ class StepInserter {
       writes.push_back({0, kSetRef, {writer, ref, OneIn(4) ? Sample(Argument::kRefValue) : "-"}});
     } while (OneIn(4));
     return writes;
+  }
+
+  Step UseOfObjects(int slot, const std::string& letter, bool with_git) {
+    using enum Verb;
+    if (with_git && OneIn(2)) {
+      return Pick<Step>({{slot, kGitRefs, {letter}},
+                         {slot, kRepack, {letter, "keep"}},
+                         {slot, kWriteIndexes, {letter}}});
+    }
+    return Pick<Step>({{slot, kReadObject, {letter, "c2", Sample(Argument::kReader)}},
+                       {slot, kSetRef, {letter, "refs/heads/a", "c2"}},
+                       {slot, kMerge, {letter, "all"}},
+                       {slot, kForkNetwork, {letter, "F", "n"}}});
   }
 
   // `letter` is `source` or borrows from it.
@@ -499,6 +545,12 @@ Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git) {
 Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git) {
   StepInserter inserter(std::move(scenario), seed ^ 0x484f555345);
   inserter.AddHousekeeping(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithSlowStream(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x534c4f57);
+  inserter.AddSlowStream(with_git);
   return inserter.Finish();
 }
 

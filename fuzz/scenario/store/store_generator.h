@@ -25,6 +25,8 @@ Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git);
 // Adds tasks of housekeeping that overlap with pushes and ref updates in the same repositories.
 Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git);
+// Adds a stream that outlives merges, prunes and deletions, and then reads at its snapshot.
+Scenario WithSlowStream(Scenario scenario, uint64_t seed, bool with_git);
 
 }  // namespace repotxn::scenario
 
