@@ -78,7 +78,8 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
-      materialized_lsn_(applied.value()) {}
+      materialized_lsn_(applied.value()),
+      rows_lsn_(applied.value()) {}
 
 EntryApplier::~EntryApplier() = default;
 
@@ -359,11 +360,13 @@ Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer:
   Materializer::Round round =
       materializer_->MaterializeAll(target, root_->clock()->Monotonic(), which);
   if (!round.status.ok()) return round;
-  target = std::min(target, round.postponed_at);
-  uint64_t shown = materialized_lsn_.load();
-  while (shown < target.value() &&
-         !materialized_lsn_.compare_exchange_weak(shown, target.value())) {
-  }
+  const auto raise = [](std::atomic<uint64_t>& mark, wal::Lsn to) {
+    uint64_t shown = mark.load();
+    while (shown < to.value() && !mark.compare_exchange_weak(shown, to.value())) {
+    }
+  };
+  raise(rows_lsn_, target);
+  raise(materialized_lsn_, std::min(target, round.postponed_at));
   return round;
 }
 

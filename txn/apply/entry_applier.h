@@ -57,6 +57,8 @@ class EntryApplier {
   // Writes refs, files and rows up to `target`. They are not durable before a checkpoint.
   Materializer::Round MaterializeUpTo(wal::Lsn target, Materializer::Try which);
   wal::Lsn materialized_lsn() const { return wal::Lsn(materialized_lsn_.load()); }
+  // A repository whose batch is postponed holds materialized_lsn() back, but not the rows.
+  wal::Lsn rows_lsn() const { return wal::Lsn(rows_lsn_.load()); }
   // Removes the directories of repositories that were purged since the last successful call.
   absl::Status RemovePurgedDirectories();
   // See Store::CheckFiles().
@@ -101,6 +103,7 @@ class EntryApplier {
   const std::unique_ptr<DeferredWork> deferred_;
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;
+  std::atomic<uint64_t> rows_lsn_;
   // True at first, since an earlier process may have left purged directories.
   std::atomic<bool> has_pending_delete_{true};
   std::function<absl::Status(const RepositoryId&)> before_loss_;

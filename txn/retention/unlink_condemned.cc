@@ -63,7 +63,7 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
 absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   if (applier.materializer()->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
   // Its row must be in the metadata store, so that it can be deleted there.
-  const wal::Lsn written = applier.materialized_lsn();
+  const wal::Lsn written = applier.rows_lsn();
   committed.condemned().ForgetUnlinkedUpTo(committed.registry()->OldestReader());
   if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
