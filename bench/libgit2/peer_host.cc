@@ -74,7 +74,7 @@ git_oid IdAtPath(git_repository* git, const git_oid* root, const std::string& pa
   return id;
 }
 
-void SetGlobalOptions(Libgit2Setup setup) {
+void SetGlobalOptions(const Workload& workload, Libgit2Setup setup) {
   Must(git_libgit2_init());
   Must(git_libgit2_opts(GIT_OPT_ENABLE_FSYNC_GITDIR, 1));
   Must(git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0));
@@ -85,8 +85,9 @@ void SetGlobalOptions(Libgit2Setup setup) {
        {GIT_CONFIG_LEVEL_SYSTEM, GIT_CONFIG_LEVEL_XDG, GIT_CONFIG_LEVEL_GLOBAL}) {
     Must(git_libgit2_opts(GIT_OPT_SET_SEARCH_PATH, level, ""));
   }
-  // A cache that ends with its request costs more than it saves.
-  Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, setup == Libgit2Setup::kReopened ? 0 : 1));
+  // A cache that ends with its request pays only if the request reads the same trees again.
+  const bool caches = setup != Libgit2Setup::kReopened || workload.call == HostCall::kFileChanges;
+  Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, caches ? 1 : 0));
   constexpr ssize_t kCacheBytes = ssize_t{1} << 30;
   Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes));
   for (const auto type : {GIT_OBJECT_COMMIT, GIT_OBJECT_TREE, GIT_OBJECT_BLOB}) {
@@ -315,7 +316,7 @@ class Libgit2Host final : public Host {
 
 std::unique_ptr<Host> NewLibgit2Host(const Workload& workload, Libgit2Setup setup,
                                      const std::string& directory) {
-  SetGlobalOptions(setup);
+  SetGlobalOptions(workload, setup);
   return std::make_unique<Libgit2Host>(workload, setup, directory);
 }
 
