@@ -33,7 +33,8 @@ class ObjectLinker {
         changes_(changes),
         request_(request),
         to_(to),
-        is_removed_(RemovedAtSnapshot(committed, *changes)) {}
+        is_removed_(request.with_staged ? RemovedInTransaction(committed, *changes)
+                                        : RemovedAtSnapshot(committed, *changes)) {}
 
   absl::Status Run() {
     REPOTXN_ASSIGN_OR_RETURN(excepted_, ObjectDirectories(*changes_, request_.except));

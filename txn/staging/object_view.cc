@@ -30,7 +30,7 @@ absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
   for (const storage::StorePath& directory : directories) {
     lookup = objects::ObjectLookup::WithQuarantine(
         std::move(lookup), state_->file_system(), directory,
-        {.is_condemned = RemovedAtSnapshot(*state_, *changes_)});
+        {.is_condemned = RemovedInTransaction(*state_, *changes_)});
   }
   at_snapshot_ = std::make_unique<objects::CachedReader>(std::move(lookup));
   return at_snapshot_.get();

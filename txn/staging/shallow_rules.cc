@@ -130,7 +130,7 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
   REPOTXN_ASSIGN_OR_RETURN(
       const auto held,
       objects::ObjectSet::Open(*committed.file_system(), directories, member.format(),
-                               RemovedAtSnapshot(committed, *changes)));
+                               RemovedInTransaction(committed, *changes)));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
     if (is_held) continue;

@@ -76,6 +76,8 @@ struct StagedRepository {
   std::optional<std::vector<RepositoryId>> alternates;
   // Its packs are removed by a merge, so all their objects stay.
   bool merges_packs = false;
+  // Packs that an unlink removes with some of their objects. The rest of the transaction must not see them.
+  std::vector<std::string> left_packs;
 
   template <typename Operation>
   bool has_operation() const {

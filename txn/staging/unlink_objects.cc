@@ -208,6 +208,7 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(
       changes, [&] { return StagePacked(packed, std::move(staged), origin, member); }));
   std::move(undo).Cancel();
+  member->left_packs = std::move(removed);
   return absl::OkStatus();
 }
 

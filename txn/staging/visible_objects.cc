@@ -48,6 +48,21 @@ bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
   return staged == nullptr || !staged->created;
 }
 
+using Condemned = objects::ObjectLookup::CondemnedPredicate;
+
+Condemned OrLeftByUnlink(Condemned is_condemned, const StagedChanges& changes) {
+  std::set<std::string> left;
+  for (const auto& [id, repository] : changes.repositories) {
+    for (const std::string& name : repository.left_packs)
+      left.insert((layout::RepositoryDirectory(id) / objects::kPackDirectory / name).text());
+  }
+  if (left.empty()) return is_condemned;
+  return [is_condemned = std::move(is_condemned),
+          left = std::move(left)](const storage::StorePath& file) {
+    return is_condemned(file) || left.contains(file.text().substr(0, file.text().rfind('.')));
+  };
+}
+
 // The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
 // it can serve only a part of the chain in which no link is staged.
 absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges* changes,
@@ -76,7 +91,8 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
     if (!IsOnDisk(*changes, id) || absl::c_linear_search(covered, id)) continue;
     lookup = objects::ObjectLookup::WithQuarantine(
         std::move(lookup), committed.file_system(), layout::RepositoryDirectory(id) / "objects",
-        {.format = format, .is_condemned = PackingOptions(committed, format).is_condemned});
+        {.format = format,
+         .is_condemned = OrLeftByUnlink(PackingOptions(committed, format).is_condemned, *changes)});
   }
   return lookup;
 }
@@ -211,6 +227,10 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
           merged = changes.life->merged_lsn()](const storage::StorePath& file) {
     return condemned->IsGoneFor(file, at, merged);
   };
+}
+
+Condemned RemovedInTransaction(CommittedState& committed, const StagedChanges& changes) {
+  return OrLeftByUnlink(RemovedAtSnapshot(committed, changes), changes);
 }
 
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,

@@ -48,6 +48,9 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 // object of the snapshot.
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes);
+// Also hides the packs that a staged unlink leaves behind. It goes with ObjectDirectories().
+objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(CommittedState& committed,
+                                                               const StagedChanges& changes);
 
 // Object directories are not versioned, so work on those of `id` can fail merely because the
 // snapshot is stale. Returns kAborted in that case, and otherwise `status`.
