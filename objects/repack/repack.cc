@@ -26,6 +26,7 @@
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/path_hints.h"
 #include "objects/repack/repack_writer.h"
+#include "objects/repack/unused_copies.h"
 #include "objects/repack/whole_history.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
@@ -75,9 +76,12 @@ class Repacking {
       REPOTXN_RETURN_IF_ERROR(KeepPacksOfGarbage(SizeAt(Threshold::kKeptPackBytes)));
     }
     REPOTXN_ASSIGN_OR_RETURN(RepackedObjects result, Write(WhenShort::kGiveUp));
-    if (!result.put_off.ok() && !copies_.objects.empty()) {
+    if (!result.put_off.ok() && (!copies_.objects.empty() || !held_copies_.empty())) {
       // The copies only make clones faster, so they wait for room and hold up nothing else.
       copies_ = {};
+      for (const size_t at : held_copies_) {
+        if (!own_.is_in_kept_pack[at]) own_.fates[at] = Fate::kBorrowed;
+      }
       REPOTXN_ASSIGN_OR_RETURN(result, Write(WhenShort::kGiveUp));
     }
     if (!result.put_off.ok()) {
@@ -282,7 +286,9 @@ class Repacking {
     if (absl::IsDataLoss(copies.status())) return absl::OkStatus();
     if (!copies.ok() || !*copies) return copies.status();
     copies_ = **std::move(copies);
-    for (const size_t at : reachable_) own_.fates[at] = Fate::kReachable;
+    for (const size_t at : reachable_) {
+      if (std::exchange(own_.fates[at], Fate::kReachable) == Fate::kBorrowed) held_copies_.push_back(at);
+    }
     return absl::OkStatus();
   }
 
@@ -369,6 +375,13 @@ class Repacking {
 
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
   absl::Status KeepYoungBorrowed() {
+    const auto is_cruft_there = [this](size_t i) { return own_.fates[i] == Fate::kUnreachable; };
+    if (request_.sheds_unused_copies && std::ranges::any_of(young_borrowed_, is_cruft_there)) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<bool> is_older, OlderThanCruftOfAlternates(fs_, request_, options_));
+      for (const size_t i : young_borrowed_) {
+        if (is_cruft_there(i) && is_older.at(i)) own_.fates[i] = Fate::kBorrowed;
+      }
+    }
     std::erase_if(young_borrowed_, [this](size_t i) { return own_.fates[i] != Fate::kBorrowed || own_.is_met[i]; });
     std::vector<bool> is_used(own_.ids.size(), true);
     if (request_.sheds_unused_copies && !request_.is_chain_shallow && !young_borrowed_.empty()) {
@@ -574,6 +587,7 @@ class Repacking {
   bool may_outgrow_ = false;
   std::set<ObjectId> beyond_;            // with may_outgrow_, all borrowed objects at which the walk has ended
   repack::Copies copies_;
+  std::vector<size_t> held_copies_;      // places in own_ that stay only for the sake of a whole history
 };
 
 }  // namespace

@@ -86,8 +86,7 @@ struct RepackRequest {
   // If the repository has outgrown its alternates, it keeps or copies all that `tips` reach, unless that takes more than so many
   // bytes. It has outgrown them if it would at most double.
   int64_t whole_history_bytes_max = 0;
-  // Gives up a young unreachable object that an ordinary pack of an alternate has too, unless one of `unexpiring` leads to it.
-  // Its grace period has yet to begin there.
+  // Gives up a young unreachable object that an alternate has too, unless one of `unexpiring` leads to it.
   bool sheds_unused_copies = false;
 };
 

@@ -4,10 +4,26 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
+#include "objects/read/pack_list.h"
 #include "objects/repack/own_objects.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
+namespace {
+
+absl::StatusOr<std::vector<repack::OldPack>> OpenWithFileTimes(
+    storage::FileSystem& fs, const storage::StorePath& objects,
+    const std::vector<std::string>& names, ObjectFormat format) {
+  std::vector<repack::OldPack> opened;
+  for (const std::string& name : names) {
+    REPOTXN_ASSIGN_OR_RETURN(opened.emplace_back(),
+                             repack::OpenOldPack(fs, objects / "pack", name, format, std::nullopt));
+  }
+  return opened;
+}
+
+}  // namespace
 
 absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
                                               const BorrowedObjects& request,
@@ -16,12 +32,8 @@ absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
                                               const std::vector<ObjectId>& remembered,
                                               const ObjectPackingOptions& options) {
   using repack::Fate;
-  std::vector<repack::OldPack> opened;
-  for (const std::string& name : packs) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        opened.emplace_back(),
-        repack::OpenOldPack(fs, request.objects / "pack", name, options.format, std::nullopt));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           OpenWithFileTimes(fs, request.objects, packs, options.format));
   REPOTXN_ASSIGN_OR_RETURN(repack::OwnObjects own, repack::CollectOwn(opened));
   for (size_t at = 0; at < own.ids.size(); ++at) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_copy, pool.Holds(own.ids[at]));
@@ -57,6 +69,34 @@ absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
     }));
   }
   return found;
+}
+
+absl::StatusOr<std::vector<bool>> OlderThanCruftOfAlternates(storage::FileSystem& fs,
+                                                             const RepackRequest& request,
+                                                             const ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto packs,
+                           OpenWithFileTimes(fs, request.objects, request.packs, options.format));
+  REPOTXN_ASSIGN_OR_RETURN(const repack::OwnObjects own, repack::CollectOwn(packs));
+  std::vector<bool> is_older(own.ids.size());
+  for (const storage::StorePath& pool : request.alternates) {
+    const auto is_skipped = [&](absl::string_view name) {
+      const auto file = [&](PathKind kind) { return pool / "pack" / PackFileName(name, kind); };
+      return (options.is_condemned && options.is_condemned(file(PathKind::kPack))) ||
+             !storage::Exists(fs, file(PathKind::kCruftTimes)).value_or(false);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPackNames(fs, pool / "pack", is_skipped));
+    const auto cruft = OpenWithFileTimes(fs, pool, names, options.format);
+    // Damage in an alternate must not stop the upkeep of its borrowers.
+    if (!cruft.ok()) continue;
+    for (const repack::OldPack& pack : *cruft) {
+      REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
+        if (const auto at = own.Find(oid); at && own.times[*at] <= pack.TimeOf(row))
+          is_older[*at] = true;
+        return absl::OkStatus();
+      }));
+    }
+  }
+  return is_older;
 }
 
 }  // namespace repotxn::objects

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/borrowed_objects.h"
+#include "objects/repack/repack.h"
 
 namespace repotxn::objects {
 
@@ -28,6 +29,12 @@ absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
                                               const ObjectSet& pool,
                                               const std::vector<ObjectId>& remembered,
                                               const ObjectPackingOptions& options);
+
+// Tells for each object of `request.packs`, in the order of ids, whether it was here before it
+// began to age in the cruft pack of an alternate. Its grace period there then covers this copy too.
+absl::StatusOr<std::vector<bool>> OlderThanCruftOfAlternates(storage::FileSystem& fs,
+                                                             const RepackRequest& request,
+                                                             const ObjectPackingOptions& options);
 
 }  // namespace repotxn::objects
 

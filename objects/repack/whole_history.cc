@@ -110,7 +110,13 @@ absl::StatusOr<std::optional<Copies>> PlanWholeHistory(
   if (held.objects + std::ssize(lacking) > alone.objects) return std::nullopt;
   REPOTXN_ASSIGN_OR_RETURN(copies.bytes, BytesAsPack(snapshot, lacking, alone.bytes, options));
   const int64_t total = alone.bytes + held.bytes + copies.bytes;
-  if (copies.bytes > alone.bytes || total > bytes_max) return std::nullopt;
+  int64_t garbage = 0;
+  const auto is_garbage = [&](const ObjectId& oid, int64_t) { return !own.is_met[*own.Find(oid)]; };
+  for (const OldPack& pack : packs) {
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t bytes, StoredBytesOf(pack, is_garbage));
+    garbage += bytes;
+  }
+  if (copies.bytes > alone.bytes || total + garbage > bytes_max) return std::nullopt;
   if (total <= 2 * alone.bytes) return copies;
   // Own objects may be deltas of the copies. By their stored size alone, each repack would undo the
   // decision of the last one.

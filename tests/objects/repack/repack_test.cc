@@ -39,5 +39,38 @@ TEST(UnparsableGarbageTest, KeepsWhatItRefersToAndStopsNoPrune) {
   EXPECT_EQ(result.cruft, 3);
 }
 
+TEST(WholeHistoryTest, CopiesThatAreHeldAlreadyGiveWayWhenRoomIsShort) {
+  for (const bool has_room : {true, false}) {
+    testing::GitSandbox git;
+    // Each commit has three objects. The pool has the first ten commits, and the member has all.
+    git.Run(R"sh(
+        git init -q --bare r.git; git init -q --bare pool.git
+        for n in $(seq 410); do
+          printf 'commit refs/heads/main\ncommitter A <a@example.org> %d +0000\ndata 0\n' $n
+          printf 'M 644 inline file\ndata <<END\n%d\nEND\n' $n
+        done | git -C r.git fast-import --quiet
+        echo main~400 | git -C r.git pack-objects -q --revs ../pool.git/objects/pack/pack
+        echo ../../pool.git/objects >r.git/objects/info/alternates)sh");
+    RepackRequest request;
+    request.packs = {git.Line("basename r.git/objects/pack/*.pack .pack")};
+    request.snapshot = storage::StorePath::Literal("snapshot");
+    request.objects = storage::StorePath::Literal("r.git/objects");
+    request.alternates = {storage::StorePath::Literal("pool.git/objects")};
+    request.tips = {git.Oid("git -C r.git rev-parse main")};
+    request.unsearched = request.packs;
+    request.whole_history_bytes_max = INT64_MAX;
+    request.before_writing = [has_room](int64_t, int64_t objects) {
+      return has_room || objects <= 1200 ? absl::OkStatus() : absl::ResourceExhaustedError("full");
+    };
+    ObjectSnapshotOptions snapshot;
+    snapshot.live_repository = request.objects.Parent();
+    ASSERT_OK(MakeObjectSnapshot(git.fs(), request.snapshot, snapshot));
+
+    ASSERT_OK_AND_ASSIGN(const RepackedObjects result, RepackObjects(git.fs(), request, {}));
+    EXPECT_EQ(result.reachable, has_room ? 1230 : 1200);
+    EXPECT_EQ(result.borrowed.size(), has_room ? 0 : 30);
+  }
+}
+
 }  // namespace
 }  // namespace repotxn::objects

@@ -4,6 +4,7 @@
 #include <random>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "services/expunge.h"
@@ -58,11 +59,29 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
   bool Sees(const RepositoryId& id, const std::string& revision) {
     return world_.store().Begin({}).value()->ObjectExists(id, Oid(revision)).value();
   }
+  std::string Noise(int64_t bytes) {
+    std::string noise(static_cast<size_t>(bytes), '\0');
+    for (char& byte : noise) byte = static_cast<char>(random_.Below(256));
+    return noise;
+  }
   void DeleteSide() {
     ASSERT_OK(world_.Do([&](Transaction& txn) {
       return txn.UpdateRef(
           id_, {.name = refs::RefName::Literal("refs/side"), .value = refs::RefValue::Absent()});
     }));
+  }
+  // Gives the fork a copy of the pool's `side` without a ref to it.
+  void CopySideToFork() {
+    ASSERT_OK(world_.Push("work", "main~419", "fork", "refs/heads/main", "side ^main~420"));
+  }
+  bool ForkHoldsSide() {
+    world_.Close();
+    const std::string held =
+        world_.git().Run("for index in " + GitStore::Directory(fork_) +
+                         "/objects/pack/*.idx; do git show-index --object-format=" +
+                         std::string(ObjectFormatName(GetParam())) + " <$index; done");
+    world_.Open();
+    return absl::StrContains(held, Oid("side").ToHex());
   }
   void ExpectWhole() {
     world_.Close();
@@ -83,6 +102,7 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
   GitStore world_{GetParam()};
   const RepositoryId id_ = world_.Create("r");
   RepositoryId fork_, pool_;
+  repotxn::testing::SeededRandom random_{1};
 };
 
 TEST_P(OutgrownPoolTest, TheFounderGetsABitmapAndGivesNothingAway) {
@@ -112,10 +132,8 @@ TEST_P(OutgrownPoolTest, AMemberAtMostDoubles) {
   const auto used = [&] { return ReadQuotaUsage(world_.store(), id_)->used_bytes; };
   const int64_t before = used();
   ASSERT_OK(world_.Do([&](Transaction& txn) { return SetSharing(txn, fork_, true); }));
-  repotxn::testing::SeededRandom random(1);
   for (const int64_t percent : {70, 100}) {
-    std::string noise(static_cast<size_t>(before * percent / 100), '\0');
-    for (char& byte : noise) byte = static_cast<char>(random.Below(256));
+    const std::string noise = Noise(before * percent / 100);
     refs::RefUpdate tag{.name = refs::RefName::Literal("refs/tags/noise")};
     ASSERT_OK(world_.Do([&](Transaction& txn) {
       tag.value = refs::RefValue::Object(txn.Objects(fork_).value()->WriteBlob(noise).value());
@@ -136,6 +154,51 @@ TEST_P(OutgrownPoolTest, AnUnlinkKeepsTheCopiesThatTheRefHistoryReaches) {
   ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.UnlinkAlternate(id_, pool_); }));
   EXPECT_TRUE(Sees(id_, "side:file"));
   ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, TheRestOfATransactionCannotUseWhatItsUnlinkLeaves) {
+  CopySideToFork();
+  ASSERT_TRUE(ForkHoldsSide());
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
+    REPOTXN_ASSIGN_OR_RETURN(const auto child,
+                             txn.ForkRepository(fork_, GitStore::Path("child"), {}));
+    for (const RepositoryId& id : {fork_, child}) {
+      for (const std::string revision : {"side", "main~419"}) {
+        const refs::RefUpdate update{.name = refs::RefName::Literal("refs/heads/late"),
+                                     .value = refs::RefValue::Object(Oid(revision))};
+        EXPECT_EQ(txn.Objects(id).value()->ReadCommit(Oid(revision)).ok(), revision != "side");
+        EXPECT_EQ(txn.UpdateRef(id, update).ok(), revision != "side");
+      }
+    }
+    return absl::OkStatus();
+  }));
+  EXPECT_FALSE(ForkHoldsSide());
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, ACopyOfThePoolsGarbageStaysOnlyIfItIsYounger) {
+  DeleteSide();
+  Tend(pool());
+  for (const std::string time : {"yesterday", "tomorrow"}) {
+    CopySideToFork();
+    ASSERT_TRUE(ForkHoldsSide());
+    world_.git().Run(
+        absl::StrCat("touch -d ", time, " ", GitStore::Directory(fork_), "/objects/pack/*.pack"));
+    Tend("fork", {.tasks = {HousekeepingTask::kRepack}});
+    EXPECT_EQ(ForkHoldsSide(), time == "tomorrow");
+  }
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, GarbageCountsAgainstTheRoomForCopies) {
+  EXPECT_TRUE(Tend("r"));
+  const int64_t used = ReadQuotaUsage(world_.store(), id_)->used_bytes;
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return SetQuota(txn, id_, 3 * used); }));
+  EXPECT_TRUE(Tend("r"));
+  ASSERT_OK(world_.Do(
+      [&](Transaction& txn) { return txn.Objects(id_).value()->WriteBlob(Noise(used)).status(); }));
+  EXPECT_FALSE(Tend("r"));
 }
 
 TEST_P(OutgrownPoolTest, ThePoolHasABitmapAfterAllRefsHaveLeftIt) {
