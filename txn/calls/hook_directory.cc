@@ -18,10 +18,8 @@
 #include "storage/status_macros.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/fork_network.h"
-#include "txn/format/layout.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
-#include "txn/staging/lent_packs.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
@@ -99,7 +97,6 @@ class HookCopy final : public HookDirectory {
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, copy_ / "objects/pack"));
     if (!context_.options.borrowed.empty())
       REPOTXN_RETURN_IF_ERROR(objects::BorrowFrom(fs_, copy_, context_.options.borrowed));
-    REPOTXN_RETURN_IF_ERROR(HideLostObjects());
     REPOTXN_RETURN_IF_ERROR(pushed_->WritePack());
     // The staged pack becomes a live file by hard link, so hooks must not reach it.
     REPOTXN_RETURN_IF_ERROR(
@@ -137,17 +134,6 @@ class HookCopy final : public HookDirectory {
  private:
   absl::Status CheckStoreIsOpen() const {
     return context_.check_open ? context_.check_open() : absl::OkStatus();
-  }
-
-  absl::Status HideLostObjects() {
-    const ScopedSnapshot now(context_.registry.get());
-    LentPacks::Request request{copy_, format_, context_.options.borrowed,
-                               live_ != nullptr ? hold_.lsn() : now.lsn(), HoldOwner::kHook};
-    for (const RepositoryId& id : hold_.repositories())
-      request.directories.push_back(layout::RepositoryDirectory(id) / "objects");
-    REPOTXN_ASSIGN_OR_RETURN(
-        lent_packs_, LentPacks::MakeIfNeeded(*context_.state, *context_.snapshots, request));
-    return absl::OkStatus();
   }
 
   absl::Status WriteFirstRefs(const RefValues& values) {
@@ -390,7 +376,6 @@ class HookCopy final : public HookDirectory {
   const std::shared_ptr<RepositoryState> live_;
   const ObjectFormat format_;
   FileHold hold_;
-  std::unique_ptr<LentPacks> lent_packs_;
   const storage::StorePath original_, copy_;
   std::shared_ptr<StagedObjects> pushed_;
   std::string absolute_path_;

@@ -28,7 +28,7 @@ absl::StatusOr<std::unique_ptr<LentPacks>> LentPacks::MakeIfNeeded(CommittedStat
     return nullptr;
 
   FileHold hold(committed.registry(), std::move(ids),
-                {request.owner, HoldStrength::kFiles, request.at});
+                {HoldOwner::kTransaction, HoldStrength::kFiles, request.at});
   std::unique_ptr<LentPacks> lent(new LentPacks(committed, snapshots.NewPath(), std::move(hold)));
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(lent->fs_, lent->path_ / "pack"));
   for (const storage::StorePath& directory : request.directories)

@@ -29,7 +29,6 @@ class LentPacks {
     std::vector<storage::StorePath> directories;
     // Packs that were removed up to here are hidden. The caller holds the files of this LSN.
     wal::Lsn at;
-    HoldOwner owner = HoldOwner::kTransaction;
   };
 
   // Replaces the alternates file of the copy, which then needs the result for as long as it is

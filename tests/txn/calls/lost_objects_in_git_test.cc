@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_calls_world.h"
-#include "txn/hook_directory.h"
 
 REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
 
@@ -122,19 +121,6 @@ TEST_P(LostObjectsInGitTest, ANewObjectThatAPruneOvertakesCommitsInTheNextAttemp
     return transaction.Capture(snapshot).status();
   }));
   Begin();
-  ExpectBlobReturnsIn("refs/tags/tree");
-}
-
-TEST_P(LostObjectsInGitTest, AHookWritesThemAgain) {
-  LoseTopic();
-  {
-    ASSERT_OK_AND_ASSIGN(const auto staging,
-                         store().StageObjects(t_->id(), Path("a"), GetParam().objects));
-    ASSERT_OK_AND_ASSIGN(const auto hooks, txn::HookDirectory::Make(staging));
-    TagNewTreeIn(hooks->absolute_path());
-    ASSERT_OK_AND_ASSIGN(const txn::HookWrites writes, hooks->Collect(t_->id()));
-    ASSERT_OK(txn::StageHookWrites(*t_, id_, writes));
-  }
   ExpectBlobReturnsIn("refs/tags/tree");
 }
 
