@@ -77,6 +77,13 @@ absl::Duration LatencyPercentile(const storage::TimeCounts& counts, double fract
   return std::max(lower, counts.total / std::max<int64_t>(counts.buckets.back(), 1));
 }
 
+bool IsHoldOf(const SnapshotRegistry::Use& use, const HoldTerms& hold) {
+  if (hold.repository)
+    return use.snapshot_lsn == hold.since && absl::c_linear_search(use.streamed, *hold.repository);
+  if (!use.files_lsn) return false;
+  return hold.since == (hold.strength == HoldStrength::kFiles ? *use.files_lsn : use.snapshot_lsn);
+}
+
 }  // namespace
 
 ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
@@ -338,29 +345,30 @@ std::vector<HeldFiles> ActivityMonitor::Holds() {
 
 std::string ActivityMonitor::DescribeOldTransaction() {
   if (root_->is_closed()) return "";
-  // The hold of a transaction that has waited for a stream is newer than its snapshot.
-  const auto blame = [this](wal::Lsn since, const std::string& kept) -> std::string {
-    OpenTransaction found;
-    for (OpenTransaction& open : OpenTransactions()) {
-      if (open.snapshot_lsn > found.snapshot_lsn && open.snapshot_lsn <= since)
-        found = std::move(open);
+  const auto blame = [this](const HoldTerms& hold, const std::string& kept) -> std::string {
+    if (hold.since >= state_->committed_lsn()) return "";
+    const auto uses = state_->registry()->Uses();
+    for (const OpenTransaction& open : OpenTransactions()) {
+      const auto use = uses.find(open.id);
+      if (open.age < kBurdensomeAgeMin || use == uses.end() || !IsHoldOf(use->second, hold))
+        continue;
+      return absl::StrCat("transaction ", open.id.ToHex(), " has been open for ",
+                          absl::ToInt64Seconds(open.age), " s and keeps ", kept);
     }
-    if (found.age < kBurdensomeAgeMin || since >= state_->committed_lsn()) return "";
-    return absl::StrCat("transaction ", found.id.ToHex(), " has been open for ",
-                        absl::ToInt64Seconds(found.age), " s and keeps ", kept);
+    return "";
   };
   if (state_->condemned().size() >= kBurdensomePacksMin) {
     for (const auto& [packs, hold] : CountHeldPacks()) {
       const bool is_transaction =
           hold.owner == HoldOwner::kSnapshot || hold.owner == HoldOwner::kTransaction;
       if (packs < kBurdensomePacksMin || !is_transaction) continue;
-      std::string text = blame(hold.since, absl::StrCat(packs, " replaced packs"));
+      std::string text = blame(hold, absl::StrCat(packs, " replaced packs"));
       if (!text.empty()) return text;
     }
   }
   const int64_t bytes = state_->OverlayBytes();
   if (bytes <= root_->options().old_versions_bytes_max / 4) return "";
-  return blame(state_->registry()->OldestReader(),
+  return blame({HoldOwner::kSnapshot, HoldStrength::kObjects, state_->registry()->OldestReader()},
                absl::StrCat("up to ", (bytes >> 20) + 1, " MiB of old versions"));
 }
 

@@ -1,5 +1,6 @@
 #include "txn/calls/stream_wait.h"
 
+#include <memory>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -38,12 +39,20 @@ absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const
                                             objects::InputSource input, absl::Duration timeout,
                                             const ByteSink& sink) {
   REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(*parts.state, *parts.changes, {id}));
+  const auto wait = std::make_shared<SnapshotRegistry::GitWait>(
+      SnapshotRegistry::GitWait{parts.changes->life.get(), parts.changes->record, ids});
+  parts.state->registry()->AddGitWait(wait);
+  const absl::Cleanup remove = [&] { parts.state->registry()->RemoveGitWait(wait); };
   // The transaction already keeps these from being evicted.
   const FileHold files(
       parts.state->registry(), std::move(ids),
       {HoldOwner::kTransaction, HoldStrength::kFiles, parts.changes->snapshot_lsn});
-  return WaitAtRest(parts, needs_snapshot,
-                    [&] { return StreamGit(parts, command, std::move(input), timeout, sink); });
+  auto result = WaitAtRest(parts, needs_snapshot, [&] {
+    return StreamGit(parts, command, std::move(input), timeout, sink);
+  });
+  if (result.ok() && result->exit_code != 0)
+    REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(*parts.state, *parts.changes, wait->repositories));
+  return result;
 }
 
 }  // namespace repotxn::txn

@@ -7,13 +7,17 @@
 namespace repotxn::txn {
 
 void LiveTransactions::Announce(const TransactionId& id, const Record& record) {
-  constexpr size_t kSweepSlack = 64;
   const storage::MutexLock lock(&mutex_);
+  AddAnnounced(id, record);
+}
+
+LiveTransactions::Announced& LiveTransactions::AddAnnounced(const TransactionId& id, const Record& record) {
+  constexpr size_t kSweepSlack = 64;
   if (announced_.size() >= sweep_size_) {
     absl::erase_if(announced_, [](const auto& entry) { return entry.second.record.expired(); });
     sweep_size_ = 2 * announced_.size() + kSweepSlack;
   }
-  announced_[id] = {record};
+  return announced_[id] = {record};
 }
 
 LiveTransactions::Record LiveTransactions::FindAnnounced(const TransactionId& id) const {
@@ -46,6 +50,11 @@ void LiveTransactions::Leave(const TransactionId& id, bool outcome_unknown) {
   const storage::MutexLock lock(&mutex_);
   live_.erase(id);
   if (outcome_unknown) unknown_.insert(id);
+}
+
+void LiveTransactions::KeepListed(const TransactionId& id, const Record& record) {
+  const storage::MutexLock lock(&mutex_);
+  if (record != nullptr && FindAnnounced(id) == nullptr) AddAnnounced(id, record).was_entered = true;
 }
 
 void LiveTransactions::GiveUp(const TransactionId& id) {

@@ -40,6 +40,8 @@ class LiveTransactions {
 
   // The transaction was ended from outside: the id is fenced until it expires, so that nobody commits under it.
   void GiveUp(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Lets a transaction be listed and aborted after GiveUp(), for as long as `record` lives. That may be null.
+  void KeepListed(const TransactionId& id, const Record& record) ABSL_LOCKS_EXCLUDED(mutex_);
   // Aborts the record of the id, and fences the id. The errors are those of Activity::Abort().
   absl::StatusOr<Record> Abort(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
   // Of the ids that live or are announced.
@@ -74,6 +76,7 @@ class LiveTransactions {
 
   // Null unless the id is announced and its work has not ended.
   Record FindAnnounced(const TransactionId& id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Announced& AddAnnounced(const TransactionId& id, const Record& record) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;

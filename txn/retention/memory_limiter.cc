@@ -48,7 +48,9 @@ void MemoryLimiter::GiveUp(const std::vector<SnapshotRegistry::Ended>& ended, ab
     storage::LogWarning(absl::StrCat("aborted transaction ", transaction.id.ToHex(),
                                      actor.empty() ? "" : " by " + objects::QuoteInput(actor), ": ", why));
     // The attempts of Run share one id, which lives on: Run plays the body again.
-    if (!transaction.is_attempt) outcomes_->live()->GiveUp(transaction.id);
+    if (transaction.is_attempt) continue;
+    outcomes_->live()->KeepListed(transaction.id, state_->registry()->RecordOfGitWait(transaction.id));
+    outcomes_->live()->GiveUp(transaction.id);
   }
 }
 

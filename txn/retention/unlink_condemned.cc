@@ -58,16 +58,28 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   return absl::OkStatus();
 }
 
+// Returns the LSN up to which each removed pack knows the snapshots that can do without it.
+wal::Lsn DecideRedundancy(CommittedState& committed) {
+  const ScopedSnapshot now(committed.registry());
+  for (const RepositoryId& id : committed.condemned().Undecided()) {
+    absl::Status failure;
+    std::vector<RepositoryId> chain = committed.ChainOf(id, now.lsn(), &failure);
+    if (!failure.ok()) chain.clear();
+    committed.condemned().Decide(id, now.lsn(), chain);
+  }
+  return now.lsn();
+}
+
 }  // namespace
 
 absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   if (applier.materializer()->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
   // Its row must be in the metadata store, so that it can be deleted there.
   const wal::Lsn written = applier.rows_lsn();
-  committed.condemned().ForgetUnlinkedUpTo(committed.registry()->OldestReader());
+  committed.condemned().ForgetChangesUpTo(committed.registry()->OldestReader());
   if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->ReleaseMergedPacks()));
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->ReleaseMergedPacks(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
   });

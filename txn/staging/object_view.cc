@@ -46,6 +46,7 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
     found = query(*older);
   }
   if (!absl::IsNotFound(found.status())) return found;
+  REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(*state_, *changes_, chain_));
   return objects::WithDetail(
       absl::NotFoundError(absl::StrCat("object ", oid.ToHex(), " does not exist")), "oid",
       oid.ToHex());

@@ -254,6 +254,18 @@ absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedCha
   return HoldPacksOf(committed, changes, {id});
 }
 
+absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,
+                                absl::Span<const RepositoryId> chain) {
+  for (const RepositoryId& id : chain) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_purged,
+                             committed.WasPurgedAfter(id, changes.snapshot_lsn));
+    if (is_purged && IsOnDisk(changes, id))
+      return LostToPurge(
+          "the repository or its pool left the store after the snapshot of the transaction", id);
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id,
                         const absl::Status& status) {

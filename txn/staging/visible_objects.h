@@ -52,6 +52,10 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
 objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(CommittedState& committed,
                                                                const StagedChanges& changes);
 
+// A purge does not wait for snapshots. After one in `chain`, a missing object means kAborted.
+absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,
+                                absl::Span<const RepositoryId> chain);
+
 // Object directories are not versioned, so work on those of `id` can fail merely because the
 // snapshot is stale. Returns kAborted in that case, and otherwise `status`.
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,

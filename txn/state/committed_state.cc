@@ -326,18 +326,17 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   }
   for (const ChangedAlternates& changed : effects.alternates) {
     if (std::ranges::count(effects.created, changed.id, &wal::CreateRepository::id) == 0)
-      relinked_lsn_.store(lsn.value());
+      condemned_.NoteRelinked(changed.id, lsn);
   }
-  // Without a prune, the objects of a removed pack stay in its repository or in a pool. A snapshot
-  // that is older than the link to that pool would not look there.
-  wal::Lsn redundant_since = effects.only_merges_packs ? wal::Lsn() : wal::Lsn(relinked_lsn_);
-  if (!effects.objects_removed.empty()) redundant_since = lsn;
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(pack.id);
     // This comes first, so that a prune that misses the pack knows why.
     if (state != nullptr && !effects.only_merges_packs) state->NoteObjectsGivenUp(lsn);
-    condemned_.Condemn({pack.id, pack.name, lsn, redundant_since});
+    const bool is_prune = !effects.objects_removed.empty();
+    const bool is_merge = effects.only_merges_packs && !is_prune;
+    condemned_.Condemn({pack.id, pack.name, lsn, is_merge ? wal::Lsn() : lsn});
+    if (!is_merge && !is_prune) condemned_.NoteKeptInChain({pack.id, pack.name, lsn});
     if (state != nullptr) state->NotePacksChanged(lsn);
   }
   // An unlink copies only the objects that are needed. Git still finds the others in a removed pack

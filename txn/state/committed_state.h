@@ -166,8 +166,6 @@ class CommittedState {
   std::atomic<int64_t> overlay_bytes_{0};
   std::atomic<uint64_t> unlinks_{0};
   std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge
-  // The newest entry that changed the links of a repository that it did not create.
-  std::atomic<uint64_t> relinked_lsn_{0};
 };
 
 }  // namespace repotxn::txn

@@ -120,9 +120,44 @@ bool CondemnedFiles::HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot)
   return found != unlinked_.end() && found->second > snapshot;
 }
 
-void CondemnedFiles::ForgetUnlinkedUpTo(wal::Lsn oldest_snapshot) {
+void CondemnedFiles::NoteKeptInChain(const Pack& pack) {
   const storage::MutexLock lock(&mutex_);
-  absl::erase_if(unlinked_, [&](const auto& entry) { return entry.second <= oldest_snapshot; });
+  undecided_[pack.id].push_back(pack);
+}
+
+void CondemnedFiles::NoteRelinked(const RepositoryId& id, wal::Lsn lsn) {
+  const storage::MutexLock lock(&mutex_);
+  relinked_[id] = lsn;
+}
+
+std::vector<RepositoryId> CondemnedFiles::Undecided() const {
+  const storage::MutexLock lock(&mutex_);
+  std::vector<RepositoryId> ids;
+  ids.reserve(undecided_.size());
+  for (const auto& [id, packs] : undecided_) ids.push_back(id);
+  return ids;
+}
+
+void CondemnedFiles::Decide(const RepositoryId& id, wal::Lsn at, const std::vector<RepositoryId>& chain) {
+  const storage::MutexLock lock(&mutex_);
+  wal::Lsn since = chain.empty() ? wal::Lsn::Max() : wal::Lsn();
+  for (const RepositoryId& each : chain) {
+    if (const auto found = relinked_.find(each); found != relinked_.end()) since = std::max(since, found->second);
+  }
+  std::vector<Pack>& waiting = undecided_[id];
+  for (const Pack& pack : waiting) {
+    const auto found = packs_.find(layout::PackFile(id, pack.name, objects::PathKind::kPack));
+    if (pack.lsn <= at && found != packs_.end() && found->second.lsn == pack.lsn) found->second.redundant_since = since;
+  }
+  std::erase_if(waiting, [at](const Pack& pack) { return pack.lsn <= at; });
+  if (waiting.empty()) undecided_.erase(id);
+}
+
+void CondemnedFiles::ForgetChangesUpTo(wal::Lsn oldest_snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  const auto is_old = [&](const auto& entry) { return entry.second <= oldest_snapshot; };
+  absl::erase_if(unlinked_, is_old);
+  absl::erase_if(relinked_, is_old);
 }
 
 }  // namespace repotxn::txn

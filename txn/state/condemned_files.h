@@ -70,7 +70,18 @@ class CondemnedFiles {
   // begun to go is remembered for each repository, until no snapshot is older.
   void NoteUnlinking(const RepositoryId& id, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
   bool HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const ABSL_LOCKS_EXCLUDED(mutex_);
-  void ForgetUnlinkedUpTo(wal::Lsn oldest_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Without a prune, the objects of a removed pack stay in its repository or in a pool. A snapshot that is older than the
+  // link to that pool would not look there. Publication cannot read the links, so Decide() sets `redundant_since` later.
+  void NoteKeptInChain(const Pack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteRelinked(const RepositoryId& id, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  std::vector<RepositoryId> Undecided() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Covers the removals up to `at`, and must precede a merged_lsn() that does. `chain` is that of `id` at `at`, or empty if
+  // it is unknown.
+  void Decide(const RepositoryId& id, wal::Lsn at, const std::vector<RepositoryId>& chain) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Forgets the unlinked files and changed links that no snapshot precedes.
+  void ForgetChangesUpTo(wal::Lsn oldest_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t size() const { return size_.load(std::memory_order_relaxed); }
 
@@ -81,6 +92,8 @@ class CondemnedFiles {
   mutable wal::Lsn oldest_ ABSL_GUARDED_BY(mutex_);  // no removal in packs_ is older
   absl::flat_hash_map<storage::StorePath, bool> pardoned_ ABSL_GUARDED_BY(mutex_);  // and whether there is a removal
   absl::flat_hash_map<RepositoryId, wal::Lsn> unlinked_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<RepositoryId, wal::Lsn> relinked_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<RepositoryId, std::vector<Pack>> undecided_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

@@ -91,12 +91,29 @@ void SnapshotRegistry::Uncount(const TransactionLife& life, wal::Lsn merged) {
   if (life.registered_lsn_ < merged) Drop(life.registered_lsn_, &object_readers_);
 }
 
-wal::Lsn SnapshotRegistry::ReleaseMergedPacks() {
+void SnapshotRegistry::AddGitWait(std::shared_ptr<GitWait> wait) {
   const storage::MutexLock lock(&mutex_);
-  const wal::Lsn newest(committed_->load(std::memory_order_acquire));
+  git_waits_.push_back(std::move(wait));
+}
+
+void SnapshotRegistry::RemoveGitWait(const std::shared_ptr<GitWait>& wait) {
+  const storage::MutexLock lock(&mutex_);
+  std::erase(git_waits_, wait);
+}
+
+std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const TransactionId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& wait : git_waits_) {
+    if (wait->life->id() == id) return {wait, wait->record.get()};
+  }
+  return nullptr;
+}
+
+wal::Lsn SnapshotRegistry::ReleaseMergedPacks(wal::Lsn newest) {
+  const storage::MutexLock lock(&mutex_);
   for (TransactionLife* life : open_) {
     const wal::Lsn before = life->merged_lsn();
-    if (before == newest || !life->SetMergedLsn(newest)) continue;
+    if (before >= newest || !life->SetMergedLsn(newest)) continue;
     Count(*life);
     Uncount(*life, before);
   }
@@ -215,6 +232,9 @@ std::vector<SnapshotRegistry::Ended> SnapshotRegistry::Interrupt(const Transacti
     ended.push_back(Ended{id, life->is_attempt()});
     Unlink(life);
   }
+  for (const auto& wait : git_waits_) {
+    if (wait->life->id() == id) wait->life->children_.End(why);
+  }
   return ended;
 }
 
@@ -222,7 +242,13 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
   absl::flat_hash_map<TransactionId, Use> uses;
   const storage::MutexLock lock(&mutex_);
   for (const TransactionLife* life : open_) {
-    uses[life->id()] = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince()};
+    uses[life->id()] = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince(),
+                        std::max(life->registered_lsn_, life->merged_lsn())};
+  }
+  for (const auto& wait : git_waits_) {
+    Use& use = uses[wait->life->id()];
+    use.snapshot_lsn = wait->life->registered_lsn_;
+    use.streamed.insert(use.streamed.end(), wait->repositories.begin(), wait->repositories.end());
   }
   return uses;
 }

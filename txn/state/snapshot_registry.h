@@ -39,6 +39,8 @@
 
 namespace repotxn::txn {
 
+class TransactionRecord;
+
 class MovableSnapshot;
 class ScopedSnapshot;
 
@@ -64,9 +66,20 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
   void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Lets each transaction that waits for a stream give up the packs that were replaced so far without a loss of objects.
+  // Lets each transaction that waits for a stream give up the packs that were replaced up to `newest` without a loss of objects.
   // Returns an LSN after which snapshots keep every replaced pack.
-  wal::Lsn ReleaseMergedPacks() ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // A call that waits for Git may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
+  struct GitWait {
+    TransactionLife* life = nullptr;
+    std::shared_ptr<TransactionRecord> record;
+    std::vector<RepositoryId> repositories;  // It holds their files.
+  };
+  void AddGitWait(std::shared_ptr<GitWait> wait) ABSL_LOCKS_EXCLUDED(mutex_);
+  void RemoveGitWait(const std::shared_ptr<GitWait>& wait) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Null unless `id` waits for Git. A weak pointer to it expires with the outermost wait.
+  std::shared_ptr<TransactionRecord> RecordOfGitWait(const TransactionId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // The snapshots of transactions that are in a long step (txn/staging/long_step.h).
   void AddMovable(std::shared_ptr<MovableSnapshot> snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -93,6 +106,9 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   struct Use {
     wal::Lsn snapshot_lsn;
     std::optional<absl::Duration> idle_since;  // Unset while a call or a Git child works for it.
+    // It keeps all packs that are replaced after this. Unset if only its wait for Git is left.
+    std::optional<wal::Lsn> files_lsn = std::nullopt;
+    std::vector<RepositoryId> streamed = {};
   };
   // Of each open transaction.
   absl::flat_hash_map<TransactionId, Use> Uses() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -142,6 +158,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // its merged_lsn(), and in object_readers_ with its snapshot.
   Counts readers_ ABSL_GUARDED_BY(mutex_);
   Counts object_readers_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::shared_ptr<GitWait>> git_waits_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_

@@ -142,6 +142,48 @@ TEST_P(StreamWaitTest, KeepsWhatWasLeftToAPoolThatItsSnapshotLacks) {
   ExpectSnapshotOfOther();
 }
 
+TEST_P(StreamWaitTest, ALinkElsewhereMakesItKeepNoMore) {
+  EXPECT_OK(Stream([&] {
+    const RepositoryId third = world_.Create("third");
+    EXPECT_OK(world_.Do([&](auto& t) { return t.CreatePool(third, Path("pool")).status(); }));
+    Write(other_, "newer");
+    Write(other_, "newest");
+    EXPECT_OK(world_.Do([&](auto& t) { return t.RepackObjects(other_, {}).status(); }));
+    // One is the cruft pack.
+    EXPECT_EQ(PacksOf(other_), 2);
+  }));
+  ExpectSnapshotOfOther();
+}
+
+TEST_P(StreamWaitTest, AnObjectThatWentWithAPurgedPoolIsNotCalledAbsent) {
+  const RepositoryId pool = world_.Create("pool");
+  ASSERT_OK(world_.Do([&](auto& t) { return t.LinkAlternate(other_, pool); }));
+  t_ = store().Begin({}).value();
+  ObjectId seen;
+  EXPECT_OK(Stream([&] {
+    seen = Write(pool, "seen");
+    Prune(other_);
+    EXPECT_EQ(PacksOf(other_), 0);
+    Write(other_, "newer");
+    EXPECT_OK(world_.Do([&](auto& t) { return t.UnlinkAlternate(other_, pool); }));
+    EXPECT_OK(world_.Do([&](auto& t) { return t.DeleteRepository(pool); }));
+    EXPECT_OK(store().PurgeRepository(pool));
+  }));
+  EXPECT_THAT(t_->Objects(other_).value()->ReadBlob(seen), StatusIs(Code::kAborted));
+  EXPECT_THAT(txn::RunGit(*t_, other_, {"cat-file", "blob", "t"}), StatusIs(Code::kAborted));
+}
+
+TEST_P(StreamWaitTest, GitCanBeAbortedAfterTheMemoryLimit) {
+  const absl::Status status = Stream([&] {
+    Overwrite(20);
+    EXPECT_EQ(store().activity()->OpenTransactions().size(), RunsGit() ? 1 : 0);
+    EXPECT_EQ(store().activity()->Abort(t_->id(), "").ok(), RunsGit());
+  });
+  EXPECT_EQ(absl::IsCancelled(status), GetParam() == kLargeBlob || GetParam() == kCommand)
+      << status;
+  EXPECT_THAT(store().activity()->OpenTransactions(), ::testing::IsEmpty());
+}
+
 TEST_P(StreamWaitTest, CannotRepackWhatWasMergedMeanwhile) {
   EXPECT_OK(Stream([&] {
     Write(other_, "newer");
@@ -209,6 +251,25 @@ TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
   Write(other_, "last");
   Merge(other_);
   EXPECT_TRUE(IsNamed());
+}
+
+TEST_F(OldTransactionTest, AStreamIsNotBlamedForAnIdleOne) {
+  const ObjectId blob = Write(own_, "streamed");
+  t_ = store().Begin({}).value();
+  Write(other_, "between");
+  const auto streaming = store().Begin({}).value();
+  clock_.Advance(absl::Seconds(5));
+  const auto merge = [&](int packs) {
+    for (int i = 0; i < packs; ++i) Write(other_, absl::StrCat(packs, " ", i));
+    Merge(other_);
+    return store().RunBackgroundWork();
+  };
+  EXPECT_OK(txn::ReadBlobStream(*streaming, own_, blob, [&](absl::string_view) {
+    EXPECT_OK(txn::ReadBlobStream(*t_, own_, blob, [&](absl::string_view) { return merge(1); }));
+    EXPECT_OK(merge(100));
+    EXPECT_TRUE(IsNamed());
+    return absl::OkStatus();
+  }));
 }
 
 TEST_F(OldTransactionTest, IsNamedForItsMemoryOnceItIsOld) {
