@@ -5,9 +5,9 @@
 #include <cstdlib>
 #include <string>
 
+#include "objects/child/served_settings.h"
 #include "objects/config/config_rules.h"
 #include "objects/config/ref_format_config.h"
-#include "objects/config/served_settings.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/push/push_policy.h"
 

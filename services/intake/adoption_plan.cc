@@ -11,7 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/config/config_rules.h"
-#include "objects/config/served_settings.h"
+#include "objects/child/served_settings.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/served_settings.h"
 #include "objects/config/ref_format_config.h"
-#include "objects/config/served_settings.h"
 #include "objects/read/ancestry.h"
 #include "refs/ref_error.h"
 #include "services/intake/import_check.h"

@@ -22,7 +22,7 @@
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/private_files.h"
+#include "txn/apply/private_files.h"
 #include "txn/state/file_hold.h"
 
 namespace repotxn::txn {

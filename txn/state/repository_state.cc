@@ -20,7 +20,7 @@
 #include "txn/state/file_listing.h"
 #include "txn/state/inventory_check.h"
 #include "txn/state/inventory_table.h"
-#include "txn/state/mutex_breaks.h"
+#include "storage/base/mutex_breaks.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::txn {
@@ -736,7 +736,7 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, const Invento
 absl::StatusOr<RepositoryState::Batch> RepositoryState::CollectBatch(wal::Lsn target) {
   REPOTXN_RETURN_IF_ERROR(CheckNotDeferred());
   REPOTXN_RETURN_IF_ERROR(LoadImage());
-  return Lock(&versions_)->BeginBatch(target, MutexBreaks(&mutex_));
+  return Lock(&versions_)->BeginBatch(target, storage::MutexBreaks(&mutex_));
 }
 
 absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn oldest) {
@@ -756,12 +756,12 @@ void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs
                                   wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
   SetPackedBytes(disk->packed_bytes());
-  versions_.FinishBatch(batch, std::move(disk), oldest, MutexBreaks(&mutex_));
+  versions_.FinishBatch(batch, std::move(disk), oldest, storage::MutexBreaks(&mutex_));
   SetDirtyRefs(std::ssize(versions_.refs().dirty()));
   set_aside_.NoteBatchWritten();
 }
 
-void RepositoryState::Trim(wal::Lsn oldest) { Lock(&versions_)->Trim(oldest, MutexBreaks(&mutex_)); }
+void RepositoryState::Trim(wal::Lsn oldest) { Lock(&versions_)->Trim(oldest, storage::MutexBreaks(&mutex_)); }
 
 absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());

@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
+#include "objects/child/served_settings.h"
 #include "objects/config/parsed_config.h"
-#include "objects/config/served_settings.h"
 #include "objects/git_child.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/push/push_policy.h"

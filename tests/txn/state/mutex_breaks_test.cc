@@ -1,5 +1,5 @@
 // What others see and do while a repository works through many refs in pieces.
-#include "txn/state/mutex_breaks.h"
+#include "storage/base/mutex_breaks.h"
 
 #include <functional>
 #include <memory>
@@ -15,7 +15,7 @@ namespace {
 
 class MutexBreaksTest : public ::testing::Test, private storage::SchedulingHook {
  protected:
-  static constexpr int kPiece = txn::MutexBreaks::kStepsPerPiece;
+  static constexpr int kPiece = storage::MutexBreaks::kStepsPerPiece;
 
   void SetUp() override {
     ASSERT_OK(storage::MakeDirectories(fs_, txn::layout::Staging()));

@@ -1,4 +1,4 @@
-#include "txn/staging/private_files.h"
+#include "txn/apply/private_files.h"
 
 #include <algorithm>
 #include <string>

@@ -1,4 +1,4 @@
-#include "txn/staging/lent_packs.h"
+#include "txn/apply/lent_packs.h"
 
 #include <string>
 #include <utility>
@@ -9,9 +9,9 @@
 #include "objects/read/pack_list.h"
 #include "objects/write/quarantine.h"
 #include "storage/status_macros.h"
+#include "txn/apply/private_files.h"
 #include "txn/bucket_options.h"
 #include "txn/format/layout.h"
-#include "txn/staging/private_files.h"
 
 namespace repotxn::txn {
 

@@ -1,4 +1,4 @@
-#include "objects/config/served_settings.h"
+#include "objects/child/served_settings.h"
 
 #include <map>
 #include <optional>

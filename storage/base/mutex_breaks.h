@@ -1,19 +1,19 @@
 // Cuts long work under a mutex into pieces, and lets others have the mutex in between.
 //
 // For one thread, which holds the mutex at each call. The mutex must outlive the object.
-#ifndef REPOTXN_TXN_STATE_MUTEX_BREAKS_H_
-#define REPOTXN_TXN_STATE_MUTEX_BREAKS_H_
+#ifndef REPOTXN_STORAGE_BASE_MUTEX_BREAKS_H_
+#define REPOTXN_STORAGE_BASE_MUTEX_BREAKS_H_
 
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 
-namespace repotxn::txn {
+namespace repotxn::storage {
 
 class MutexBreaks {
  public:
   static constexpr int kStepsPerPiece = 2048;
 
-  explicit MutexBreaks(storage::Mutex* mutex) : mutex_(mutex) {}
+  explicit MutexBreaks(Mutex* mutex) : mutex_(mutex) {}
 
   // Precedes each step of the work.
   void operator()() const {
@@ -21,16 +21,16 @@ class MutexBreaks {
     steps_ = 1;
     mutex_->AssertHeld();
     // The mutex is not fair: without a wait, this thread would have it again before another woke.
-    storage::CondVar().WaitFor(mutex_, kBreak);
+    CondVar().WaitFor(mutex_, kBreak);
   }
 
  private:
   static constexpr absl::Duration kBreak = absl::Microseconds(100);
 
-  storage::Mutex* const mutex_;
+  Mutex* const mutex_;
   mutable int steps_ = 0;  // An absl::FunctionRef calls its target as a constant.
 };
 
-}  // namespace repotxn::txn
+}  // namespace repotxn::storage
 
-#endif  // REPOTXN_TXN_STATE_MUTEX_BREAKS_H_
+#endif  // REPOTXN_STORAGE_BASE_MUTEX_BREAKS_H_

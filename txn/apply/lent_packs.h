@@ -6,8 +6,8 @@
 // That costs a link for each of their files, and Git has to do without derived files.
 //
 // Nothing here is durable. Not thread-safe.
-#ifndef REPOTXN_TXN_STAGING_LENT_PACKS_H_
-#define REPOTXN_TXN_STAGING_LENT_PACKS_H_
+#ifndef REPOTXN_TXN_APPLY_LENT_PACKS_H_
+#define REPOTXN_TXN_APPLY_LENT_PACKS_H_
 
 #include <memory>
 #include <vector>
@@ -57,4 +57,4 @@ class LentPacks {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_LENT_PACKS_H_
+#endif  // REPOTXN_TXN_APPLY_LENT_PACKS_H_
