@@ -341,11 +341,15 @@ TEST_P(PeerLinkContractTest, CallerThatCannotTakeTheReplyEndsTheCall) {
 
 TEST_P(PeerLinkContractTest, NodeThatGoesAwayInTheMiddleIsUnavailable) {
   absl::StatusOr<int64_t> drained;
-  std::thread losing;
+  Notification begun;
+  std::thread losing([&] {
+    begun.WaitForNotification();
+    nodes_->Lose();
+  });
   nodes_->b().Serve("take",
                     [&](const PeerRequest&, const ByteSource& body, const ByteSink&) -> absl::StatusOr<std::string> {
                       EXPECT_OK(body());
-                      losing = std::thread([&] { nodes_->Lose(); });
+                      begun.Notify();
                       drained = Drain(body);
                       return "";
                     });
