@@ -11,6 +11,7 @@
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
+#include "txn/apply/lent_packs.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/format/entry_effects.h"
 
@@ -82,6 +83,9 @@ class Differ {
     }
     if (old != nullptr && IsUntouched(*old, item)) return;
     if (IsScratch(path)) return;
+    // Git renews the time of an object that it would write again, and a local clone links to it.
+    const bool is_lent = absl::StartsWith(path, kLentPackPrefix) || objects::ClassifyPath(path).kind == PathKind::kLooseObject;
+    if (is_lent && old != nullptr && old->inode == item.inode && old->size == item.size) return;
     // The same inode, and a child has given it another name.
     if (old != nullptr && old->inode == item.inode && item.link_count > 1) {
       return Report(ForeignKind::kWrittenInPlace, path);

@@ -169,9 +169,7 @@ absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
 absl::Status WriteDirectories::HideLostObjects(Part* part) {
   REPOTXN_ASSIGN_OR_RETURN(const auto ids, WithVisiblePools(*state_, *changes_, {part->id}));
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
-  const LentPacks::Request request{part->path, part->format, std::move(directories), lsn_};
-  REPOTXN_ASSIGN_OR_RETURN(part->lent_packs, LentPacks::MakeIfNeeded(*state_, *snapshots_, request));
-  return absl::OkStatus();
+  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_});
 }
 
 absl::Status WriteDirectories::TakeFirstLook(Part* part) {

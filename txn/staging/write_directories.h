@@ -31,7 +31,6 @@
 namespace repotxn::txn {
 
 class CommittedState;
-class LentPacks;
 class SnapshotMaker;
 class TransactionValidator;
 struct StagedChanges;
@@ -51,7 +50,6 @@ class WriteDirectories final : public WriteSnapshot {
     refs::RefCopy refs = {};  // at the same moment
     RefValues staged_refs = {};  // what the transaction had staged by then
     std::shared_ptr<const refs::RefImage> image = nullptr;  // the refs in the directory, while it is made
-    std::shared_ptr<LentPacks> lent_packs = nullptr;  // null if it borrows from the live directories
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.

@@ -124,6 +124,17 @@ TEST_P(LostObjectsInGitTest, ANewObjectThatAPruneOvertakesCommitsInTheNextAttemp
   ExpectBlobReturnsIn("refs/tags/tree");
 }
 
+TEST_P(LostObjectsInGitTest, ALocalCloneOutlivesTheWriteSnapshot) {
+  LoseTopic();
+  ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
+  world_.git().Run("git clone -q --bare " + snapshot->absolute_path(id_) + " local");
+  ASSERT_OK(t_->Capture(snapshot));
+  CommitAndBegin();
+  EXPECT_EQ(
+      world_.git().Run("git -C local fsck --no-dangling && git -C local cat-file blob main:b"),
+      "b");
+}
+
 TEST_P(LostObjectsInGitTest, AnIdAloneBringsNoneBack) {
   LoseTopic();
   EXPECT_THAT(txn::RunGit(*t_, id_, {"cat-file", "-e", blob_.ToHex()}, Staging()),
