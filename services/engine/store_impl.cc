@@ -55,6 +55,11 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
                &ref_packer),
       imports(root, state, role, outcomes, transactions),
       checker(root, state, applier, pipeline, checkpointer) {
+  housekeeper.set_before_merge([state, applier, pipeline](RepositoryState& repository) {
+    const wal::Lsn committed = state->committed_lsn();
+    if (state->condemned().HasRemovedUpTo(repository.id(), committed) && pipeline->FlushLog().ok())
+      UnlinkMergedPacks(*state, *applier, repository, committed);
+  });
   if (!root->options().keep_inventories) return;
   // The adoption has checked the objects, as far as its caller wanted.
   importer.set_after_adoption([this](const RepositoryId& id) {

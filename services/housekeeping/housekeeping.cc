@@ -586,6 +586,7 @@ bool Housekeeper::IsFlooded(const RepositoryId& id) const {
 }
 
 void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Terms terms, TaskResult* result) {
+  if (result->task == HousekeepingTask::kMergePacks && before_merge_) before_merge_(*repository);
   if (result->task == HousekeepingTask::kMergePacks || result->task == HousekeepingTask::kRepack) {
     repository->NotePacksMerged();
     pipeline_->pack_pressure()->NoteMerge();

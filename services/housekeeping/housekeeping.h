@@ -93,6 +93,8 @@ class Housekeeper {
   void Pause(bool is_paused) ABSL_LOCKS_EXCLUDED(mutex_);
   // A worker calls `callback` before each task, and it may call Pause(). Set it before Start().
   void set_before_task(std::function<void()> callback) { before_task_ = std::move(callback); }
+  // `callback` runs before each merge of packs, on the merging thread. Set it before Start().
+  void set_before_merge(std::function<void(RepositoryState&)> callback) { before_merge_ = std::move(callback); }
   void AddTo(StoreMetrics* metrics) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Frees what is remembered of a repository that is gone.
   void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -176,6 +178,7 @@ class Housekeeper {
   PackJobs& jobs_;
 
   std::function<void()> before_task_;
+  std::function<void(RepositoryState&)> before_merge_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar wake_;
   storage::CondVar wake_relief_;

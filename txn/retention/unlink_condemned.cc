@@ -21,6 +21,19 @@ constexpr objects::PathKind kUnlinkOrder[] = {
     objects::PathKind::kPackIndex, objects::PathKind::kReverseIndex, objects::PathKind::kPackBitmap,
     objects::PathKind::kCruftTimes, objects::PathKind::kPack};
 
+absl::StatusOr<bool> UnlinkFilesOf(CommittedState& committed, RepositoryState& state, const CondemnedFiles::Pack& pack)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
+  // Added again meanwhile; and perhaps removed once more, for which others are still there.
+  if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return false;
+  committed.condemned().NoteUnlinking(pack.id, pack.lsn);
+  for (const objects::PathKind kind : kUnlinkOrder) {
+    const absl::Status removed = committed.file_system()->Remove(layout::PackFile(pack.id, pack.name, kind));
+    if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
+  }
+  state.NotePackRemoved(pack.name);
+  return true;
+}
+
 absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const RepositoryId& id,
                          const std::vector<CondemnedFiles::Pack>& packs) {
   REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, committed.committed_lsn()));
@@ -37,14 +50,8 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   const storage::DirectoryScope directories;
   std::vector<std::string> unlinked;
   for (const CondemnedFiles::Pack& pack : packs) {
-    // Added again meanwhile; and perhaps removed once more, for which others are still there.
-    if (committed.condemned().RemovalOf(id, pack.name) != pack.lsn) continue;
-    committed.condemned().NoteUnlinking(id, pack.lsn);
-    for (const objects::PathKind kind : kUnlinkOrder) {
-      const absl::Status removed = committed.file_system()->Remove(layout::PackFile(id, pack.name, kind));
-      if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
-    }
-    state->NotePackRemoved(pack.name);
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_gone, UnlinkFilesOf(committed, *state, pack));
+    if (!is_gone) continue;
     batch.Delete(CondemnedKey(id, pack.name));
     unlinked.push_back(pack.name);
   }
@@ -98,6 +105,23 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
     }
   }
   return absl::OkStatus();
+}
+
+void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, RepositoryState& repository, wal::Lsn logged) {
+  if (applier.materializer()->has_failed_sync()) return;
+  std::vector<CondemnedFiles::Pack> packs =
+      committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->ReleaseMergedPacks(DecideRedundancy(committed))));
+  std::erase_if(packs, [&](const auto& pack) {
+    // The refs on the disk may still name what a prune has removed.
+    return pack.id != repository.id() || !pack.has_files || pack.redundant_since == wal::Lsn::Max() ||
+           committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
+  });
+  if (packs.empty() || applier.deferred()->Concerns(repository.id())) return;
+  const storage::MutexLock latch(repository.latch());
+  const storage::DirectoryScope directories;
+  for (const CondemnedFiles::Pack& pack : packs) {
+    if (UnlinkFilesOf(committed, repository, pack).value_or(false)) committed.condemned().NoteFilesGone(pack.id, pack.name);
+  }
 }
 
 int64_t CondemnedBytes(const CommittedState& committed) {

@@ -11,6 +11,13 @@ namespace repotxn::txn {
 // for the next call.
 absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier);
 
+// Deletes the files of the repository's merged packs that nobody needs, so that they do not pile up
+// while the materializer is busy with a large repository. This node's log must have the entries up
+// to `logged`. UnlinkCondemned() deletes their rows later, and reports files that cannot be
+// deleted.
+void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier,
+                       RepositoryState& repository, wal::Lsn logged);
+
 // The size of the packs that await deletion.
 int64_t CondemnedBytes(const CommittedState& committed);
 

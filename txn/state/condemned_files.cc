@@ -94,6 +94,12 @@ std::vector<CondemnedFiles::Pack> CondemnedFiles::RemovedUpTo(wal::Lsn lsn) cons
   return packs;
 }
 
+void CondemnedFiles::NoteFilesGone(const RepositoryId& id, absl::string_view name) {
+  const storage::StorePath file = layout::PackFile(id, name, objects::PathKind::kPack);
+  const storage::MutexLock lock(&mutex_);
+  if (const auto found = packs_.find(file); found != packs_.end()) found->second.has_files = false;
+}
+
 void CondemnedFiles::Forget(const RepositoryId& id, absl::string_view name) {
   const storage::MutexLock lock(&mutex_);
   packs_.erase(layout::PackFile(id, name, objects::PathKind::kPack));

@@ -39,6 +39,7 @@ class CondemnedFiles {
     wal::Lsn lsn;      // of the removal
     // Snapshots from this one on find all its objects in other packs.
     wal::Lsn redundant_since = wal::Lsn::Max();
+    bool has_files = true;  // They may go before the row does.
   };
 
   // A removal of a pack that has been pardoned is older than the addition: it names only packs that it has seen, and meets one
@@ -62,6 +63,7 @@ class CondemnedFiles {
   bool HasRemovedUpTo(const RepositoryId& id, wal::Lsn lsn) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Those removed at or below `lsn`, in the order of LSNs.
   std::vector<Pack> RemovedUpTo(wal::Lsn lsn) const ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteFilesGone(const RepositoryId& id, absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   void Forget(const RepositoryId& id, absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Whether a transaction must do without `file`; see TransactionLife::merged_lsn().

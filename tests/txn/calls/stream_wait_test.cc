@@ -242,6 +242,37 @@ class OldTransactionTest : public ::testing::Test, protected SlowPeerWorld {
   }
 };
 
+TEST_F(OldTransactionTest, KeepsWhatTheNextMergeDeletesAheadOfTheBackground) {
+  const auto merge = [&](const std::string& content) {
+    Write(other_, content);
+    EXPECT_OK(
+        store().RunHousekeeping(Path("other"), {.tasks = {txn::HousekeepingTask::kMergePacks}}));
+  };
+  const auto exists = [&](const std::string& file) {
+    return !world_.git().Run("find store -path " + file).empty();
+  };
+  Write(other_, "0");
+  const std::string first =
+      world_.git().Line("find " + GitStore::Directory(other_) + " -name '*.pack'");
+  t_ = store().Begin({}).value();
+  Write(other_, "1");
+  Merge(other_);
+  merge("2");
+  EXPECT_TRUE(exists(first));
+  t_.reset();
+  merge("3");
+  EXPECT_FALSE(exists(first));
+
+  // A pack of the same name comes back while the row of the old one is still there.
+  Prune(other_);
+  const ObjectId blob = Write(other_, "0");
+  EXPECT_EQ(PacksOf(other_), 2);
+  EXPECT_TRUE(exists(first));
+  EXPECT_EQ(store().Metrics().packs_condemned, 0);
+  EXPECT_THAT(store().Begin({}).value()->Objects(other_).value()->ReadBlob(blob),
+              IsOkAndHolds("0"));
+}
+
 TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
   t_ = store().Begin({}).value();
   clock_.Advance(absl::Seconds(5));
