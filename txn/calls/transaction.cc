@@ -301,6 +301,8 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     if (update.value.is_object() && update.value.oid().format() != repository->format()) {
       return absl::InvalidArgumentError("object id does not match the repository's object format");
     }
+    ++repository->ref_updates;
+    NarrowIfBulkUpdate(*state_, *changes_);
     ObjectId old_tip;
     const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
       auto value = ReadSnapshotRef(changes_.get(), *repository, name);

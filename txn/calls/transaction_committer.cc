@@ -17,6 +17,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/usability.h"
 
@@ -146,6 +147,7 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     result.transaction_id = changes->id;
     return result;
   }
+  NarrowIfBulkUpdate(*state_, *changes);
   commit->begun_at = root_->clock()->Monotonic();
   commit->actor = changes->record->actor();
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {

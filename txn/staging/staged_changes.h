@@ -78,6 +78,7 @@ struct StagedRepository {
   bool merges_packs = false;
   // Packs that an unlink removes with some of their objects. The rest of the transaction must not see them.
   std::vector<std::string> left_packs;
+  int64_t ref_updates = 0;  // Calls of UpdateRef().
 
   template <typename Operation>
   bool has_operation() const {

@@ -119,6 +119,19 @@ absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& commi
   return std::vector(seen.begin(), seen.end());
 }
 
+void NarrowIfBulkUpdate(CommittedState& committed, const StagedChanges& changes) {
+  // Fewer take a few milliseconds, in which no packs pile up.
+  constexpr int64_t kBulkUpdatesMin = 1000;
+  if (changes.repositories.size() != 1) return;
+  const auto& [id, repository] = *changes.repositories.begin();
+  // Operations on the whole repository, and removals of objects, look at other repositories too.
+  if (repository.ref_updates < kBulkUpdatesMin || !repository.operations.empty() ||
+      changes.removal != nullptr || committed.registry()->Narrow(changes.life.get()))
+    return;
+  if (auto ids = WithVisiblePools(committed, changes, {id}); ids.ok())
+    committed.registry()->Narrow(changes.life.get(), *std::move(ids));
+}
+
 std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
                                  const RepositoryId& id) {
   const auto visible = WithVisiblePools(committed, changes, {id}).value_or(std::vector{id});

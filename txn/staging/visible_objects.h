@@ -77,6 +77,10 @@ absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, Staged
 std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
                                  const RepositoryId& id);
 
+// Lets a transaction that updates very many refs of its only repository give up the merged packs of
+// unrelated ones. For UpdateRef() and the commit, which read no others.
+void NarrowIfBulkUpdate(CommittedState& committed, const StagedChanges& changes);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_VISIBLE_OBJECTS_H_

@@ -109,6 +109,22 @@ std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const Trans
   return nullptr;
 }
 
+bool SnapshotRegistry::Narrow(TransactionLife* life, std::vector<RepositoryId> ids) {
+  const storage::MutexLock lock(&mutex_);
+  if (life->is_registered_ && life->narrowed_to_.empty()) {
+    for (const RepositoryId& id : ids) Add(life->registered_lsn_, &holds_[{id, HoldOwner::kTransaction, HoldStrength::kFiles}]);
+    life->narrowed_to_ = std::move(ids);
+  }
+  if (life->narrowed_to_.empty()) return false;
+  life->NarrowUntilNextCall();
+  return true;
+}
+
+void SnapshotRegistry::DropNarrowHolds(TransactionLife* life) {
+  for (const RepositoryId& id : life->narrowed_to_) DropHold({id, HoldOwner::kTransaction, HoldStrength::kFiles}, life->registered_lsn_);
+  life->narrowed_to_.clear();
+}
+
 wal::Lsn SnapshotRegistry::ReleaseMergedPacks(wal::Lsn newest) {
   const storage::MutexLock lock(&mutex_);
   for (TransactionLife* life : open_) {
@@ -125,6 +141,7 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
   Uncount(*life, life->merged_lsn());
+  DropNarrowHolds(life);
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
 }
 
@@ -146,6 +163,7 @@ void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(life->is_registered_ && life->registered_lsn_ <= entered);
   Uncount(*life, life->merged_lsn());
+  DropNarrowHolds(life);
   life->registered_lsn_ = entered;
   Count(*life);
   // Others may have come meanwhile with a newer one: back from the end, past a few.
@@ -243,7 +261,7 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
   const storage::MutexLock lock(&mutex_);
   for (const TransactionLife* life : open_) {
     uses[life->id()] = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince(),
-                        std::max(life->registered_lsn_, life->merged_lsn())};
+                        std::max(life->registered_lsn_, life->merged_lsn()), life->narrowed_to_};
   }
   for (const auto& wait : git_waits_) {
     Use& use = uses[wait->life->id()];

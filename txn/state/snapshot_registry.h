@@ -66,8 +66,11 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
   void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Lets each transaction that waits for a stream give up the packs that were replaced up to `newest` without a loss of objects.
-  // Returns an LSN after which snapshots keep every replaced pack.
+  // Promises that the call under way reads no packs but those of `ids`, which are held from now on. It lasts until the next call.
+  // Without `ids` it repeats the last promise, and returns false if there was none at this snapshot.
+  bool Narrow(TransactionLife* life, std::vector<RepositoryId> ids = {}) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Lets each transaction that is narrowed or waits for a stream give up the packs that were replaced up to `newest` without a loss
+  // of objects. Returns an LSN after which snapshots keep every replaced pack.
   wal::Lsn ReleaseMergedPacks(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // A call that waits for Git may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
@@ -149,6 +152,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void Count(const TransactionLife& life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Uncount(const TransactionLife& life, wal::Lsn merged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestOfAllFiles() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void DropNarrowHolds(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestReaderLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

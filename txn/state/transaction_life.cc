@@ -10,6 +10,7 @@ absl::Status TransactionLife::EnterCall() {
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return end_;  // I1
   if (has_failed_) return asked_;
+  is_narrowed_ = false;
   if (calls_++ > 0) return absl::OkStatus();
   is_exempt_ = false;
   scope_outside_call_ = storage::ChildScope::MakeCurrent(&children_);
@@ -51,9 +52,15 @@ absl::Status TransactionLife::CheckNotEnded() const {
 
 bool TransactionLife::SetMergedLsn(wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
-  if (calls_ == 0 || waits_ < calls_) return false;
+  if (!is_narrowed_ && (calls_ == 0 || waits_ < calls_)) return false;
   merged_lsn_.store(lsn.value());
   return true;
+}
+
+void TransactionLife::NarrowUntilNextCall() {
+  const storage::MutexLock lock(&mutex_);
+  // An outer call may be using any repository.
+  is_narrowed_ = calls_ == 1;
 }
 
 void TransactionLife::EndFor(const absl::Status& why) {

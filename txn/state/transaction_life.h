@@ -24,6 +24,7 @@
 #include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -60,7 +61,8 @@ class TransactionLife {
   void LeaveWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // The reason if it has ended, after which its snapshot must not be read.
   absl::Status CheckNotEnded() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // The packs that were replaced up to this LSN without a loss of objects may be gone. It changes only during a wait.
+  // The packs that were replaced up to this LSN without a loss of objects may be gone. It changes only during a wait,
+  // and while the transaction is narrowed (SnapshotRegistry::Narrow()).
   wal::Lsn merged_lsn() const { return wal::Lsn(merged_lsn_.load()); }
 
   // Ends the transaction for `why` (not OK). True: it has ended now, and its snapshot may be let go. False: it had ended
@@ -85,8 +87,9 @@ class TransactionLife {
   friend class SnapshotRegistry;
 
   void EndFor(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // False, and nothing is done, unless calls are under way and all of them wait.
+  // False, and nothing is done, unless it is narrowed, or calls are under way and all of them wait.
   bool SetMergedLsn(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  void NarrowUntilNextCall() ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::shared_ptr<const void> store_;
   const TransactionId id_;
@@ -104,6 +107,7 @@ class TransactionLife {
   int waits_ ABSL_GUARDED_BY(mutex_) = 0;        // at most one for each call
   int waits_needing_snapshot_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_first_call_waiting_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_narrowed_ ABSL_GUARDED_BY(mutex_) = false;
   std::atomic<uint64_t> merged_lsn_{0};
   storage::ChildScope* scope_outside_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
@@ -112,6 +116,7 @@ class TransactionLife {
   bool is_registered_ = false;
   wal::Lsn registered_lsn_;
   std::optional<wal::Lsn> files_lsn_;
+  std::vector<RepositoryId> narrowed_to_;  // Their files are held since registered_lsn_.
   std::list<TransactionLife*>::iterator place_;
 };
 

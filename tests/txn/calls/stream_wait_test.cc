@@ -273,6 +273,32 @@ TEST_F(OldTransactionTest, KeepsWhatTheNextMergeDeletesAheadOfTheBackground) {
               IsOkAndHolds("0"));
 }
 
+TEST_F(OldTransactionTest, FromAThousandRefsOnItKeepsOnlyThePacksOfItsRepository) {
+  const auto tip = refs::RefValue::Object(Write(own_, "seen"));
+  Write(other_, "seen");
+  t_ = store().Begin({}).value();
+  const auto update = [&](int n) {
+    return t_->UpdateRef(own_, {.name = Ref(absl::StrCat("refs/tags/", n)), .value = tip});
+  };
+  for (int n = 1; n < 1000; ++n) ASSERT_OK(update(n));
+  for (const RepositoryId& id : {own_, other_}) {
+    Write(id, "newer");
+    Merge(id);
+    EXPECT_EQ(PacksOf(id), 3);
+  }
+  ASSERT_OK(update(1000));
+  EXPECT_EQ(PacksOf(own_), 3);
+  EXPECT_EQ(PacksOf(other_), 1);
+
+  Prune(other_);
+  EXPECT_EQ(PacksOf(other_), 2);
+  EXPECT_EQ(txn::RunGit(*t_, other_, {"cat-file", "blob", "t"}).value().output, "seen");
+  // A forgotten transaction holds nothing once its lease has ended.
+  clock_.Advance(absl::Hours(1));
+  EXPECT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(PacksOf(own_), 1);
+}
+
 TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
   t_ = store().Begin({}).value();
   clock_.Advance(absl::Seconds(5));
