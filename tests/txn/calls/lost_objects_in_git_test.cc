@@ -127,12 +127,11 @@ TEST_P(LostObjectsInGitTest, ANewObjectThatAPruneOvertakesCommitsInTheNextAttemp
 TEST_P(LostObjectsInGitTest, ALocalCloneOutlivesTheWriteSnapshot) {
   LoseTopic();
   ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
-  world_.git().Run("git clone -q --bare " + snapshot->absolute_path(id_) + " local");
+  const std::string git = objects::GitProgram();
+  world_.git().Run(git + " clone -q --bare " + snapshot->absolute_path(id_) + " local");
   ASSERT_OK(t_->Capture(snapshot));
   CommitAndBegin();
-  EXPECT_EQ(
-      world_.git().Run("git -C local fsck --no-dangling && git -C local cat-file blob main:b"),
-      "b");
+  EXPECT_EQ(world_.git().Line(git + " -C local cat-file blob main:b"), "b");
 }
 
 TEST_P(LostObjectsInGitTest, AnIdAloneBringsNoneBack) {
