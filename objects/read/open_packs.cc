@@ -5,18 +5,43 @@
 
 #include "storage/base/check.h"
 #include "storage/os/descriptor.h"
+#include "storage/os/descriptor_caches.h"
 
 namespace repotxn::objects {
+
+class OpenPacks::Membership final : public storage::DescriptorCache {
+ public:
+  explicit Membership(OpenPacks* packs) : packs_(packs) { storage::AddDescriptorCache(this); }
+  ~Membership() { storage::RemoveDescriptorCache(this); }
+
+  int64_t size() const override { return packs_->size(); }
+  void CloseOldest(int64_t count) override {
+    UseOrder closed;
+    const std::lock_guard lock(packs_->mutex_);
+    for (; count > 0 && !packs_->packs_.empty(); --count) packs_->TakeOut(std::prev(packs_->packs_.end()), &closed);
+  }
+
+ private:
+  OpenPacks* const packs_;
+};
+
+OpenPacks::OpenPacks(Limits limits)
+    : limits_(limits),
+      cache_(limits.cached_object_bytes),
+      membership_(limits.is_of_process ? std::make_unique<Membership>(this) : nullptr) {}
+
+OpenPacks::~OpenPacks() = default;
 
 OpenPacks::Limits OpenPacks::LimitsOfProcess() {
   constexpr int64_t kPacksMax = 1 << 16;
   Limits limits;
   limits.packs = std::clamp(storage::DescriptorsMax() / 4, limits.packs, kPacksMax);
+  limits.is_of_process = true;
   return limits;
 }
 
 std::shared_ptr<const Pack> OpenPacks::Find(const storage::StorePath& stem) {
-  const storage::MutexLock lock(&mutex_);
+  const std::lock_guard lock(mutex_);
   const auto place = places_.find(stem);
   if (place == places_.end()) return nullptr;
   packs_.splice(packs_.begin(), packs_, place->second);
@@ -26,7 +51,7 @@ std::shared_ptr<const Pack> OpenPacks::Find(const storage::StorePath& stem) {
 void OpenPacks::Keep(const storage::StorePath& stem, std::shared_ptr<const Pack> pack) {
   UseOrder closed, opened;
   opened.push_front({stem, std::move(pack)});
-  const storage::MutexLock lock(&mutex_);
+  std::unique_lock lock(mutex_);
   const auto place = places_.find(stem);
   if (place != places_.end()) TakeOut(place->second, &closed);
   index_bytes_ += opened.front().pack->index().resident_bytes();
@@ -37,18 +62,20 @@ void OpenPacks::Keep(const storage::StorePath& stem, std::shared_ptr<const Pack>
     REPOTXN_PROBE("an open pack makes room");
     TakeOut(std::prev(packs_.end()), &closed);
   }
+  lock.unlock();
+  if (limits_.is_of_process) storage::TrimDescriptorCaches(limits_.packs);
 }
 
 void OpenPacks::Drop(const storage::StorePath& stem) {
   UseOrder closed;
-  const storage::MutexLock lock(&mutex_);
+  const std::lock_guard lock(mutex_);
   const auto place = places_.find(stem);
   if (place != places_.end()) TakeOut(place->second, &closed);
 }
 
 void OpenPacks::DropBelow(const storage::StorePath& directory) {
   UseOrder closed;
-  const storage::MutexLock lock(&mutex_);
+  const std::lock_guard lock(mutex_);
   for (auto next = packs_.begin(); next != packs_.end();) {
     const auto kept = next++;
     if (kept->stem.IsWithin(directory)) TakeOut(kept, &closed);
@@ -62,7 +89,7 @@ void OpenPacks::TakeOut(UseOrder::iterator kept, UseOrder* out) {
 }
 
 int64_t OpenPacks::size() const {
-  const storage::MutexLock lock(&mutex_);
+  const std::lock_guard lock(mutex_);
   return static_cast<int64_t>(packs_.size());
 }
 

@@ -26,9 +26,7 @@ namespace {
 PackCache::Limits PackCacheLimits(const UploadPackOptions& options) {
   PackCache::Limits limits = {.bytes_max = options.cache_bytes_max,
                               .age_max = options.cache_duration};
-  // Each response holds a descriptor.
-  limits.entries_max =
-      std::min(limits.entries_max, static_cast<size_t>(storage::DescriptorsMax() / 16));
+  limits.files_of_process_max = static_cast<size_t>(storage::DescriptorsMax() / 16);
   return limits;
 }
 

@@ -17,10 +17,22 @@ constexpr absl::Duration kCacheSweepPeriod = absl::Seconds(1);
 
 }  // namespace
 
+namespace {
+
+// Each response holds a descriptor, and a process may have many caches.
+std::atomic<size_t> responses_of_process{0};
+
+}  // namespace
+
 struct PackCache::Response {
   Response(Key its_key, storage::TemporaryFile its_file, std::atomic<int64_t>* total)
-      : key(std::move(its_key)), file(std::move(its_file)), cache_bytes(total) {}
-  ~Response() { *cache_bytes -= reserved; }
+      : key(std::move(its_key)), file(std::move(its_file)), cache_bytes(total) {
+    ++responses_of_process;
+  }
+  ~Response() {
+    *cache_bytes -= reserved;
+    --responses_of_process;
+  }
 
   bool is_whole() const { return end && end->ok() && stored == size; }
 
@@ -301,8 +313,9 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
   const auto it = slots_.find(key);
   if (it != slots_.end() && it->second.response != nullptr)
     return Join(it->second, true, std::move(source));
-  if (it != slots_.end() || !file.ok() || is_closed_ ||
-      (slots_.size() >= limits_.entries_max && !Evict(&dropped))) {
+  const bool is_full =
+      slots_.size() >= limits_.entries_max || responses_of_process >= limits_.files_of_process_max;
+  if (it != slots_.end() || !file.ok() || is_closed_ || (is_full && !Evict(&dropped))) {
     ++misses_;
     return source;
   }

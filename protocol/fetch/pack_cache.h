@@ -47,6 +47,8 @@ class PackCache {
     // How long a reader waits for the end of an unfinished response. Its client hears nothing
     // meanwhile, and proxies close silent connections.
     absl::Duration silence_max = absl::Seconds(20);
+    // Once all caches have this many files, a response can only replace another.
+    size_t files_of_process_max = SIZE_MAX;
   };
   struct Key {
     std::string repository;

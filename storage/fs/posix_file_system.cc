@@ -28,6 +28,7 @@
 #include "storage/fs/directory_scope.h"
 #include "storage/fs/posix_file.h"
 #include "storage/os/descriptor.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/os/lock_holders.h"
 #include "storage/os/standard_streams.h"
 #include "storage/status_macros.h"
@@ -47,7 +48,7 @@ int OpenBeneath(int root, const char* path, uint64_t flags, uint64_t mode) {
   how.mode = mode;
   how.resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS;
   for (int tries = 0;; ++tries) {
-    const long fd = syscall(SYS_openat2, root, path, &how, sizeof(how));
+    const long fd = OpenDescriptors([&] { return syscall(SYS_openat2, root, path, &how, sizeof(how)); });
     if (fd >= 0) return static_cast<int>(fd);
     const bool again = errno == EINTR || errno == EAGAIN;
     if (!again || tries >= kOpenTriesMax) return -1;
@@ -514,7 +515,7 @@ absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixRoot(absl::string_view root
   const std::unique_ptr<char, void (*)(void*)> resolved(realpath(given.c_str(), nullptr), free);
   if (resolved == nullptr) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));
   // A real descriptor, not O_PATH: syncfs and fsync need one.
-  OwnedDescriptor fd(open(resolved.get(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  OwnedDescriptor fd(OpenDescriptors([&] { return open(resolved.get(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); }));
   if (!fd.is_open()) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));
   const OwnedDescriptor probe(OpenBeneath(fd.get(), ".", O_PATH, 0));
   if (!probe.is_open() && errno == ENOSYS) {

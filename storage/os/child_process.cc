@@ -18,6 +18,7 @@
 #include "storage/clock.h"
 #include "storage/os/child_group.h"
 #include "storage/os/child_spawner.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
@@ -292,10 +293,14 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
   REPOTXN_ASSIGN_OR_RETURN(auto group, ChildGroup::Make(request.directory, request.inherited));
   request.lifeline[0] = group->lifeline().reader.get();
   request.lifeline[1] = group->lifeline().writer.get();
-  auto supervisor = std::make_unique_for_overwrite<Supervisor>();
-  request.supervisor = supervisor.get();
-
-  SpawnOnSpawnerThread(&request);
+  std::unique_ptr<Supervisor> supervisor;
+  do {
+    supervisor = std::make_unique_for_overwrite<Supervisor>();
+    request.supervisor = supervisor.get();
+    request.error = 0;
+    request.pid = -1;
+    SpawnOnSpawnerThread(&request);
+  } while (FreeDescriptorsAfter(request.error));
   if (request.error == EAGAIN) return NoteFailedStart("a process");
   if (request.error != 0) return ErrnoStatus(request.error, request.failed_step);
   std::unique_ptr<ChildProcess> child(

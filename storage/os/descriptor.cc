@@ -13,6 +13,7 @@
 
 #include "storage/base/errno_status.h"
 #include "storage/clock.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
@@ -97,7 +98,8 @@ void RaiseDescriptorsMax() {
 
 absl::StatusOr<Pipe> MakePipe() {
   int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return ErrnoStatus(errno, "pipe");
+  if (OpenDescriptors([&] { return pipe2(ends, O_CLOEXEC); }) != 0)
+    return ErrnoStatus(errno, "pipe");
   return Pipe{OwnedDescriptor(ends[0]), OwnedDescriptor(ends[1])};
 }
 
@@ -107,7 +109,7 @@ size_t DefaultPipeBytes() {
 }
 
 absl::StatusOr<OwnedDescriptor> OpenNullDevice() {
-  OwnedDescriptor fd(open("/dev/null", O_RDWR | O_CLOEXEC));
+  OwnedDescriptor fd(OpenDescriptors([&] { return open("/dev/null", O_RDWR | O_CLOEXEC); }));
   if (!fd.is_open()) return ErrnoStatus(errno, "open null device");
   return fd;
 }

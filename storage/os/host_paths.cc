@@ -15,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "storage/base/errno_status.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
@@ -85,7 +86,7 @@ std::optional<std::string> HomeDirectoryOf(const std::string& user) {
 
 absl::StatusOr<MemoryFile> MakeMemoryFile(absl::string_view content) {
   MemoryFile file;
-  file.descriptor.Reset(memfd_create("repotxn", MFD_CLOEXEC));
+  file.descriptor.Reset(OpenDescriptors([&] { return memfd_create("repotxn", MFD_CLOEXEC); }));
   if (!file.descriptor.is_open()) return ErrnoStatus(errno, "memfd_create");
   REPOTXN_RETURN_IF_ERROR(WriteDescriptor(file.descriptor.get(), content));
   file.path = absl::StrCat("/proc/self/fd/", file.descriptor.get());

@@ -7,6 +7,7 @@
 #include <cerrno>
 
 #include "storage/base/errno_status.h"
+#include "storage/os/descriptor_caches.h"
 
 namespace repotxn::storage {
 
@@ -17,7 +18,8 @@ absl::StatusOr<TemporaryFile> TemporaryFile::Create(const std::string& directory
   if (space.f_bavail * space.f_frsize < static_cast<uint64_t>(free_bytes_min)) {
     return absl::ResourceExhaustedError("too little free space for a temporary file");
   }
-  OwnedDescriptor file(open(directory.c_str(), O_TMPFILE | O_RDWR | O_EXCL | O_CLOEXEC, 0600));
+  OwnedDescriptor file(OpenDescriptors(
+      [&] { return open(directory.c_str(), O_TMPFILE | O_RDWR | O_EXCL | O_CLOEXEC, 0600); }));
   if (!file.is_open()) return ErrnoStatus(errno, "open");
   return TemporaryFile(std::move(file));
 }

@@ -60,6 +60,22 @@ TEST(OpenPacksTest, BoundsTheMemoryOfIndexesButKeepsTheNewest) {
   EXPECT_NE(tiny.Find(StorePath::Literal("b")), nullptr);
 }
 
+TEST(OpenPacksTest, StoresShareOneBudgetAndTheLargestGivesWay) {
+  int64_t bytes = 0;
+  const auto pack = PackWithIndex(&bytes);
+  OpenPacks first({.packs = 4, .is_of_process = true}), second({.packs = 4, .is_of_process = true});
+  for (const char* name : {"a", "b", "c"}) first.Keep(*StorePath::Parse(name), pack);
+  second.Keep(StorePath::Literal("a"), pack);
+  EXPECT_EQ(first.size(), 3);
+
+  for (const char* name : {"b", "c", "d"}) second.Keep(*StorePath::Parse(name), pack);
+
+  EXPECT_EQ(first.size(), 2);
+  EXPECT_EQ(second.size(), 2);
+  EXPECT_EQ(first.Find(StorePath::Literal("a")), nullptr);
+  EXPECT_NE(second.Find(StorePath::Literal("d")), nullptr);
+}
+
 TEST(OpenPacksTest, HasRoomWithinWhatTheProcessMayOpen) {
   EXPECT_GE(OpenPacks::LimitsOfProcess().packs, OpenPacks::Limits().packs);
 }
