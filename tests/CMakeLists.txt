@@ -26,7 +26,7 @@ repotxn_test(Install.CAndPythonUseTheSharedLibrary install/other_languages ${PRO
   LABELS install TIMEOUT 600)
 repotxn_test(Install.GoPackagePassesAndHostsGit install/other_languages ${PROJECT_BINARY_DIR} GoTest
   LABELS install TIMEOUT 600 PROCESSORS 2)
-repotxn_test_files(install/check_headers)
+repotxn_test_files(install/check_headers install/strained_host.c)
 
 # A program written for each release, and the data that each stored.
 repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program program ${build} LABELS released)

@@ -3,6 +3,7 @@
 #include <zlib.h>
 
 #include <algorithm>
+#include <new>
 #include <string>
 #include <utility>
 
@@ -26,7 +27,7 @@ size_t InflateLogBlock(absl::string_view compressed, size_t size, std::string* o
   constexpr size_t kRatioMax = 1032;
   if (size / kRatioMax > compressed.size()) return 0;
   z_stream stream{};
-  if (inflateInit(&stream) != Z_OK) return 0;
+  if (inflateInit(&stream) != Z_OK) throw std::bad_alloc();
   const size_t begin = out->size();
   out->resize(begin + size);
   stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(compressed.data()));

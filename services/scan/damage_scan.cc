@@ -1,6 +1,7 @@
 #include "services/scan/damage_scan.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <set>
 #include <utility>
 
@@ -14,6 +15,7 @@
 #include "refs/packed_refs.h"
 #include "services/scan/ref_content.h"
 #include "storage/base/checksum.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/file_digest.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -172,6 +174,9 @@ absl::StatusOr<Inventory> DigestFiles(storage::FileSystem& fs, const storage::St
 }  // namespace
 
 bool IndicatesDamage(const absl::Status& status) {
+  // A shortage says nothing about a file, whichever code it has been given on its way.
+  const int error = storage::ErrnoOf(status);
+  if (error == ENOMEM || error == EAGAIN || error == EMFILE || error == ENFILE) return false;
   return !status.ok() && !absl::IsResourceExhausted(status) && !absl::IsCancelled(status) &&
          !absl::IsDeadlineExceeded(status) && !absl::IsAborted(status);
 }
@@ -214,7 +219,7 @@ absl::Status VerifyRepositoryFile(storage::FileSystem& fs, const storage::StoreP
                                   : ParseTips(name, content, ObjectFormat::kSha1).status();
   // A setting that the store refuses to use is not damage.
   if (parsed.ok() || absl::IsFailedPrecondition(parsed)) return absl::OkStatus();
-  return absl::DataLossError(parsed.message());
+  return IndicatesDamage(parsed) ? absl::DataLossError(parsed.message()) : parsed;
 }
 
 absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem& fs,

@@ -197,10 +197,10 @@ class GatedCall {
 };
 
 absl::Status VerifyTables(rocksdb::DB& db) {
-  rocksdb::Status status = db.VerifyChecksum();
+  if (db.VerifyChecksum().ok()) return absl::OkStatus();
   // RocksDB 7.8 ignores a failed stat here and then reports corruption. Real damage shows twice.
-  if (status.IsCorruption()) status = db.VerifyChecksum();
-  return FromRocksdb(status, "verify");
+  const FileFailureWatch files;
+  return files.Explain(db.VerifyChecksum(), "verify");
 }
 
 // One opening of the database.
@@ -228,8 +228,9 @@ class RocksdbMetadataStore final : public MetadataStore {
     const GatedCall call(&gate_);
     REPOTXN_RETURN_IF_ERROR(call.status());
     std::string value;
+    const FileFailureWatch files;
     REPOTXN_RETURN_IF_ERROR(
-        FromRocksdb(Current()->db->Get(rocksdb::ReadOptions(), SliceOf(key), &value), "get"));
+        files.Explain(Current()->db->Get(rocksdb::ReadOptions(), SliceOf(key), &value), "get"));
     return value;
   }
 
@@ -331,16 +332,16 @@ absl::Status RocksdbMetadataStore::OpenInstance(bool is_read_only, bool may_crea
   } else {
     REPOTXN_RETURN_IF_ERROR(RemoveManifestWitness(*fs_, directory_));
   }
-  const rocksdb::Status opened = OpenRocksdb(options, name, is_read_only, &instance->db);
-  if (!opened.ok()) {
-    // RocksDB reports any failure to open a table as corruption, and some damage as other errors.
-    // It names a missing table by LevelDB's suffix, which it tries last.
-    const std::string text = absl::StrReplaceAll(opened.ToString(), {{".ldb", ".sst"}});
-    const bool is_io_error = absl::StrContains(text, "IO error") && !absl::StrContains(text, "ENOENT");
-    if (!is_io_error && is_read_only) return absl::DataLossError(text);
-    if (is_io_error && opened.IsCorruption()) return absl::UnavailableError(text);
-    return FromRocksdb(opened, "open metadata store");
+  const FileFailureWatch files;
+  REPOTXN_ASSIGN_OR_RETURN(const rocksdb::Status opened, OpenRocksdb(options, name, is_read_only, &instance->db));
+  // If every file that exists could be read, RocksDB has refused their content. It names a missing
+  // table by LevelDB's suffix, which it tries last.
+  const bool is_of_content = opened.IsCorruption() || opened.IsPathNotFound() || opened.IsNotFound() ||
+                             opened.IsInvalidArgument() || opened.IsNotSupported();
+  if (is_read_only && is_of_content && !files.has_failure()) {
+    return absl::DataLossError(absl::StrReplaceAll(opened.ToString(), {{".ldb", ".sst"}}));
   }
+  REPOTXN_RETURN_IF_ERROR(files.Explain(opened, "open metadata store"));
   // A failed sync that RocksDB passed over, or keeps for the first write, is the caller's now.
   REPOTXN_RETURN_IF_ERROR(permanent_->status());
   REPOTXN_RETURN_IF_ERROR(instance->poison->status());
@@ -419,11 +420,12 @@ absl::Status RocksdbMetadataStore::Scan(absl::string_view begin, absl::string_vi
   const rocksdb::Slice bound = SliceOf(end);
   if (!end.empty()) options.iterate_upper_bound = &bound;
   const std::shared_ptr<Instance> instance = Current();
+  const FileFailureWatch files;
   const std::unique_ptr<rocksdb::Iterator> it(instance->db->NewIterator(options));
   for (it->Seek(SliceOf(begin)); it->Valid(); it->Next()) {
     if (!visit(ViewOf(it->key()), ViewOf(it->value()))) break;
   }
-  return FromRocksdb(it->status(), "scan");
+  return files.Explain(it->status(), "scan");
 }
 
 absl::Status MakeDurableDirectory(FileSystem* fs, const StorePath& directory) {

@@ -7,7 +7,9 @@
 #include <system_error>
 #include <thread>
 #include <utility>
+#include <vector>
 
+#include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
 #include "rocksdb/env.h"
 #include "rocksdb/file_system.h"
@@ -95,6 +97,15 @@ class EnvWithOwnThreads final : public rocksdb::EnvWrapper {
   RocksdbJobs compactions_;
 };
 
+void CloseWithoutTimer(std::unique_ptr<rocksdb::DB> db) {
+  try {
+    rocksdb::CancelAllBackgroundWork(db.get(), /*wait=*/false);
+  } catch (const std::system_error&) {
+    // The timer believes that it runs, and joins its previous thread a second time. That has
+    // stopped it, so the destructor will not throw the same.
+  }
+}
+
 // Opens a missing database, and writes and reads one table, all in memory and without a thread. The
 // priority puts this before the constructors of the host's global variables.
 __attribute__((constructor(101))) void ConstructRocksdbStatics() {
@@ -109,7 +120,7 @@ __attribute__((constructor(101))) void ConstructRocksdbStatics() {
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   std::unique_ptr<rocksdb::DB> missing;
   [[maybe_unused]] const bool is_refused =
-      !OpenRocksdb(options, "/db", /*is_read_only=*/false, &missing).ok();
+      !OpenRocksdb(options, "/db", /*is_read_only=*/false, &missing)->ok();
   rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), options);
   [[maybe_unused]] const bool is_read = writer.Open("/table").ok() && writer.Put("k", "").ok() &&
                                         writer.Finish().ok() &&
@@ -126,21 +137,31 @@ absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
   return std::unique_ptr<rocksdb::Env>(std::move(env));
 }
 
-rocksdb::Status OpenRocksdb(const rocksdb::Options& options, const std::string& name,
-                            bool is_read_only, std::unique_ptr<rocksdb::DB>* db) try {
+absl::StatusOr<rocksdb::Status> OpenRocksdb(const rocksdb::Options& options,
+                                            const std::string& name, bool is_read_only,
+                                            std::unique_ptr<rocksdb::DB>* db) {
+  // These overloads give us all that a failed opening has made, and start no thread to read.
+  const std::vector<rocksdb::ColumnFamilyDescriptor> families = {
+      {rocksdb::kDefaultColumnFamilyName, options}};
+  std::vector<rocksdb::ColumnFamilyHandle*> handles;
 #if ROCKSDB_MAJOR >= 11
-  return is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, db)
-                      : rocksdb::DB::Open(options, name, db);
+  std::unique_ptr<rocksdb::DB> opened;
 #else
   rocksdb::DB* opened = nullptr;
-  rocksdb::Status status = is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, &opened)
-                                        : rocksdb::DB::Open(options, name, &opened);
-  db->reset(opened);
-  return status;
 #endif
-} catch (const std::system_error&) {
-  // RocksDB starts a timer thread by itself.
-  return rocksdb::Status::Busy(std::string(NoteFailedStart().message()));
+  absl::StatusOr<rocksdb::Status> result;
+  try {
+    result = is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, families, &handles, &opened)
+                          : rocksdb::DB::Open(options, name, families, &handles, &opened);
+  } catch (const std::system_error&) {
+    // The last step of an opening starts the timer thread of the process.
+    result = NoteFailedStart();
+  }
+  *db = std::unique_ptr<rocksdb::DB>(std::exchange(opened, nullptr));
+  if (*db == nullptr) return result;
+  for (const rocksdb::ColumnFamilyHandle* handle : handles) delete handle;
+  if (!result.ok()) CloseWithoutTimer(std::move(*db));
+  return result;
 }
 
 }  // namespace repotxn::storage

@@ -31,8 +31,10 @@ absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
     const std::shared_ptr<rocksdb::FileSystem>& file_system, bool is_read_only);
 
 // DB::Open() or DB::OpenForReadOnly(), whose parameters depend on the version of RocksDB.
-rocksdb::Status OpenRocksdb(const rocksdb::Options& options, const std::string& name,
-                            bool is_read_only, std::unique_ptr<rocksdb::DB>* db);
+// kResourceExhausted if RocksDB cannot start a thread, after which nothing stays open or locked.
+absl::StatusOr<rocksdb::Status> OpenRocksdb(const rocksdb::Options& options,
+                                            const std::string& name, bool is_read_only,
+                                            std::unique_ptr<rocksdb::DB>* db);
 
 }  // namespace repotxn::storage
 

@@ -23,6 +23,25 @@ absl::Status FromRocksdb(const rocksdb::Status& status, absl::string_view operat
 // again behind us.
 rocksdb::IOStatus ToRocksdb(const absl::Status& status);
 
+// RocksDB reports any failure to open a table as corruption, and drops the errno of the others. So
+// this notes what ToRocksdb() gets on the calling thread, for its lifetime.
+class FileFailureWatch {
+ public:
+  FileFailureWatch();
+  ~FileFailureWatch();
+  FileFailureWatch(const FileFailureWatch&) = delete;
+  FileFailureWatch& operator=(const FileFailureWatch&) = delete;
+
+  // A missing file does not count.
+  bool has_failure() const { return !failure_.ok(); }
+  // FromRocksdb(), but never kDataLoss after a failed file call, whose errno it keeps.
+  absl::Status Explain(const rocksdb::Status& status, absl::string_view operation) const;
+
+ private:
+  absl::Status failure_;
+  absl::Status* const outer_;
+};
+
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_ROCKSDB_STATUS_H_
