@@ -36,20 +36,18 @@ constexpr int kWaitForPidDescriptor = 3;
 
 // --- In the child: system calls only. Each step gives false with errno set. ---
 
-#ifdef REPOTXN_TSAN
-// ThreadSanitizer keeps the handlers in memory, which the child shares with us. Its sigaction() would reset ours too.
+// The host may have ThreadSanitizer even if this file is built without it, so these two always go past its interceptors.
+// It keeps the handlers in memory, which the child shares with us, and its sigaction() would reset ours too. It also takes
+// clone() for a fork, which a child that shares our memory is not.
 extern "C" int __sigaction(int, const struct sigaction*, struct sigaction*);
-#define SetChildAction __sigaction
-#else
-#define SetChildAction sigaction
-#endif
+extern "C" int __clone(int (*)(void*), void*, int, void*, ...);
 
 bool ResetSignals() {
   struct sigaction action = {};
   action.sa_handler = SIG_DFL;
   for (int signal = 1; signal < NSIG; ++signal) {
     // Those that cannot be set, SIGKILL and the threading library's own, stay as they are.
-    if (SetChildAction(signal, &action, nullptr) != 0 && errno != EINVAL) return false;
+    if (__sigaction(signal, &action, nullptr) != 0 && errno != EINVAL) return false;
   }
   sigset_t none;
   sigemptyset(&none);
@@ -163,14 +161,6 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
   return kExecFailed;
 }
 
-#ifdef REPOTXN_TSAN
-// ThreadSanitizer takes clone() for a fork, which a child that shares our memory is not: past its interceptor.
-extern "C" int __clone(int (*)(void*), void*, int, void*, ...);
-#define StartChild __clone
-#else
-#define StartChild clone
-#endif
-
 // --- In the supervisor: bare system calls only. ---
 
 // Makes a system call without the C library, whose syscall() a preloaded library may replace. Such
@@ -217,7 +207,7 @@ REPOTXN_BESIDE_CHILD int Supervise(void* argument) {
   KernelCall(SYS_rt_sigaction, SIGCHLD, WordOf(kDefaultAction), 0, NSIG / 8);
 
   start->parent = static_cast<pid_t>(KernelCall(SYS_getpid));
-  const int pid = StartChild(RunChild, start->stack_top, CLONE_VM | CLONE_VFORK | SIGCHLD, start);
+  const int pid = __clone(RunChild, start->stack_top, CLONE_VM | CLONE_VFORK | SIGCHLD, start);
   if (pid < 0) {
     request->error = errno;
     request->failed_step = "start child";
@@ -243,8 +233,8 @@ REPOTXN_BESIDE_CHILD bool StartSupervisor(ChildStart* start) {
   // pipes open. Signals are blocked in this thread, so no handler of the process runs in the
   // supervisor or the child, on memory that they share with us.
   constexpr int kFlags = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_PIDFD | CLONE_CHILD_CLEARTID;
-  if (StartChild(Supervise, supervisor->stack + sizeof(supervisor->stack), kFlags, start,
-                 &start->request->pid_fd, nullptr, &supervisor->is_starting) < 0) {
+  if (__clone(Supervise, supervisor->stack + sizeof(supervisor->stack), kFlags, start,
+              &start->request->pid_fd, nullptr, &supervisor->is_starting) < 0) {
     return false;
   }
   while (__atomic_load_n(&supervisor->is_starting, __ATOMIC_ACQUIRE) != 0) {
