@@ -155,9 +155,16 @@ function(repotxn_grpc folder)
   set_target_properties(repotxn_${folder}_grpc PROPERTIES UNITY_BUILD OFF EXPORT_NAME ${folder}_grpc)
   protobuf_generate(TARGET repotxn_${folder}_grpc LANGUAGE cpp IMPORT_DIRS ${PROJECT_SOURCE_DIR}
     PROTOC_OUT_DIR ${PROJECT_BINARY_DIR}/generated)
-  protobuf_generate(TARGET repotxn_${folder}_grpc LANGUAGE grpc IMPORT_DIRS ${PROJECT_SOURCE_DIR}
-    GENERATE_EXTENSIONS .grpc.pb.h .grpc.pb.cc PROTOC_OUT_DIR ${PROJECT_BINARY_DIR}/generated
-    PLUGIN "protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>")
+  foreach(proto ${ARGN})
+    cmake_path(GET proto STEM name)
+    set(stubs ${PROJECT_BINARY_DIR}/generated/${folder}/${name}.grpc.pb)
+    # The paths of etcd's methods are on the wire, and name its own package (cluster/etcd.proto).
+    add_custom_command(OUTPUT ${stubs}.h ${stubs}.cc DEPENDS ${proto} VERBATIM
+      COMMAND protobuf::protoc -I ${PROJECT_SOURCE_DIR} --grpc_out ${PROJECT_BINARY_DIR}/generated
+        --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin> ${proto}
+      COMMAND sed -i s,/repotxn.cluster.etcdserverpb,/etcdserverpb, ${stubs}.cc)
+    target_sources(repotxn_${folder}_grpc PRIVATE ${stubs}.h ${stubs}.cc)
+  endforeach()
   target_include_directories(repotxn_${folder}_grpc SYSTEM PUBLIC
     $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/generated>)
   target_link_libraries(repotxn_${folder}_grpc PUBLIC gRPC::grpc++ protobuf::libprotobuf)

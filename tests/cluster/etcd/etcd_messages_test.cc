@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "google/protobuf/descriptor.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::cluster {
@@ -41,6 +42,13 @@ TEST(EtcdMessages, AnAnswerOfAnotherFormIsUnknown) {
   ASSERT_OK_AND_ASSIGN(const Decision decision, DecodeDecision(proposal, response));
   EXPECT_TRUE(decision.is_applied);
   EXPECT_EQ(decision.reads.front().front().key, "a");
+}
+
+TEST(EtcdNamesTest, LeavesThoseOfEtcdAndOfFilesToTheHost) {
+  const auto* const names = google::protobuf::DescriptorPool::generated_pool();
+  EXPECT_EQ(names->FindMessageTypeByName("etcdserverpb.RangeRequest"), nullptr);
+  for (const char* file : {"cluster/etcd.proto", "cluster/peer.proto", "cluster/promise.proto"})
+    EXPECT_EQ(names->FindFileByName(file), nullptr) << file;
 }
 
 }  // namespace
