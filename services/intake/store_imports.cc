@@ -517,7 +517,7 @@ class StoreImports::Job {
     const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
     REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest outline,
                              BuildManifest(*owner_.root_, changes, nullptr));
-    int64_t bytes = std::ssize(wal::EncodeManifest(outline));
+    int64_t bytes = wal::EncodedManifestBytes(outline);
     for (const auto& [name, file] : changes.repositories.at(target()).files) {
       const int64_t size = file.content == nullptr ? 0 : std::ssize(*file.content);
       bytes += kImportBytesPerFile + (size <= wal::kInlineContentBytesMax ? size : 0);

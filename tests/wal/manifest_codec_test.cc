@@ -81,6 +81,17 @@ TEST(ManifestCodecTest, KeepsEveryOperationAndNote) {
   EXPECT_EQ(EncodeManifest(decoded), bytes);
 }
 
+TEST(ManifestCodecTest, KnowsItsLengthAndStopsAtALimit) {
+  const std::string bytes = EncodeManifest(FullManifest());
+
+  EXPECT_EQ(EncodedManifestBytes(FullManifest()), std::ssize(bytes));
+  EXPECT_EQ(EncodeManifestWithin(FullManifest(), std::ssize(bytes)), bytes);
+  EXPECT_EQ(EncodeManifestWithin(FullManifest(), std::ssize(bytes) - 1), std::nullopt);
+  EXPECT_OK(CheckManifestLimits(kManifestBytesMax, kManifestOperationsMax));
+  EXPECT_TRUE(absl::IsResourceExhausted(CheckManifestLimits(kManifestBytesMax + 1, 1)));
+  EXPECT_TRUE(absl::IsResourceExhausted(CheckManifestLimits(1, kManifestOperationsMax + 1)));
+}
+
 // The writer is ours, the format is not: other programs read it by the .proto file.
 TEST(ManifestCodecTest, GivesTheBytesOfTheGeneratedClass) {
   Manifest manifest = FullManifest();

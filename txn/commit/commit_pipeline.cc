@@ -159,14 +159,9 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
       (commit->is_of_store && prepared.ok() && std::ssize(prepared->body) > room &&
        !REPOTXN_PLANT("rest.purge_too_large"))) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
+    REPOTXN_RETURN_IF_ERROR(wal::CheckManifestLimits(wal::EncodedManifestBytes(manifest),
+                                                     std::ssize(manifest.operations)));
     const std::string encoded = wal::EncodeManifest(manifest);
-    // Neither recovery nor a follower could decode a larger one.
-    if (std::ssize(encoded) > wal::kManifestBytesMax ||
-        std::ssize(manifest.operations) > wal::kManifestOperationsMax) {
-      return absl::ResourceExhaustedError(absl::StrCat(
-          "transaction is too large: expected a log entry of at most ", wal::kManifestBytesMax,
-          " bytes and ", wal::kManifestOperationsMax, " operations"));
-    }
     if (*payload == nullptr) *payload = payloads_->Of(manifest.transaction_id);
     REPOTXN_ASSIGN_OR_RETURN(const wal::PayloadFile body, (*payload)->AddBytes(encoded));
     prepared = wal::PreparePayloadEntry(manifest.transaction_id, body);

@@ -9,6 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/staging/delta_records.h"
 #include "txn/state/store_root.h"
+#include "wal/format/manifest_codec.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
@@ -79,6 +80,10 @@ bool ChangesNothing(const StagedChanges& changes) {
 absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedChanges& changes,
                                             TransactionPayload* payload) {
   static_assert(wal::kNoteFields == 9, "Emit the new field.");
+  // The manifest gets a copy of every value, which is not worth making for one that will be refused.
+  int64_t key_bytes = 0;
+  for (const auto& [key, value] : changes.keys) key_bytes += std::ssize(key.second) + (value ? std::ssize(*value) : 0);
+  REPOTXN_RETURN_IF_ERROR(wal::CheckManifestLimits(key_bytes, std::ssize(changes.keys)));
   wal::Manifest manifest;
   manifest.transaction_id = changes.id;
   manifest.request_id = changes.request_id;

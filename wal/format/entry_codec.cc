@@ -48,7 +48,9 @@ absl::StatusOr<ChainChecksum> ChainChecksum::FromBytes(absl::string_view bytes) 
 std::string ChainChecksum::ToHex() const { return absl::BytesToHexString(view()); }
 
 absl::StatusOr<PreparedEntry> PrepareEntry(const Manifest& manifest) {
-  return PrepareEncodedEntry(manifest.transaction_id, EncodeManifest(manifest));
+  std::optional<std::string> encoded = EncodeManifestWithin(manifest, kManifestInlineBytesMax);
+  if (!encoded) return absl::ResourceExhaustedError("manifest is too large to store inline");
+  return PrepareEncodedEntry(manifest.transaction_id, *std::move(encoded));
 }
 
 absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "google/protobuf/arena.h"
 #include "google/protobuf/unknown_field_set.h"
 #include "storage/base/check.h"
@@ -507,18 +508,49 @@ absl::Status NewerManifest() {
 
 }  // namespace
 
-std::string EncodeManifest(const Manifest& manifest) {
+namespace {
+
+// Calls `goes_on` after each operation, and returns false as soon as that does.
+template <typename GoesOn>
+bool WriteManifest(const Manifest& manifest, MessageBuffer& out, const GoesOn& goes_on) {
   using M = pb::Manifest;
-  MessageBuffer out(kSmallManifestBytes);
   out.Number(M::kFormatLevelFieldNumber, FormatLevelOf(manifest));
   out.Bytes(M::kTransactionIdFieldNumber, manifest.transaction_id.bytes());
   out.Bytes(M::kRequestIdFieldNumber, manifest.request_id);
   out.Signed(M::kCreatedAtNsFieldNumber, absl::ToUnixNanos(manifest.created_at));
   for (const Operation& operation : manifest.operations) {
     out.Message(M::kOperationsFieldNumber, [&] { std::visit(OperationEncoder{&out}, operation); });
+    if (!goes_on()) return false;
   }
   if (manifest.note != Note{}) out.Message(M::kNoteFieldNumber, [&] { Encode(manifest.note, &out); });
+  return goes_on();
+}
+
+}  // namespace
+
+std::string EncodeManifest(const Manifest& manifest) { return *EncodeManifestWithin(manifest, INT64_MAX); }
+
+std::optional<std::string> EncodeManifestWithin(const Manifest& manifest, int64_t bytes_max) {
+  MessageBuffer out(kSmallManifestBytes);
+  if (!WriteManifest(manifest, out, [&] { return out.size() <= bytes_max; })) return std::nullopt;
   return out.Finish();
+}
+
+int64_t EncodedManifestBytes(const Manifest& manifest) {
+  MessageBuffer out(kSmallManifestBytes);
+  int64_t bytes = 0;
+  WriteManifest(manifest, out, [&] {
+    bytes += out.size();
+    out.Clear();
+    return true;
+  });
+  return bytes;
+}
+
+absl::Status CheckManifestLimits(int64_t bytes, int64_t operations) {
+  if (bytes <= kManifestBytesMax && operations <= kManifestOperationsMax) return absl::OkStatus();
+  return absl::ResourceExhaustedError(absl::StrCat("transaction is too large: expected a log entry of at most ", kManifestBytesMax,
+                                                   " bytes and ", kManifestOperationsMax, " operations"));
 }
 
 absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {

@@ -14,6 +14,7 @@
 #define REPOTXN_WAL_MANIFEST_CODEC_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -32,6 +33,12 @@ inline constexpr int64_t kManifestOperationsMax = 4 << 20;
 
 // `created_at` is kept to the nanosecond, rounded down.
 std::string EncodeManifest(const Manifest& manifest);
+// The same, but it gives up once the encoding is longer than `bytes_max`.
+std::optional<std::string> EncodeManifestWithin(const Manifest& manifest, int64_t bytes_max);
+// The length of the encoding. It needs memory only for the note or the largest operation.
+int64_t EncodedManifestBytes(const Manifest& manifest);
+// kResourceExhausted if neither recovery nor a follower could decode a manifest of that size.
+absl::Status CheckManifestLimits(int64_t bytes, int64_t operations);
 // Errors: kUnimplemented a newer level or an unknown operation; kDataLoss everything else that is
 // not an encoding of a manifest, limits included.
 absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes);

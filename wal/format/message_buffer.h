@@ -32,6 +32,10 @@ class MessageBuffer {
     return std::move(bytes_);
   }
 
+  int64_t size() const { return static_cast<int64_t>(size_); }
+  // Not inside Message().
+  void Clear() { size_ = 0; }
+
   // uint32, uint64, bool.
   void Number(int field, uint64_t value) {
     if (value == 0) return;
