@@ -16,6 +16,8 @@
 #include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
 #include "storage/base/checksum.h"
+#include "storage/os/c_locale.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/os/host_paths.h"
 #include "storage/status_macros.h"
 
@@ -81,7 +83,7 @@ int AddLibgit2Setting(const git_config_entry* entry, void* payload) {
 
 absl::StatusOr<SettingList> ParseWithLibgit2(absl::string_view text) {
   static const bool is_ready = git_libgit2_init() > 0;
-  if (!is_ready) return absl::InternalError("cannot initialize libgit2");
+  if (!is_ready) return absl::ResourceExhaustedError("cannot initialize libgit2");
   MaskedParse parse{MarkAbsentFrom(text), {}};
   std::string masked;
   for (size_t i = 0; i < text.size(); ++i) {
@@ -91,8 +93,16 @@ absl::StatusOr<SettingList> ParseWithLibgit2(absl::string_view text) {
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const storage::MemoryFile file, storage::MakeMemoryFile(masked));
+  const storage::ScopedCLocale locale;
   git_config* config = nullptr;
-  const bool is_read = git_config_open_ondisk(&config, file.path.c_str()) == 0 &&
+  // libgit2 does not report the errno.
+  const auto open = [&] {
+    const int result = git_config_open_ondisk(&config, file.path.c_str());
+    const git_error* const error = git_error_last();
+    errno = error != nullptr && error->klass == GIT_ERROR_OS ? EMFILE : 0;
+    return result;
+  };
+  const bool is_read = storage::OpenDescriptors(open) == 0 &&
                        git_config_foreach(config, AddLibgit2Setting, &parse) == 0;
   git_config_free(config);
   if (is_read) return std::move(parse.settings);

@@ -15,6 +15,7 @@
 #include "objects/git_objects.h"
 #include "objects/read/object_reader.h"
 #include "objects/write/special_files.h"
+#include "storage/os/c_locale.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -80,6 +81,7 @@ absl::Status CheckNewCommit(absl::string_view content, ObjectFormat format) {
 
 absl::Status CheckTagName(absl::string_view name) {
   static const bool is_ready = git_libgit2_init() > 0;
+  const storage::ScopedCLocale locale;
   int is_valid = 0;
   if (!is_ready ||
       git_reference_name_is_valid(&is_valid, absl::StrCat("refs/tags/", name).c_str()) != 0)

@@ -14,6 +14,7 @@
 #include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
+#include "storage/os/c_locale.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -57,6 +58,7 @@ bool EqualsOnHfs(absl::string_view name, absl::string_view wanted) {
 }
 
 bool EqualsOnNtfs(const std::string& name, size_t from, git_path_gitfile file) {
+  const storage::ScopedCLocale locale;
   return git_path_is_gitfile(name.c_str() + from, name.size() - from, file, GIT_PATH_FS_NTFS) != 0;
 }
 
