@@ -11,6 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "protocol/hooks/proc_receive.h"
@@ -26,11 +27,13 @@ namespace {
 constexpr absl::Duration kHookOutputLinger = absl::Milliseconds(250);
 
 // Object directory that a repository borrows, from the first line of its alternates file; empty
-// when there is none.
+// when there is none. It is quoted as Git needs it in a list that colons separate.
 std::string LentObjects(const std::string& directory) {
   std::ifstream file(absl::StrCat(directory, "/objects/info/alternates"), std::ios::binary);
   std::string line;
-  return std::getline(file, line) ? line : "";
+  std::getline(file, line);
+  if (line.starts_with('"') || !absl::StrContains(line, ':')) return line;
+  return absl::StrCat("\"", absl::StrReplaceAll(line, {{"\\", "\\\\"}, {"\"", "\\\""}}), "\"");
 }
 
 // The hook's file was just written. A child that another thread started meanwhile holds the

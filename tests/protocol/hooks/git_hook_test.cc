@@ -95,6 +95,15 @@ TEST_F(GitHookTest, SeesExactlyThisEnvironmentInQuarantine) {
                                   "REPOTXN_TRANSACTION_ID=00ff\n"));
 }
 
+TEST_F(GitHookTest, GetsAPathWithAColonInQuotes) {
+  place_.is_quarantine = true;
+  const std::string quoted = R"("/a:\"b\\/objects")";
+  for (const std::string& line : {std::string(R"(/a:"b\/objects)"), quoted}) {
+    std::ofstream(directory_.path() + "/objects/info/alternates") << line << "\n";
+    EXPECT_EQ(HookEnvironment(place_).front(), "GIT_ALTERNATE_OBJECT_DIRECTORIES=" + quoted);
+  }
+}
+
 TEST_F(GitHookTest, SeesNoQuarantineAndNoOptionsAfterTheCommit) {
   EXPECT_THAT(HookEnvironment(place_),
               ElementsAre("GIT_CONFIG_GLOBAL=/dev/null", "GIT_CONFIG_NOSYSTEM=1",
