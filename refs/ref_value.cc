@@ -12,6 +12,7 @@ absl::Status Malformed() { return absl::DataLossError("malformed ref value in a 
 
 RefValue RefValue::Object(const ObjectId& oid, const ObjectId& peeled) {
   RefValue value;
+  if (oid.empty()) value.value_ = None{true};
   if (oid.empty() || oid.IsZero()) return value;
   REPOTXN_DCHECK(peeled.empty() || (peeled.format() == oid.format() && !peeled.IsZero()));
   value.value_ = Ids{oid, peeled};

@@ -27,7 +27,10 @@ class RefValue {
   // A symbolic ref. `target` lies below refs/ (REPOTXN_DCHECK); it need not exist.
   static RefValue Symbolic(RefName target);
 
-  bool is_absent() const { return std::holds_alternative<std::monostate>(value_); }
+  bool is_absent() const { return std::holds_alternative<None>(value_); }
+  // Whether it is absent because Object() got no id, which is often a mistake. Equality ignores
+  // this.
+  bool is_of_empty_id() const { return is_absent() && std::get<None>(value_).is_of_empty_id; }
   bool is_object() const { return std::holds_alternative<Ids>(value_); }
   bool is_symbolic() const { return std::holds_alternative<RefName>(value_); }
 
@@ -55,7 +58,11 @@ class RefValue {
     ObjectId oid, peeled;
     friend bool operator==(const Ids&, const Ids&) = default;
   };
-  std::variant<std::monostate, Ids, RefName> value_;
+  struct None {
+    bool is_of_empty_id;
+    friend bool operator==(const None&, const None&) { return true; }
+  };
+  std::variant<None, Ids, RefName> value_;
 };
 
 // A ref with its value, as listings give it.

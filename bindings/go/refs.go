@@ -18,7 +18,7 @@ type Ref struct {
 // A RefUpdate is the argument of UpdateRef.
 type RefUpdate struct {
 	Name    string
-	New     RefValue  // The zero value deletes the ref.
+	New     RefValue  // An id of all zeros deletes the ref. So does the zero value, which logs a warning.
 	Old     *RefValue // If set, the value that the ref must have.
 	NoDeref bool      // Changes a symbolic ref itself instead of its target.
 }
@@ -80,4 +80,6 @@ func (r *Repository) SetRef(name string, object ObjectID) error {
 }
 
 // DeleteRef deletes a ref if it exists.
-func (r *Repository) DeleteRef(name string) error { return r.UpdateRef(RefUpdate{Name: name}) }
+func (r *Repository) DeleteRef(name string) error {
+	return r.UpdateRef(RefUpdate{Name: name, New: RefValue{Object: "0000000000000000000000000000000000000000"}})
+}

@@ -640,7 +640,7 @@ std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
   if (value == name || (name == "HEAD" && value.empty())) return "invalid";
   if (FindSample(value) != nullptr) {
     if (!Sees(c[0], value, c.call.result != "missing-object", c.check)) return "missing-object";
-    if (value == "tag" && name.starts_with("refs/heads/")) return "refused";
+    if (value == "tag" && (name == "HEAD" || name.starts_with("refs/heads/"))) return "refused";
   }
   const std::string key = refs + name;
   if (!value.empty() && view_.Peek(key).empty()) {

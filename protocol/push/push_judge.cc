@@ -30,7 +30,7 @@ constexpr int kSymbolicDepthMax = 5;
 constexpr absl::string_view kBranchPrefix = "refs/heads/";
 
 // What a command demands or gives: the zero id is absence.
-RefValue ValueOf(const ObjectId& id) { return RefValue::Object(id); }
+RefValue ValueOf(const ObjectId& id) { return id.empty() ? RefValue::Absent() : RefValue::Object(id); }
 
 // The end of the chain of symbolic refs; its value is absent if the chain is too long.
 absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const RepositoryId& id,

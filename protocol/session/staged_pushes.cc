@@ -56,8 +56,9 @@ absl::Status WatchQuota(txn::Store* store, txn::Transaction& txn, const Reposito
 
 absl::Status StageMove(txn::Transaction& txn, const RepositoryId& id, const PushCommand& move) {
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefName name, refs::RefName::Parse(move.name));
-  return txn.UpdateRef(id, {name, refs::RefValue::Object(move.old_value),
-                            refs::RefValue::Object(move.new_value), false});
+  const refs::RefValue value =
+      move.new_value.empty() ? refs::RefValue::Absent() : refs::RefValue::Object(move.new_value);
+  return txn.UpdateRef(id, {name, refs::RefValue::Object(move.old_value), value, false});
 }
 
 // It names no conflict, so that Store::Run() does not wait in the branch's line too. Whoever is

@@ -342,6 +342,9 @@ class Surveyor {
         if (type != objects::ObjectType::kCommit) {
           RefuseUnlessStored(name, "is a branch but not a commit", RefusalKind::kBranchIsNoCommit);
         }
+      } else if (exists && name == refs::kHeadText) {
+        REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
+        if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is not a commit: point it at a branch with `git symbolic-ref`");
       } else if (exists) {
         const absl::Status peeled = objects->Peel(oid).status();
         if (objects::IsTagChainTooLong(peeled)) RefuseUnlessStored(name, std::string(peeled.message()));

@@ -32,6 +32,8 @@ struct GitCheck {
   // Set by the caller: Git does not check a repository whose packs would have to be downloaded.
   bool skips_evicted = false;
   bool was_evicted = false;
+  // Nothing is lost, so this is no damage that a repair could mend. `git fsck` does not tell.
+  bool is_head_no_commit = false;
 };
 
 // The values of HEAD and the refs by name, as Git prints them.

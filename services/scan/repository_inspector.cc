@@ -51,6 +51,15 @@ bool AreTipsUnremarkable(storage::FileSystem* fs, const storage::StorePath& copy
   return faults.ok() && faults->empty();
 }
 
+// A ref or an object that cannot be read is for the other checks.
+bool IsHeadNoCommit(RepositoryState& state, wal::Lsn at) {
+  const auto head = state.ReadRef(refs::RefName::Head(), at);
+  if (!head.ok() || !head->is_object()) return false;
+  const auto lookup = state.Objects();
+  constexpr auto kCommit = objects::ObjectType::kCommit;
+  return lookup.ok() && (*lookup)->Type(head->oid()).value_or(kCommit) != kCommit;
+}
+
 }  // namespace
 
 absl::StatusOr<std::optional<Row>> RepositoryInspector::NewestRow(absl::string_view key) {
@@ -333,6 +342,7 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
   const absl::StatusOr<RefListing> listing =
       settled.ok() ? ListingAt(*state, snapshot->lsn()) : settled;
   REPOTXN_RETURN_IF_ERROR(CheckNotRelinked(state->id(), snapshot->lsn(), pacer));
+  git->is_head_no_commit = IsHeadNoCommit(*state, snapshot->lsn());
   snapshot.reset();
 
   // Known damage explains why the store cannot list the refs. Git can still tell which objects are

@@ -150,6 +150,8 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
     const Finding note = FindingOf(one, id, name, check);
     found.AddNote(note.check, note.subject, note.text);
   }
+  if (git.is_head_no_commit)
+    found.Add("refs", name, "HEAD is not a commit, so clones fail: correct it with `head set`");
   if (git.has_run) found.Looked("fsck");
   if (git.was_evicted) found.Looked("evicted");
   if (git.has_run && damage.ok() && damage->empty()) intact_.insert(id);

@@ -1,3 +1,4 @@
+#include "storage/log.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/transaction_committer.h"
@@ -99,13 +100,14 @@ class TransactionView final : public refs::ExistingRefs {
 absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges* changes,
                                         const StagedRepository& repository, const refs::RefName& name,
                                         const refs::RefValue& value) {
+  if (value.is_absent()) return refs::RefValue::Absent();
   if (!value.is_object()) return value;
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
   const auto missing = [&value] {
     return objects::WithDetail(objects::TipFaultError(objects::TipFaultKind::kMissing), "tip", value.oid().ToHex());
   };
   if (objects == nullptr) return missing();
-  if (!name.IsBranch()) {
+  if (!name.IsHead() && !name.IsBranch()) {
     // Any type will do, and to peel it is to find it: one look proves both.
     const auto peeled = objects->Peel(value.oid());
     if (absl::IsNotFound(peeled.status()) &&
@@ -345,6 +347,11 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
       }
     }
     REPOTXN_RETURN_IF_ERROR(repository->refs.StageAt(target, *before, update.expected, checked));
+    if (update.value.is_of_empty_id() && !before->is_absent()) {
+      storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), " deletes ", target.text(), " (", before->ToString(),
+                                       ") in repository ", id.ToHex(), ", because the new object id is empty, as after a failed ",
+                                       "merge: to delete a ref, pass RefValue::Absent() or the zero id"));
+    }
     if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
     if (is_created) {
       repository->absent.erase(target.text());
