@@ -54,6 +54,9 @@ absl::Status LendDirectory(CommittedState& committed, const storage::StorePath& 
       REPOTXN_RETURN_IF_ERROR(
           LendFile(fs, packs / name, loan.copy / absl::StrCat(kLentPackPrefix, name)));
     }
+    // Git would otherwise repack it as the copy's own, and count it towards an automatic gc.
+    REPOTXN_RETURN_IF_ERROR(
+        storage::WriteFile(fs, loan.copy / absl::StrCat(kLentPackPrefix, pack, ".keep"), ""));
   }
   return absl::OkStatus();
 }

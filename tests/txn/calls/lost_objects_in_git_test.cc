@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_program.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_calls_world.h"
 
@@ -132,6 +133,14 @@ TEST_P(LostObjectsInGitTest, ALocalCloneOutlivesTheWriteSnapshot) {
   ASSERT_OK(t_->Capture(snapshot));
   CommitAndBegin();
   EXPECT_EQ(world_.git().Line(git + " -C local cat-file blob main:b"), "b");
+}
+
+TEST_P(LostObjectsInGitTest, ALocalRepackCopiesNoLentPack) {
+  LoseTopic();
+  ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
+  const auto repack = snapshot->Command(id_, {"repack", "-adln", "--no-write-bitmap-index"});
+  ASSERT_EQ(snapshot->Run(repack).value().exit_code, 0);
+  EXPECT_EQ(t_->Capture(snapshot).value().front().new_objects, 0);
 }
 
 TEST_P(LostObjectsInGitTest, AnIdAloneBringsNoneBack) {
