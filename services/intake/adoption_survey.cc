@@ -344,7 +344,7 @@ class Surveyor {
         }
       } else if (exists && name == refs::kHeadText) {
         REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
-        if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is not a commit: point it at a branch with `git symbolic-ref`");
+        if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is not a commit", RefusalKind::kBadHead);
       } else if (exists) {
         const absl::Status peeled = objects->Peel(oid).status();
         if (objects::IsTagChainTooLong(peeled)) RefuseUnlessStored(name, std::string(peeled.message()));

@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/closure_check.h"
+#include "refs/ref_reader.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
@@ -53,11 +54,17 @@ bool AreTipsUnremarkable(storage::FileSystem* fs, const storage::StorePath& copy
 
 // A ref or an object that cannot be read is for the other checks.
 bool IsHeadNoCommit(RepositoryState& state, wal::Lsn at) {
-  const auto head = state.ReadRef(refs::RefName::Head(), at);
-  if (!head.ok() || !head->is_object()) return false;
+  const auto head = refs::ResolveSymbolic(
+      refs::RefName::Head(), [&](const refs::RefName& name) { return state.ReadRef(name, at); });
+  if (!head.ok() || !head->value.is_object() || head->name.IsBranch()) return false;
   const auto lookup = state.Objects();
+  if (!lookup.ok()) return false;
+  ObjectId oid = head->value.oid();
+  // A clone peels the tag that a symbolic HEAD names, but not HEAD itself.
+  if (const auto peeled = (*lookup)->Peel(oid); peeled.ok() && !head->name.IsHead())
+    oid = peeled->oid;
   constexpr auto kCommit = objects::ObjectType::kCommit;
-  return lookup.ok() && (*lookup)->Type(head->oid()).value_or(kCommit) != kCommit;
+  return (*lookup)->Type(oid).value_or(kCommit) != kCommit;
 }
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "objects/write/closure_check.h"
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
@@ -255,14 +256,23 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
     changes.push_back({name, std::move(now), value});
   }
   REPOTXN_RETURN_IF_ERROR(CheckRestoredObjectsExist(transaction, id, changes));
+  bool keeps_head = false;
   // Deletions go first: refs/heads/a may be in the way of refs/heads/a/b, or the reverse.
   for (const bool deletes : {true, false}) {
     for (const RefTransition& change : changes) {
       if (change.new_value.is_absent() != deletes) continue;
-      REPOTXN_RETURN_IF_ERROR(transaction.UpdateRef(
-          id, {.name = change.name, .value = change.new_value, .no_deref = true}));
+      const absl::Status updated = transaction.UpdateRef(
+          id, {.name = change.name, .value = change.new_value, .no_deref = true});
+      // The history may have a HEAD that is no commit, which must not keep the branches from
+      // returning.
+      const bool is_unusable = !options.ref && change.name.IsHead() &&
+                               objects::TipFaultOf(updated) == objects::TipFaultKind::kNotACommit;
+      if (!is_unusable) REPOTXN_RETURN_IF_ERROR(updated);
+      keeps_head |= is_unusable;
     }
   }
+  if (keeps_head)
+    std::erase_if(changes, [](const RefTransition& change) { return change.name.IsHead(); });
   return changes;
 }
 

@@ -14,6 +14,7 @@
 #include "tests/support/in_fork.h"
 #include "tests/txn/git_calls_world.h"
 #include "txn/calls/transaction_manager.h"
+#include "txn/ref_history.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/verify.h"
 
@@ -87,9 +88,22 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
                 ::testing::Contains(::testing::Field(
                     &txn::VerifyFinding::text, ::testing::StartsWith("HEAD is not a commit"))));
   }
+  const wal::Lsn unusable = store().committed_lsn();
   ASSERT_OK(set_head(base_));
+  Point("refs/tags/tree", *Objects().Resolve("main^{tree}"));
   CommitAndBegin();
   EXPECT_TRUE(store().Verify({}).value().findings.empty());
+
+  for (const std::string tag : {"v1", "tree"}) {
+    ASSERT_OK(t_->UpdateRef(
+        id_, {.name = Ref("HEAD"), .value = refs::RefValue::Symbolic(Ref("refs/tags/" + tag))}));
+    CommitAndBegin();
+    EXPECT_EQ(store().Verify({}).value().findings.empty(), tag == "v1");
+  }
+  ASSERT_OK_AND_ASSIGN(const auto restored,
+                       store().ref_history()->StageRestore(*t_, id_, {.at = unusable}));
+  ASSERT_EQ(restored.size(), 1U);
+  EXPECT_EQ(restored.front().name.text(), "refs/tags/tree");
 }
 
 TEST_P(SharedProcessTest, OnlyADeletionByAnEmptyIdIsWarnedOf) {
