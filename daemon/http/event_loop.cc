@@ -17,6 +17,7 @@
 #include "storage/base/thread.h"
 #include "storage/clock.h"
 #include "storage/os/descriptor.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/os/port_probe.h"
 #include "storage/status_macros.h"
 
@@ -179,7 +180,9 @@ class EventLoop::Impl {
         if (errno == EAGAIN) break;
         if (errno == ECONNABORTED || errno == EINTR) continue;
         // accept() fails in this way even if nobody is waiting, which is known only at first.
-        if (errno == EMFILE && (i > 0 || listener_.release_descriptor())) break;
+        if (errno == EMFILE &&
+            (i > 0 || storage::FreeDescriptorsAfter(EMFILE) || listener_.release_descriptor()))
+          break;
         retry_timer_.expires_after(kAcceptRetryDelay);
         retry_timer_.async_wait([this](const AsioError&) {
           if (acceptor_.is_open()) AwaitConnections();

@@ -21,6 +21,8 @@ namespace {
 
 // Each response holds a descriptor, and a process may have many caches.
 std::atomic<size_t> responses_of_process{0};
+// A cache may have this many although the others have used up the budget.
+constexpr size_t kOwnResponsesMin = 4;
 
 }  // namespace
 
@@ -314,7 +316,8 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
   if (it != slots_.end() && it->second.response != nullptr)
     return Join(it->second, true, std::move(source));
   const bool is_full =
-      slots_.size() >= limits_.entries_max || responses_of_process >= limits_.files_of_process_max;
+      slots_.size() >= limits_.entries_max ||
+      (slots_.size() >= kOwnResponsesMin && responses_of_process >= limits_.files_of_process_max);
   if (it != slots_.end() || !file.ok() || is_closed_ || (is_full && !Evict(&dropped))) {
     ++misses_;
     return source;

@@ -18,6 +18,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/child_process.h"
 #include "storage/os/child_dialogue.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -29,7 +30,10 @@ constexpr absl::Duration kHookOutputLinger = absl::Milliseconds(250);
 // Object directory that a repository borrows, from the first line of its alternates file; empty
 // when there is none. It is quoted as Git needs it in a list that colons separate.
 std::string LentObjects(const std::string& directory) {
-  std::ifstream file(absl::StrCat(directory, "/objects/info/alternates"), std::ios::binary);
+  std::ifstream file;
+  do {
+    file.open(absl::StrCat(directory, "/objects/info/alternates"), std::ios::binary);
+  } while (!file.is_open() && storage::FreeDescriptorsAfter(errno));
   std::string line;
   std::getline(file, line);
   if (line.starts_with('"') || !absl::StrContains(line, ':')) return line;

@@ -13,6 +13,7 @@
 #include "absl/strings/str_replace.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
+#include "storage/os/descriptor_caches.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
@@ -25,7 +26,9 @@ constexpr long kCurlBufferBytes = 256 << 10;
 constexpr long kIdleConnectionSeconds = 20;
 
 curl_socket_t OpenCloseOnExec(void* /*context*/, curlsocktype /*purpose*/, curl_sockaddr* address) {
-  return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+  return OpenDescriptors([address] {
+    return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+  });
 }
 
 // Empty where OpenSSL's policy forbids MD5.
