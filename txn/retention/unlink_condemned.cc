@@ -25,7 +25,7 @@ absl::StatusOr<bool> UnlinkFilesOf(CommittedState& committed, RepositoryState& s
     ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
   // Added again meanwhile; and perhaps removed once more, for which others are still there.
   if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return false;
-  committed.condemned().NoteUnlinking(pack.id, pack.lsn);
+  committed.condemned().NoteUnlinking(pack);
   for (const objects::PathKind kind : kUnlinkOrder) {
     const absl::Status removed = committed.file_system()->Remove(layout::PackFile(pack.id, pack.name, kind));
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;

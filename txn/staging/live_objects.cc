@@ -71,8 +71,8 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
     if (!was_there.ok()) return LostToPackChange(was_there.status().message(), live.id(), name);
     if (*was_there) packs.push_back(name);
   }
-  if (committed.condemned().HasUnlinkedAfter(live.id(), at)) {
-    return LostToPackChange("packs of the repository were removed concurrently", live.id());
+  if (const std::string gone = committed.condemned().UnlinkedAfter(live.id(), at); !gone.empty()) {
+    return LostToPackChange("packs of the repository were removed concurrently", live.id(), gone);
   }
   return packs;
 }

@@ -114,16 +114,16 @@ bool CondemnedFiles::IsGoneFor(const storage::StorePath& file, wal::Lsn snapshot
   return pack.lsn <= snapshot || (pack.lsn <= merged && pack.redundant_since <= snapshot);
 }
 
-void CondemnedFiles::NoteUnlinking(const RepositoryId& id, wal::Lsn removal) {
+void CondemnedFiles::NoteUnlinking(const Pack& pack) {
   const storage::MutexLock lock(&mutex_);
-  wal::Lsn& newest = unlinked_[id];
-  newest = std::max(newest, removal);
+  Pack& newest = unlinked_[pack.id];
+  if (pack.lsn > newest.lsn) newest = pack;
 }
 
-bool CondemnedFiles::HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const {
+std::string CondemnedFiles::UnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const {
   const storage::MutexLock lock(&mutex_);
   const auto found = unlinked_.find(id);
-  return found != unlinked_.end() && found->second > snapshot;
+  return found != unlinked_.end() && found->second.lsn > snapshot ? found->second.name : "";
 }
 
 void CondemnedFiles::NoteKeptInChain(const Pack& pack) {
@@ -161,9 +161,8 @@ void CondemnedFiles::Decide(const RepositoryId& id, wal::Lsn at, const std::vect
 
 void CondemnedFiles::ForgetChangesUpTo(wal::Lsn oldest_snapshot) {
   const storage::MutexLock lock(&mutex_);
-  const auto is_old = [&](const auto& entry) { return entry.second <= oldest_snapshot; };
-  absl::erase_if(unlinked_, is_old);
-  absl::erase_if(relinked_, is_old);
+  absl::erase_if(unlinked_, [&](const auto& entry) { return entry.second.lsn <= oldest_snapshot; });
+  absl::erase_if(relinked_, [&](const auto& entry) { return entry.second <= oldest_snapshot; });
 }
 
 }  // namespace repotxn::txn

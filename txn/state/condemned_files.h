@@ -70,8 +70,9 @@ class CondemnedFiles {
   bool IsGoneFor(const storage::StorePath& file, wal::Lsn snapshot, wal::Lsn merged) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Such a transaction cannot tell from the directory which packs its snapshot had. So the newest removal whose files have
   // begun to go is remembered for each repository, until no snapshot is older.
-  void NoteUnlinking(const RepositoryId& id, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
-  bool HasUnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteUnlinking(const Pack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The name of that pack if it was removed after `snapshot`, or else the empty string.
+  std::string UnlinkedAfter(const RepositoryId& id, wal::Lsn snapshot) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Without a prune, the objects of a removed pack stay in its repository or in a pool. A snapshot that is older than the
   // link to that pool would not look there. Publication cannot read the links, so Decide() sets `redundant_since` later.
@@ -93,7 +94,7 @@ class CondemnedFiles {
   absl::flat_hash_map<storage::StorePath, Pack> packs_ ABSL_GUARDED_BY(mutex_);
   mutable wal::Lsn oldest_ ABSL_GUARDED_BY(mutex_);  // no removal in packs_ is older
   absl::flat_hash_map<storage::StorePath, bool> pardoned_ ABSL_GUARDED_BY(mutex_);  // and whether there is a removal
-  absl::flat_hash_map<RepositoryId, wal::Lsn> unlinked_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<RepositoryId, Pack> unlinked_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, wal::Lsn> relinked_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, std::vector<Pack>> undecided_ ABSL_GUARDED_BY(mutex_);
 };
