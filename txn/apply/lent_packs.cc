@@ -68,7 +68,8 @@ absl::Status LendPacksIfNeeded(CommittedState& committed, const PackLoan& loan) 
     const RepositoryFile live = SplitRepositoryFile(directory);
     return !live.name.empty() && committed.HasRemovedObjectsOnDisk(live.id);
   };
-  if (committed.condemned().size() == 0 || absl::c_none_of(loan.directories, has_lost_objects))
+  if (!loan.has_staged_unlink &&
+      (committed.condemned().size() == 0 || absl::c_none_of(loan.directories, has_lost_objects)))
     return absl::OkStatus();
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, loan.copy / objects::kPackDirectory));

@@ -28,6 +28,8 @@ struct PackLoan {
   // Packs that were removed up to here are hidden. The caller holds the files of this LSN until the
   // copy is gone, since an expunge must not report success while a link still has the object.
   wal::Lsn at;
+  // The alternates file of one of the directories names a pool that the copy must not see.
+  bool has_staged_unlink = false;
 };
 
 // Leaves the copy alone if no lost object is on the disk. Errors are those of the file system.

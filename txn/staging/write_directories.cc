@@ -16,6 +16,7 @@
 #include "txn/staging/child_limits.h"
 #include "txn/apply/lent_packs.h"
 #include "txn/apply/private_files.h"
+#include "txn/staging/link_graph.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/transaction_validator.h"
@@ -107,7 +108,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
   for (Part& part : made->parts_) {
     REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
     if (HasStagedObjects(*changes)) REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
-    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
+    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
     REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*state->file_system(), part.path));
     REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
@@ -139,7 +140,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
   REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
   if (!is_for_capture) return made;
-  REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
+  REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
   REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
   REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   return made;
@@ -166,10 +167,17 @@ absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
   return absl::OkStatus();
 }
 
-absl::Status WriteDirectories::HideLostObjects(Part* part) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto ids, WithVisiblePools(*state_, *changes_, {part->id}));
+absl::Status WriteDirectories::HideLostObjects(StagedChanges* changes, Part* part) {
+  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(*state_, *changes, {part->id}));
+  const bool has_staged_unlink = absl::c_any_of(ids, [changes](const RepositoryId& id) {
+    const StagedRepository* const staged = changes->Find(id);
+    return staged != nullptr && staged->has_operation<wal::UnlinkAlternate>();
+  });
+  if (has_staged_unlink) {
+    REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(*state_, changes).Chain(part->id));
+  }
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
-  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_});
+  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_, has_staged_unlink});
 }
 
 absl::Status WriteDirectories::TakeFirstLook(Part* part) {

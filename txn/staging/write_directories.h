@@ -98,7 +98,7 @@ class WriteDirectories final : public WriteSnapshot {
   absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
   // Step 6.
   absl::Status ShowStaged(StagedChanges* changes, Part* part);
-  absl::Status HideLostObjects(Part* part);
+  absl::Status HideLostObjects(StagedChanges* changes, Part* part);
   // The end of step 7.
   absl::Status TakeFirstLook(Part* part);
   void WarnOfLostChanges() const;
