@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "objects/write/closure_check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
@@ -271,8 +272,11 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
       keeps_head |= is_unusable;
     }
   }
-  if (keeps_head)
+  if (keeps_head) {
     std::erase_if(changes, [](const RefTransition& change) { return change.name.IsHead(); });
+    storage::LogWarning(absl::StrCat("HEAD of repository ", id.ToHex(),
+                                     " is not restored, because its old value is not a commit"));
+  }
   return changes;
 }
 
