@@ -32,7 +32,8 @@ struct PackLoan {
   bool has_staged_unlink = false;
 };
 
-// Leaves the copy alone if no lost object is on the disk. Errors are those of the file system.
+// Leaves the copy alone if no lost object is on the disk and no unlink is staged. Errors are those
+// of the file system.
 absl::Status LendPacksIfNeeded(CommittedState& committed, const PackLoan& loan);
 
 }  // namespace repotxn::txn

@@ -143,6 +143,17 @@ TEST_P(LostObjectsInGitTest, ALocalRepackCopiesNoLentPack) {
   EXPECT_EQ(t_->Capture(snapshot).value().front().new_objects, 0);
 }
 
+TEST_P(LostObjectsInGitTest, AForkFetchesWhatOnlyThePoolThatItUnlinksHas) {
+  DropTopic();
+  const RepositoryId pool = id_;
+  id_ = t_->ForkRepository(pool, Path("fork"), {}).value();
+  CommitAndBegin();
+  ASSERT_OK(t_->UnlinkAlternate(id_, pool));
+  ASSERT_FALSE(*t_->ObjectExists(id_, topic_));
+  ASSERT_OK(Fetch(*t_));
+  ExpectBlobReturnsIn("refs/heads/topic");
+}
+
 TEST_P(LostObjectsInGitTest, AnIdAloneBringsNoneBack) {
   LoseTopic();
   EXPECT_THAT(txn::RunGit(*t_, id_, {"cat-file", "-e", blob_.ToHex()}, Staging()),
