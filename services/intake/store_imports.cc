@@ -492,12 +492,12 @@ class StoreImports::Job {
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
       absl::Status staged = transaction.UpdateRef(created_, update);
-      if (options_.is_restore &&
+      if ((options_.is_restore || ref.name.IsHead()) &&
           (IsFaultOfImportedRepository(staged) || objects::IsTagChainTooLong(staged))) {
         // Adoption takes refs that no transaction may write, such as a/b beside a. The survey has
         // found their objects.
-        const auto absent = [](const refs::RefName&) { return refs::RefValue::Absent(); };
-        staged = repository->refs.Stage(update, absent).status();
+        REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue old, transaction.ReadRef(created_, ref.name));
+        staged = repository->refs.StageAt(ref.name, old, std::nullopt, ref.value);
       }
       REPOTXN_RETURN_IF_ERROR(AboutImported(ref.name.view(), staged));
     }

@@ -8,6 +8,8 @@
 
 #include "objects/config/parsed_config.h"
 #include "objects/write/special_files.h"
+#include "services/export.h"
+#include "services/import.h"
 #include "storage/log.h"
 #include "storage/os/descriptor.h"
 #include "tests/runner/labels.h"
@@ -87,6 +89,17 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
     EXPECT_THAT(store().Verify({}).value().findings,
                 ::testing::Contains(::testing::Field(
                     &txn::VerifyFinding::text, ::testing::StartsWith("HEAD is not a commit"))));
+  }
+  {
+    GitStore other;
+    ASSERT_OK_AND_ASSIGN(const auto exported, txn::OpenExport(store(), Path("a"), {}));
+    ASSERT_OK(
+        other.store().imports()->Import(Path("a"), exported->source(), {}).value().ToStatus());
+    other.Close();
+    other.Open();
+    const auto reader = other.store().Begin({}).value();
+    EXPECT_EQ(reader->ReadRef(reader->OpenRepository(Path("a")).value(), Ref("HEAD")).value().oid(),
+              Tip("HEAD"));
   }
   const wal::Lsn unusable = store().committed_lsn();
   ASSERT_OK(set_head(base_));
