@@ -2,7 +2,10 @@
 
 include(${CMAKE_CURRENT_LIST_DIR}/unity.cmake)
 
-find_program(REPOTXN_CCACHE ccache)
+# A build directory keeps its first answer, because a new launcher would compile everything again.
+if(NOT DEFINED REPOTXN_CCACHE)
+  find_program(REPOTXN_CCACHE ccache)
+endif()
 if(REPOTXN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${REPOTXN_CCACHE})
 endif()

@@ -22,6 +22,7 @@ repotxn_test_files(lint/dropped_statuses lint/exempt_files lint/skip_system_head
 set(build ${PROJECT_BINARY_DIR} ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
 repotxn_test(Install.ConsumerBuildsAndRuns install/consumer_builds ${top} ${build} LABELS install)
 repotxn_test(Install.SubprojectBringsNoDevelopmentSettings install/subproject_settings LABELS install)
+repotxn_test(Install.FirstBuildIsKept install/first_build_is_kept LABELS install)
 repotxn_test(Install.CAndPythonUseTheSharedLibrary install/other_languages ${PROJECT_BINARY_DIR} CTest
   LABELS install TIMEOUT 600)
 repotxn_test(Install.GoPackagePassesAndHostsGit install/other_languages ${PROJECT_BINARY_DIR} GoTest
