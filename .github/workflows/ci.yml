@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and the fuzzers every night. See docs/internals/testing.md.
+# Runs .ci/run for each change, and the long tests and the fuzzers every night. See docs/internals/testing.md.
 name: CI
 
 on:
@@ -13,9 +13,8 @@ permissions:
 
 jobs:
   test:
-    if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 180 }}
     container:
       # The C++ linters are pinned to this release.
       image: debian:12
@@ -32,6 +31,9 @@ jobs:
       # scripts/setup gets a current Git, sshd and SeaweedFS with it.
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
+        if: github.event_name != 'schedule'
+      - run: scripts/test --long
+        if: github.event_name == 'schedule'
 
   fuzz:
     if: github.event_name == 'schedule'
