@@ -69,7 +69,7 @@ bool IsCommuting(Effect effect) {
 }
 
 void Merge(const Lock& from, Lock* into) {
-  into->meets = std::max(into->meets, from.meets);
+  if (!REPOTXN_PLANT("derive.merged_locks")) into->meets = std::max(into->meets, from.meets);
   if (from.mode == LockMode::kShared) return;
   if (into->mode == LockMode::kShared) {
     into->mode = LockMode::kExclusive;

@@ -81,6 +81,10 @@ add_dependencies(scenarios_tests repotxn-scenario)
 repotxn_test(S3.SeaweedFsKeepsTheContract storage/s3/with_seaweedfs $<TARGET_FILE:storage_tests> LABELS storage unit)
 repotxn_test(Scenario.ProgramRunsAndMinimizes scenarios/program_test $<TARGET_FILE:repotxn-scenario>
   LABELS scenarios unit)
+foreach(part 1 2)
+  add_test(NAME Scenario.CoreRacesPass.${part} COMMAND repotxn-scenario core ${part} 2)
+  set_tests_properties(Scenario.CoreRacesPass.${part} PROPERTIES LABELS "scenarios;slow" TIMEOUT 900)
+endforeach()
 repotxn_test(Scenario.APartOfTheSmallRacesPasses scenarios/small_races $<TARGET_FILE:repotxn-scenario>
   LABELS scenarios slow TIMEOUT 900)
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "fuzz/scenario/sample_objects.h"
@@ -65,6 +66,28 @@ bool OnlyPushes(const TransactionRecord& record) {
     return InfoOf(call.verb).kind == VerbKind::kRead || call.verb == Verb::kPush ||
            call.verb == Verb::kSetRef || call.verb == Verb::kPutKey;
   });
+}
+
+// The repositories to which the entry at `lsn` has pushed this pack, whose name is its checksum.
+Names TargetsOfPush(const History& history, uint64_t lsn, const std::string& pack) {
+  Names targets;
+  const auto record = std::ranges::find(history.transactions, lsn, &TransactionRecord::lsn);
+  if (pack.empty() || record == history.transactions.end()) return targets;
+  for (const Call& call : record->calls) {
+    if (call.verb != Verb::kPush && call.verb != Verb::kAddPack) continue;
+    const SampleObject& sample = *FindSample(call.arguments[1]);
+    const std::string& bytes = call.arguments[2] == "thin" ? sample.thin_pack : sample.full_pack;
+    if (absl::BytesToHexString(bytes).ends_with(pack)) targets.insert(call.arguments[0]);
+  }
+  return targets;
+}
+
+// Empty if the transaction changes nothing that can be seen.
+std::string FirstChangedRow(const RowView& view) {
+  for (const auto& [key, write] : view.writes()) {
+    if (IsVisibleRow(key) && view.PeekBase(key) != write.value.value_or("")) return key;
+  }
+  return "";
 }
 
 std::string OutcomeText(const Answer& answer) {
@@ -314,6 +337,22 @@ void Checker::CheckFailureIsSerial(const TransactionRecord& record, const Call& 
          absl::StrCat("it returned \"", failed.result, "\" instead of aborting"));
 }
 
+void Checker::CheckValidation(const TransactionRecord& record, const Call& call,
+                              std::vector<CallMemo> memos) {
+  uint64_t newest = call.snapshot;
+  for (uint64_t lsn = newest + 1; lsn < entries_.size(); ++lsn) {
+    const Entry& entry = entries_[lsn];
+    if (entry.is_internal || entry.begun_tick > call.ended.tick) continue;
+    // The call may or may not have seen a commit that was under way.
+    if (entry.ended_tick > call.begun.tick) return;
+    newest = lsn;
+  }
+  if (newest == call.snapshot) return;
+  if (call.verb == Verb::kExtend)
+    Report("stale snapshot", call.line, absl::StrCat("it does not see LSN ", newest));
+  Replay(record, newest, ObjectCheck::kAny, &memos);
+}
+
 void Checker::CheckTransaction(const History& history, const TransactionRecord& record) {
   uint64_t snapshot = record.first_snapshot;
   ModelTransaction model = NewModel(record, snapshot);
@@ -351,6 +390,11 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
       note_writes();
       model = Replay(record, snapshot, ObjectCheck::kAny, &memos);
     }
+    // Like a commit, a dry run checks only a transaction that changes something.
+    const bool validates = call.verb == Verb::kExtend ||
+                           (call.verb == Verb::kDryRun && !FirstChangedRow(model.view()).empty());
+    if (validates && call.result == "ok" && !history.has_faults)
+      CheckValidation(record, call, memos);
     CallMemo& memo = memos.emplace_back();
     if (call.result == "aborted") {
       ModelTransaction attempt = model;
@@ -385,12 +429,16 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
     entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),
                        false, commit.begun.tick, commit.ended.tick};
   } else if (commit.result == "committed") {
-    for (const auto& [key, write] : model.view().writes()) {
-      if (IsVisibleRow(key) && model.view().PeekBase(key) != write.value.value_or(""))
-        Report("lost commit", commit.line,
-               absl::StrCat("it changed ", key, " and has no log entry"));
-    }
+    if (const std::string row = FirstChangedRow(model.view()); !row.empty())
+      Report("lost commit", commit.line, absl::StrCat("it changed ", row, " and has no log entry"));
+    if (model.has_copied())
+      Report("lost commit", commit.line, "it copied objects and has no log entry");
   } else if (commit.result == "aborted") {
+    const Call& last = record.calls.empty() ? commit : record.calls.back();
+    if (last.verb == Verb::kDryRun && last.result == "ok" && commit.lost_on_row &&
+        !FirstChangedRow(model.view()).empty() && commit.conflict_lsn < entries_.size() &&
+        entries_[commit.conflict_lsn].ended_tick < last.begun.tick)
+      Report("missed conflict in dry-run", last.line, "the commit has lost to an earlier entry");
     note_abort(model.view(), commit);
   } else if (commit.lacks_object && !commit.is_listed && !commit.follows_fault &&
              OnlyPushes(record) && !model.has_doubtful_base() &&
@@ -443,10 +491,8 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
     // A repack may list a pack that was pushed after its snapshot, and lose on it.
-    for (const auto& [row, write] : entry.writes) {
-      const std::string repository = row.substr(0, row.find(':'));
-      if (abort.call->lost_on_pack && row.ends_with(":pushed") &&
-          abort.view.writes().contains(repository + ":pruned"))
+    for (const std::string& repository : TargetsOfPush(history, lsn, abort.call->lost_on_pack)) {
+      if (abort.view.writes().contains(repository + ":pruned"))
         writes[repository + ":rewritten"] = {};
     }
     if (abort.view.Overlaps(writes)) return;

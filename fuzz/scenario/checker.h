@@ -61,6 +61,9 @@ class Checker {
   // Whether the store or the caller has ended the call. Reports it if neither had a reason.
   bool WasEnded(const TransactionRecord& record, const Call& call);
   void CheckTransaction(const History& history, const TransactionRecord& record);
+  // A dry run or an extension that succeeds has found the calls so far valid at the newest entry.
+  void CheckValidation(const TransactionRecord& record, const Call& call,
+                       std::vector<CallMemo> memos);
   // Runs the first memos->size() calls again at `lsn`.
   ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                           std::vector<CallMemo>* memos);

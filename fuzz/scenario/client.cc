@@ -5,6 +5,7 @@
 
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/captured_edits.h"
 #include "fuzz/scenario/store/host_calls.h"
 #include "fuzz/scenario/store/object_readers.h"
 #include "fuzz/scenario/store/settings.h"
@@ -177,7 +178,10 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     case kDryRun:
       return Done(txn.DryRun());
     case kOnce:
-      return txn.RunOnce("once", [&] { return absl::StatusOr<std::string>("ok " + a[0]); });
+      return txn.RunOnce("once", [&] {
+        return absl::StatusOr<std::string>(std::exchange(*has_run_once_, true) ? "ran twice"
+                                                                               : "ok " + a[0]);
+      });
     case kAnnotate:
       txn.SetActor(a[0], a[0]);
       txn.SetPushOptions({a[0]});
@@ -185,6 +189,11 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     case kWriteObject:
     case kSetReadOnly:
     case kRestoreRefs:
+    case kRestoreRef:
+    case kCaptureFile:
+    case kCaptureRemoval:
+    case kCaptureDeletion:
+    case kCaptureObject:
     case kGitSetRef:
     case kCopyCommits:
     case kSetQuota:
@@ -227,9 +236,11 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       });
     case kFork:
     case kForkAs:
+    case kForkRefs:
     case kForkNetwork: {
       txn::ForkOptions options{.network = call->verb == kForkNetwork};
       if (call->verb == kForkAs) options.ref_format = FormatOf(a[3]);
+      if (call->verb == kForkRefs) options.ref_prefixes = {a[3] == "-" ? "refs/" : a[3]};
       const auto fork = txn.ForkRepository(id, PathOf(a[2]), options);
       const auto pool = fork.ok() ? txn::NetworkOf(txn, *fork) : fork.status();
       // The model needs a name for a pool that the call may have founded.
@@ -300,13 +311,16 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Done(txn::SetReadOnly(txn, id, a[1] == "on"));
     case kIsReadOnly:
       return Shown(txn::IsReadOnly(txn, id), [](bool is_on) { return is_on ? "ok on" : "ok off"; });
+    case kRestoreRef:
     case kRestoreRefs: {
       // The history knows nothing of staged changes.
       if (has_written_) return kSkipped;
       const uint64_t now = txn.snapshot_lsn().value();
       const uint64_t lsn = now - std::min<uint64_t>(now, std::stoul(a[1]));
       a.push_back(absl::StrCat(lsn));
-      return Done(store_.ref_history()->StageRestore(txn, id, {.at = wal::Lsn(lsn)}).status());
+      txn::RefRestoreOptions options{.at = wal::Lsn(lsn)};
+      if (call->verb == kRestoreRef) options.ref = RefOf(a[2]);
+      return Done(store_.ref_history()->StageRestore(txn, id, options).status());
     }
     case kWriteIndexes:
       return Shown(txn.WriteDerivedIndexes(id),
@@ -323,10 +337,11 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kSetRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
     case kSwapRef:
+    case kUpdateRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]),
                                      .expected = RefValueOf(a[2]),
                                      .value = RefValueOf(a[3]),
-                                     .no_deref = true}));
+                                     .no_deref = call->verb == kSwapRef}));
     case kReadFile:
       return Shown(txn.ReadFile(id, a[1]), word);
     case kPutFile: {
@@ -364,6 +379,11 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     }
     case kCapture:
       return Capture(txn, id, *call);
+    case kCaptureFile:
+    case kCaptureRemoval:
+    case kCaptureDeletion:
+    case kCaptureObject:
+      return CaptureEdit(disk_.files(), txn, id, *call);
     default:
       return PerformHostCall(store_, txn, names_, *call);
   }

@@ -23,6 +23,8 @@ class Client {
 
   // Returns the result in the model's notation, and completes the arguments of `call`.
   absl::StatusOr<std::string> Perform(txn::Transaction& txn, bool is_read_only, Call* call);
+  // Makes this the next attempt of the same Store::Run().
+  void Continue(const Client& first) { has_run_once_ = first.has_run_once_; }
   // Indexes a pack for a later add-pack. The transaction need not have begun.
   absl::Status Stage(const TransactionId& id, const std::string& path, const std::string& object,
                      const std::string& kind);
@@ -45,6 +47,7 @@ class Client {
   std::shared_ptr<txn::ObjectStaging> staging_;
   std::vector<std::string> staged_arguments_;
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
+  std::shared_ptr<bool> has_run_once_ = std::make_shared<bool>(false);
   bool has_written_ = false;
   bool has_long_keys_ = false;
 };

@@ -95,7 +95,8 @@ struct Call {
   uint64_t conflict_lsn = 0;  // the entry that an abort names; 0: none
   std::string winner;         // the transaction that it names, in hex
   bool lost_to_use = false;   // It would have removed an object that the winner uses.
-  bool lost_on_pack = false;  // The conflict is on the file of one pack.
+  std::string lost_on_pack;   // The hex name of the pack whose file the conflict is on.
+  bool lost_on_row = false;   // It is on the lock of one ref or key, which every check has.
   bool lacks_object = false;
   bool is_listed = false;      // RecentConflicts() has its transaction.
   bool is_unwidened = false;   // It is listed, and not put down to a widened lock.

@@ -363,6 +363,16 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kIsSharing, "is-sharing", kRead, {kRepository}},
       {kRun, "run", kControl, {}},
       {kScanRefs, "scan-refs", kRead, {kRepository, kRefPrefix, kAfter, kLimit}},
+      {kRunRequest, "run-request", kControl, {kRequest, kLimit}},
+      {kBeginOpen, "begin-open", kControl, {kPath}},
+      {kForkRefs, "fork-refs", kWrite, {kRepository, kNewRepository, kPath, kRefPrefix}},
+      {kRestoreRef, "restore-ref", kWrite, {kRepository, kLimit, kRef}},
+      {kUpdateRef, "update-ref", kWrite, {kRepository, kRef, kRefValue, kRefValue}},
+      {kCaptureFile, "capture-file", kWrite, {kRepository, kFile, kContent}, kGit},
+      {kCaptureRemoval, "capture-removal", kWrite, {kRepository, kFile}, kGit},
+      {kCaptureDeletion, "capture-deletion", kWrite, {kRepository, kRef}, kGit},
+      {kCaptureObject, "capture-object", kWrite, {kRepository, kObject}, kGit},
+      {kGitReadAll, "git-read-all", kRead, {kRepository}, kGit},
   };
   return *all;
 }

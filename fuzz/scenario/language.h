@@ -144,8 +144,19 @@ enum class Verb : uint8_t {
   kIsSharing,
   kRun,
   kScanRefs,
+  kRunRequest,
+  kBeginOpen,
+  kForkRefs,
+  kRestoreRef,
+  kUpdateRef,
+  kCaptureFile,
+  kCaptureRemoval,
+  kCaptureDeletion,
+  kCaptureObject,
+  kGitReadAll,
 };
 
+inline bool IsRun(Verb verb) { return verb == Verb::kRun || verb == Verb::kRunRequest; }
 inline bool IsCommit(Verb verb) { return verb == Verb::kCommit || verb == Verb::kCommitAsync; }
 
 enum class VerbKind : uint8_t {
@@ -271,6 +282,11 @@ bool TakesFormat(Verb verb);
 bool TakesNetworkPool(Verb verb, size_t argument);
 // Whether a reftable repository reserves this path.
 bool IsTablePath(const std::string& path);
+// Whether the capture steps edit this file. The store has rules of its own for the others.
+inline bool IsCapturedPath(const std::string& path) {
+  return !path.starts_with("config") && !IsTablePath(path) && path != kSharingFile &&
+         path.find("tmp") == std::string::npos;
+}
 
 // Scenarios write the empty string as "-".
 inline std::string OrEmpty(const std::string& word) { return word == "-" ? "" : word; }

@@ -19,6 +19,7 @@
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/search/core.h"
 #include "fuzz/scenario/search/enumeration.h"
 #include "fuzz/scenario/store/store_generator.h"
 
@@ -34,6 +35,7 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   explore SEED COUNT [--git] check COUNT random scenarios, from SEED on
   compare SEED COUNT [--git] run them in both ref formats, and compare every result
   enumerate PART PARTS [DIR] check one of PARTS equal parts of the small races, and save them in DIR
+  core PART PARTS [FILE...]  check such a part of the core races, and of those scenarios
   operations                 list the operations
 
 SEED and COUNT are numbers, and PART is from 1 to PARTS. FILE may be - for standard input.
@@ -159,7 +161,8 @@ int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, b
 }
 
 // Stops at the first finding, and prints it as a scenario. Otherwise it prints a table.
-int EnumerateCommand(uint64_t part, uint64_t parts, const std::string& directory) {
+int EnumerateCommand(const std::vector<ListedRace>& races, uint64_t part, uint64_t parts,
+                     const std::string& directory) {
   struct Counts {
     int64_t races = 0, aborted = 0, with_prune = 0;
     absl::Duration time;
@@ -167,7 +170,6 @@ int EnumerateCommand(uint64_t part, uint64_t parts, const std::string& directory
   std::map<std::string, Counts> table;
   int status = 0;
   (void)std::signal(SIGABRT, ReportAbort);
-  const std::vector<ListedRace> races = ListSmallRaces();
   for (uint64_t i = part - 1; i < races.size() && status == 0; i += std::min(parts, races.size())) {
     const SmallRace& race = races[i].race;
     Counts& counts = table[absl::StrCat(race.shape->name, race.needs_git() ? ", with Git" : "")];
@@ -199,7 +201,22 @@ int EnumerateCommand(uint64_t part, uint64_t parts, const std::string& directory
     std::cout << absl::StrFormat("%-29s%8d%10d%14d%10.2f\n", name, counts.races, counts.aborted,
                                  counts.with_prune, absl::ToDoubleSeconds(counts.time));
   }
+  std::cout << "of a list of " << races.size() << " races\n";
   return 0;
+}
+
+int CoreCommand(uint64_t part, uint64_t parts, absl::Span<const std::string> files) {
+  (void)std::signal(SIGABRT, ReportAbort);
+  for (uint64_t i = part - 1; i < files.size(); i += std::min(parts, files.size())) {
+    const absl::StatusOr<Scenario> scenario = Load(files[i]);
+    if (!scenario.ok()) return Fail(absl::StrCat(files[i], ": ", scenario.status().message()));
+    abort_note = absl::StrCat(Format(*scenario), "# from ", files[i], "\n");
+    if (const auto finding = RunScenario(*scenario).finding) {
+      std::cout << abort_note << "# FINDING " << Format(*finding) << std::endl;
+      return kExitFinding;
+    }
+  }
+  return EnumerateCommand(ListCoreRaces(), part, parts, "");
 }
 
 int Main(std::vector<std::string> words) {
@@ -224,10 +241,12 @@ int Main(std::vector<std::string> words) {
   } else if ((is("explore", 2) || is("compare", 2)) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
     return ExploreCommand(seed, count, options, words[0] == "compare");
-  } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3)) &&
+  } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3) ||
+                                 (words.size() > 2 && words[0] == "core")) &&
                                 absl::SimpleAtoi(words[1], &part) &&
                                 absl::SimpleAtoi(words[2], &count) && part >= 1 && part <= count) {
-    return EnumerateCommand(part, count, words.size() > 3 ? words[3] : "");
+    if (words[0] == "core") return CoreCommand(part, count, absl::MakeSpan(words).subspan(3));
+    return EnumerateCommand(ListSmallRaces(), part, count, words.size() > 3 ? words[3] : "");
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");

@@ -25,10 +25,10 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
 
 bool AffectsObjectLookups(const Call& call) {
   using enum Verb;
-  static constexpr Verb kVerbs[] = {kPush,        kAddPack,    kRepack,     kLink,
-                                    kUnlink,      kPool,       kMove,       kDelete,
-                                    kWriteObject, kFork,       kForkAs,     kForkNetwork,
-                                    kJoinNetwork, kSharePacks, kCopyCommits};
+  static constexpr Verb kVerbs[] = {
+      kPush,        kAddPack,    kRepack,      kLink,     kUnlink,       kPool,
+      kMove,        kDelete,     kWriteObject, kFork,     kForkAs,       kForkNetwork,
+      kJoinNetwork, kSharePacks, kCopyCommits, kForkRefs, kCaptureObject};
   return absl::c_linear_search(kVerbs, call.verb);
 }
 
@@ -120,6 +120,10 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       if (c.call.verb == kOpen) return "not-found";
       return Create(c[0], c[1], c.call.verb == kEnsureAs ? c[2] : kFiles);
     }
+    case kBeginOpen: {
+      const std::string found = view_.Read("path:" + c[0]);
+      return !found.empty() && found != kGroupRow && IsLive(found) ? "ok" : "not-found";
+    }
     case kDescribe:
       return "ok " + view_.Read(c[0] + ":repository");
     case kCreate:
@@ -150,6 +154,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return NamesResult(LiveMembersOf(view_, c[0]));
     case kFork:
     case kForkAs:
+    case kForkRefs:
     case kForkNetwork:
       return Fork(c);
     case kJoinNetwork: {
@@ -199,6 +204,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kSetRef:
       return SetRef(c, OrEmpty(c[2]), std::nullopt);
     case kSwapRef:
+    case kUpdateRef:
       return SetRef(c, OrEmpty(c[3]), OrEmpty(c[2]));
     case kReadFile:
     case kPutFile:
@@ -219,12 +225,18 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return Snapshot(c);
     case kCapture:
       return Capture(c);
+    case kRestoreRef:
     case kRestoreRefs:
       return RestoreRefs(c);
     case kSetReadOnly:
       return SetReadOnly(c);
     case kIsReadOnly:
       return view_.Read(c[0] + kReadOnlyRow).empty() ? "ok off" : "ok on";
+    // These change no row. The checker judges what the first two promise.
+    case kExtend:
+    case kDryRun:
+    case kAnnotate:
+      return "ok";
     case kOnce:
       if (once_.empty()) once_ = c[0];
       return "ok " + once_;
@@ -424,8 +436,10 @@ std::string ModelTransaction::Fork(const Context& c) {
   if (pool) HandOn(c, *pool);
   Link(c[1], pool.value_or(c[0]));
   view_.Read(c[0] + ":file:config");  // for hideRefs, which no scenario sets
-  for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
-                                                       {"HEAD", "refs/heads/", "refs/tags/"}))) {
+  std::vector<std::string> prefixes = {"HEAD", "refs/heads/", "refs/tags/"};
+  if (c.call.verb == Verb::kForkRefs) prefixes = {"HEAD", OrEmpty(c[3])};
+  for (const auto& [name, value] :
+       c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"), prefixes))) {
     UseObject(c[0], value);
     if (name != "HEAD" || IsSymbolic(value)) view_.Put(c[1] + ":ref:" + name, value);
   }
@@ -627,13 +641,13 @@ std::string ModelTransaction::ListRefs(const Context& c) {
   return ListResult(refs);
 }
 
-// With `expected`, a symbolic ref is written itself; without, it is followed.
+// With `expected`, a symbolic ref is written itself, except by update-ref.
 std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
                                      const std::optional<std::string>& expected) {
   const std::string refs = c[0] + ":ref:";
   std::string name = c[1];
-  for (int hops = 0; IsSymbolic(view_.Read(refs + name)) && !expected && !IsSymbolic(value);
-       ++hops) {
+  const bool follows = !expected || c.call.verb == Verb::kUpdateRef;
+  for (int hops = 0; IsSymbolic(view_.Read(refs + name)) && follows && !IsSymbolic(value); ++hops) {
     if (hops == kSymbolicHopsMax) return "refused";
     name = view_.Peek(absl::StrCat(refs, name));
   }
@@ -677,8 +691,19 @@ void ModelTransaction::WriteRef(const std::string& repository, const std::string
 std::string ModelTransaction::RestoreRefs(const Context& c) {
   Rows wanted = view_.ReadUnder(c[0] + ":ref:");
   if (!past_) return "ok";
-  const Rows& then = past_(std::stoul(c[2]));
+  const Rows& then = past_(std::stoul(c.call.arguments.back()));
   if (!then.contains(c[0] + ":repository")) return "refused";
+  if (c.call.verb == Verb::kRestoreRef) {
+    const std::string row = c[0] + ":ref:" + c[2], value = RowView(&then).Peek(row);
+    // The answer for a ref that is absent at both ends depends on the entries in between.
+    if (value == view_.Peek(row))
+      return value.empty() && c.call.result == "not-found" ? "not-found" : "ok";
+    if (FindSample(value) != nullptr && !Sees(c[0], value, c.call.result != "refused", c.check))
+      return "refused";
+    Call swap = c.call;
+    swap.arguments = {c[0], c[2]};
+    return SetRef({swap, c.memo, ObjectCheck::kAny}, value, view_.Peek(row));
+  }
   for (auto& ref : wanted) ref.second.clear();
   for (const auto& [name, value] : RowsUnder(then, c[0] + ":ref:")) wanted[name] = value;
   std::erase_if(wanted, [&](const auto& ref) {

@@ -20,6 +20,9 @@
 
 namespace repotxn::scenario {
 
+// No call of the store returns this, so an operation that the model lacks is a finding.
+inline constexpr const char* kNoRule = "a result for which the model has no rule";
+
 // What a call saw when it first ran, kept for its replays at later LSNs.
 struct CallMemo {
   // What the API takes from the snapshot without validating it, such as a fork's refs.
@@ -59,6 +62,8 @@ class ModelTransaction {
   bool MayBeRefused() const;
   // Whether the base of a thin pack may have been gone at the snapshot, which is no race.
   bool has_doubtful_base() const { return has_doubtful_base_; }
+  // Whether it has given a repository an object that was certainly missing.
+  bool has_copied() const { return has_copied_; }
   // Whether the read-only switch of a repository may, and must, refuse the commit.
   bool MayBeDenied() const;
   bool MustBeDenied() const;
@@ -114,6 +119,9 @@ class ModelTransaction {
   std::string ApplyHostCall(const Context& c);
   std::string Combine(const Context& c);
   std::string CopyCommits(const Context& c);
+  // Gives the repository what `tip` reaches and it does not see already.
+  std::string AddMissingObjects(const Context& c, const std::string& tip);
+  std::string CaptureEdit(const Context& c);
   std::string Reserve(const Context& c);
 
   // Whether the object is there; `observed` decides where both answers are right.
@@ -154,6 +162,7 @@ class ModelTransaction {
   std::string once_;
   int writes_ = 0;
   bool has_maintained_ = false;
+  bool has_copied_ = false;
   bool has_repacked_ = false;
   bool has_thin_pack_ = false;
   bool has_doubtful_base_ = false;

@@ -27,11 +27,17 @@ void Recorder::Conclude(const absl::Status& status, Call* call) {
     const bool has_winner = !conflict->conflicting_transaction.IsZero();
     call->lost_to_use = conflict->rule == locks::ConflictRule::kObjectUsed;
     const std::string key = names_.Abbreviate(conflict->key);
-    call->lost_on_pack = absl::StrContains(key, "/objects/pack/pack-");
+    if (absl::StrContains(key, "/objects/pack/pack-")) {
+      const std::string file = key.substr(key.rfind('-') + 1);
+      call->lost_on_pack = file.substr(0, file.find('.'));
+    }
     if (key.starts_with("ref ") && (conflict->rule == locks::ConflictRule::kRefAbove ||
                                     conflict->rule == locks::ConflictRule::kRefBelow))
       call->blocked_ref =
           absl::StrCat(key.substr(4, key.find('/') - 4), ":ref:", key.substr(key.find('/') + 1));
+    call->lost_on_row = (key.starts_with("ref ") || key.starts_with("key ")) &&
+                        call->blocked_ref.empty() && !call->lost_to_use &&
+                        conflict->rule != locks::ConflictRule::kObjectRemoved;
     if (has_winner) call->winner = conflict->conflicting_transaction.ToHex();
     if (has_winner || conflict->rule == locks::ConflictRule::kTooOld)
       call->conflict_lsn = conflict->conflicting_lsn.value();

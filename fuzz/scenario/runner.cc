@@ -85,7 +85,7 @@ class Runner {
       line_ = step.line;
       if (InfoOf(step.verb).kind == VerbKind::kDriver) {
         Drive(step);
-      } else if (step.verb == Verb::kRun || bodies_.contains(step.slot)) {
+      } else if (IsRun(step.verb) || bodies_.contains(step.slot)) {
         StartInBody(step);
       } else {
         Start(step);

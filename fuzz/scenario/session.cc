@@ -93,6 +93,8 @@ std::string Session::Begin(int number, const Call& call) {
   options.transaction_id = slot.staged_for;
   if (call.verb == Verb::kBeginReadOnly) options.access = txn::Access::kReadOnly;
   if (call.verb == Verb::kBeginRequest) options.request_id = call.arguments[0];
+  if (call.verb == Verb::kBeginOpen)
+    options.repositories = {*txn::RepositoryPath::Parse(call.arguments[0])};
   absl::Duration patience = absl::InfiniteDuration();
   if (call.verb == Verb::kBeginLimited && absl::ParseDuration(call.arguments[0], &patience)) {
     options.deadline = kScenarioEpoch + call.begun.clock + patience;
@@ -104,7 +106,22 @@ std::string Session::Begin(int number, const Call& call) {
   }
   const bool is_given = !options.transaction_id.IsZero();
   ids_.used.insert(options.transaction_id);
+  const wal::Lsn before = store_.committed_lsn();
   auto txn = store_.Begin(options);
+  const auto record_opening = [&](TransactionRecord* record) {
+    Call& opened = record->calls.emplace_back(call);
+    opened.snapshot = record->first_snapshot;
+    opened.ended = recorder_.Tick();
+    return opened.result = WordOf(txn.status());
+  };
+  if (call.verb == Verb::kBeginOpen &&
+      (absl::IsNotFound(txn.status()) || absl::IsAborted(txn.status()))) {
+    // Without a transaction, the snapshot is known only if nothing was committed meanwhile.
+    if (store_.committed_lsn() != before || recorder_.faults().count() > 0) return kSkipped;
+    TransactionRecord& failed = recorder_.history().transactions.emplace_back();
+    failed.first_snapshot = before.value();
+    return record_opening(&failed);
+  }
   if (!txn.ok()) {
     const bool may_refuse = is_given && (ids_.used.count(options.transaction_id) > 1 ||
                                          recorder_.Monotonic() >= kOutcomeRetention);
@@ -118,6 +135,7 @@ std::string Session::Begin(int number, const Call& call) {
   slot.record->deadline = call.begun.clock + patience;
   slot.record->request = options.request_id;
   slot.record->is_read_only = options.access == txn::Access::kReadOnly;
+  if (call.verb == Verb::kBeginOpen) record_opening(slot.record);
   ids_.ids[absl::StrCat("T", number)] = slot.txn->id();
   ids_.used.insert(slot.txn->id());
   return "ok";
@@ -139,7 +157,14 @@ std::string Session::Stage(Slot& slot, const Call& call) {
 std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt attempt) {
   TransactionRecord* record = nullptr;
   bool commits = true;
-  const txn::CommitResult result = store_.Run({}, [&](txn::Transaction& txn) {
+  txn::RunOptions options;
+  if (commit.verb == Verb::kRunRequest) {
+    options.begin.request_id = commit.arguments[0];
+    options.retries_max = std::stoi(commit.arguments[1]) - 1;
+  }
+  const Slot first = NewSlot();
+  std::set<std::string> conflicts;
+  const txn::CommitResult result = store_.Run(options, [&](txn::Transaction& txn) {
     // An attempt that only stood back for others leaves the conflict of an earlier one in place.
     const auto conflict = locks::ConflictDetailOf(txn.previous_conflict());
     std::string verdict;
@@ -149,12 +174,25 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
       verdict = RecordCommit(recorder_, record, lost, commit);
       CheckConflictIsReported(lost.status, txn.id(), &record->commit);
     }
+    if (conflict) conflicts.insert(txn.previous_conflict().ToString());
     Slot slot = NewSlot();
+    slot.client.Continue(first.client);
     record = slot.record = RecordBegin(txn, commit.begun);
+    record->request = options.begin.request_id;
     commits = attempt(slot, txn, verdict);
     return commits ? absl::OkStatus() : absl::UnavailableError("the body has given up");
   });
+  if (std::ssize(conflicts) > options.retries_max ||
+      (absl::IsAborted(result.status) && result.attempts <= options.retries_max))
+    recorder_.Report(
+        {"limit ignored", commit.line, absl::StrCat("Run made ", result.attempts, " attempts")});
   if (!commits) return std::nullopt;
+  // The body does not run for a request that has an outcome.
+  TransactionRecord unrun;
+  unrun.request = options.begin.request_id;
+  if (record == nullptr && !unrun.request.empty() &&
+      (result.committed() || WordOf(result.status) == "fenced"))
+    record = &unrun;
   if (record != nullptr) {
     std::string verdict = RecordCommit(recorder_, record, result, commit);
     CheckConflictIsReported(result.status, result.transaction_id, &record->commit);

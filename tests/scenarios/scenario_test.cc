@@ -287,6 +287,40 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
   EXPECT_GE(methods.size(), 60U);
 }
 
+TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
+  const std::set<std::string> exempt = {
+      // It acts only in a cluster.
+      "at_least",
+      // The step `expunge` and the store's housekeeping set them.
+      "expire_now", "honors_prune_expire",
+      // They change what is written, and neither a read nor a lock.
+      "aggressive", "head_target", "with_copied_logs",
+      // They steer the Git process, and the tests of RunGit() cover them.
+      "checkout", "environment", "input", "output_bytes_max", "settings", "timeout"};
+  std::string driver, headers = TextOf("refs/ref_update.h");
+  for (const char* source : {"client.cc", "session.cc", "store/host_calls.cc"})
+    driver += TextOf(fs::path("fuzz/scenario") / source);
+  for (const char* header :
+       {"store.h", "transaction.h", "write_snapshot.h", "ref_history.h", "git_operations.h"})
+    headers += TextOf(fs::path("txn") / header);
+  const std::regex field(R"(^  [^/=]*? (\w+)( =|;|\{))");
+  int fields = 0;
+  for (const char* name :
+       {"BeginOptions", "RunOptions", "CreateOptions", "ForkOptions", "PackMergeOptions",
+        "RepackOptions", "WriteSnapshotOptions", "RefRestoreOptions", "RefUpdate", "GitOptions"}) {
+    std::string body = headers.substr(headers.find(absl::StrCat("struct ", name, " {")));
+    body.resize(body.find("\n};"));
+    for (const std::string& line : std::vector<std::string>(absl::StrSplit(body, '\n'))) {
+      std::smatch match;
+      if (!std::regex_search(line, match, field)) continue;
+      const bool is_set = std::regex_search(driver, std::regex("\\." + match.str(1) + "( = |\\.)"));
+      EXPECT_NE(is_set, exempt.contains(match[1])) << name << "::" << match[1];
+      ++fields;
+    }
+  }
+  EXPECT_GE(fields, 29);
+}
+
 TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
   std::set<Verb> verbs;
   Scenario scenario;

@@ -31,7 +31,7 @@ class SearchTest : public ::testing::Test {
 TEST_F(SearchTest, EveryCallMeetsEveryWrite) {
   std::set<std::pair<Verb, Verb>> pairs;
   std::set<Verb> paused;
-  for (const auto& [race, first_point] : ListSmallRaces()) {
+  for (const auto& [race, first_point, stride] : ListSmallRaces()) {
     pairs.emplace(race.call->info().verb, race.rival->info().verb);
     if (first_point > 0) paused.insert(race.call->info().verb);
   }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/child/pack_threads.h"
 #include "objects/git_stream.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/transaction_parts.h"
@@ -121,7 +122,7 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
             ObjectFormatName(target.format()), " one: expected the same object format"));
       }
       REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing, FindMissingHistory(source, target, tips));
-      if (!missing.revisions.empty())
+      if (!missing.revisions.empty() && !REPOTXN_PLANT("check.copy_commits"))
         REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
       return missing.commits;
     });

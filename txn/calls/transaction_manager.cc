@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "locks/verdict.h"
+#include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
@@ -222,7 +223,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   if (!result.status.ok()) return result;
   StagedChanges* const changes = (*transaction)->changes_.get();
   changes->previous_conflict = call->previous_conflict;
-  changes->memo = call->memo;
+  if (!REPOTXN_PLANT("check.run_once")) changes->memo = call->memo;
   changes->has_retry = call->retries_left != 0;
   changes->has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
   // What the body expects may not hold any more because the request was committed: that comes

@@ -48,7 +48,7 @@ bool WasLostBeforeBegin(absl::Status error, const StagedChanges& changes,
 }  // namespace
 
 absl::Status TransactionValidator::DryRunChanges(const StagedChanges& changes) {
-  if (ChangesNothing(changes)) return absl::OkStatus();
+  if (ChangesNothing(changes) || REPOTXN_PLANT("check.dry_run")) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(pipeline_->refusal());
   return Validate(changes);
 }

@@ -16,7 +16,7 @@
 namespace repotxn::scenario {
 namespace {
 
-constexpr int kPointStride = 32;
+constexpr int kPointStride = ListedRace().point_stride;
 // A race with Git takes ten times as long, so a pair runs in only a few shapes.
 constexpr size_t kGitShapeStride = 6;
 
@@ -132,7 +132,7 @@ class RaceLister {
     for (const auto& [verb, by_closeness] : pairs_of_verb_) {
       const std::vector<SmallRace>& closest = by_closeness.rbegin()->second;
       for (const RaceShape& shape :
-           PausedShapes().first(InfoOf(verb).needs_git ? 1 : PausedShapes().size())) {
+           PausedShapes().first(InfoOf(verb).needs_git ? 2 : PausedShapes().size())) {
         AddPaused(closest[random_() % closest.size()], shape);
       }
     }
@@ -206,9 +206,10 @@ void ForEachScenarioOf(const ListedRace& listed,
     run(scenario);
     return;
   }
-  Step& paused =
-      *std::ranges::find_if(scenario, [](const Step& step) { return step.pause.count > 0; });
-  for (paused.pause.count = listed.first_point;; paused.pause.count += kPointStride) {
+  Step& paused = *std::ranges::find_if(scenario, [](const Step& step) {
+    return step.pause.count > 0 && step.pause.point == PausePoint::kAny;
+  });
+  for (paused.pause.count = listed.first_point;; paused.pause.count += listed.point_stride) {
     const RunResult result = run(scenario);
     if (result.finding || !result.HasReachedPause(paused)) return;
   }

@@ -18,6 +18,7 @@ struct ListedRace {
   SmallRace race;
   // A moving pause is divided among several entries, which begin at different points.
   int first_point = 0;
+  int point_stride = 32;
 };
 
 // Always the same list. Races in memory come before those with Git, and plain ones first.

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "fuzz/scenario/model.h"
 #include "fuzz/scenario/search/relation.h"
 #include "storage/base/check.h"
 
@@ -217,13 +218,15 @@ void AddMoves(const FixtureSpec& spec, Verb verb, Fixture* fixture) {
     if (verb == Verb::kCapture) step.verb = Verb::kSetRef;
     Prediction prediction = Predict(step, &fixture->state);
     const std::string& result = prediction.result;
+    REPOTXN_DCHECK(result != kNoRule);
     const bool has_found = prediction.is_ok() && result != "ok -" && result != "ok no";
-    absl::StrAppend(&kind, " ", has_found && result != "ok" ? "found" : result,
-                    EffectsIn(prediction.view));
+    const std::string effects = EffectsIn(prediction.view);
+    absl::StrAppend(&kind, " ", has_found && result != "ok" ? "found" : result, effects);
     // A scan that reaches its limit returns the same as one that does not, but reads less.
     if (verb == Verb::kScanKeys) kind += step.arguments.back();
     if (seen.insert(kind + items).second)
-      fixture->moves.push_back({std::move(steps), step, std::move(prediction), std::move(kind)});
+      fixture->moves.push_back(
+          {std::move(steps), step, std::move(prediction), std::move(kind), effects});
   }
 }
 

@@ -24,11 +24,13 @@ struct Move {
   Prediction prediction;
   // Equal for moves that do the same to different items, such as all that delete a ref.
   std::string kind;
+  std::string effects;  // The types of row that it creates, changes or removes.
 
   const VerbInfo& info() const { return InfoOf(steps.back().verb); }
   bool can_be_rival() const {
     // What restore-refs changes depends on the past, which a prediction lacks.
-    return !info().is_call() || prediction.changes() || modelled.verb == Verb::kRestoreRefs;
+    return !info().is_call() || prediction.changes() || modelled.verb == Verb::kRestoreRefs ||
+           modelled.verb == Verb::kRestoreRef;
   }
 };
 

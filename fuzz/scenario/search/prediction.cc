@@ -23,8 +23,8 @@ Prediction Predict(const Step& step, const Rows* state) {
   // Where the model allows both answers, this makes it find the object.
   call.result = "ok yes";
   // As the client does, name the pool that the call may found.
-  static constexpr Verb kFounders[] = {Verb::kFork, Verb::kForkAs, Verb::kForkNetwork,
-                                       Verb::kJoinNetwork};
+  static constexpr Verb kFounders[] = {Verb::kFork, Verb::kForkAs, Verb::kForkRefs,
+                                       Verb::kForkNetwork, Verb::kJoinNetwork};
   if (absl::c_linear_search(kFounders, step.verb)) {
     std::string& pool = call.arguments.emplace_back(kNetworkName);
     while (state->contains(pool + ":repository")) pool += '+';

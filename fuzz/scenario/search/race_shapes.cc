@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -18,10 +19,26 @@ namespace {
 constexpr RaceShape kFixedShapes[] = {
     {"plain", "SETUP; T1 CALL; RIVAL; T1 commit"},
     {"late rival", "SETUP; T1 CALL; T1 commit @partition; RIVAL"},
+    {"two rivals", "SETUP; T1 CALL; RIVAL; SPOIL; T1 commit"},
+    {"new repository", "T1 begin; SETUP; T1 CALL; T1 commit", true},
+    // One transaction has two locks on the item, and each of the two demands has to survive.
+    {"read and write", "SETUP; T1 CALL; T1 RIVAL; RIVAL; T1 commit", true},
+    {"read and write", "SETUP; T1 CALL; T2 READ; T2 RIVAL; T2 commit; T1 commit", true},
+    {"repeated read", "SETUP; T1 CALL; RIVAL; T1 CALL; materialize; T1 CALL; T1 dry-run; T1 commit",
+     true},
+    {"aged", "SETUP; AGE; T1 CALL; RIVAL; pack-refs A; materialize; T1 commit; reopen; CALL"},
+    {"aged",
+     "SETUP; migrate A reftable; AGE; reopen; T1 CALL; RIVAL; materialize; T1 commit; CALL"},
+    {"request",
+     "SETUP; T1 run-request q 2; T1 CALL; T2 begin-request q; T2 put-key store e x; T2 commit; T1 "
+     "commit;"
+     "T3 run-request q 1; T3 commit; request-outcome q"},
+    {"request", "SETUP; T1 run-request q 1; T1 CALL; RIVAL; T1 commit; request-outcome q"},
+    {"opened", "SETUP; T1 begin-open a; T1 put-key partition w x; RIVAL; T1 commit; CALL"},
     {"repeated call", "SETUP; CALL; RIVAL; CALL; materialize; THIRD; CALL"},
-    {"two calls", "SETUP; T1 RIVAL; T1 CALL; THIRD; T1 commit"},
+    {"two calls", "SETUP; T1 RIVAL; T1 CALL; THIRD; T1 commit", true},
     {"late call", "SETUP; T1 begin; RIVAL; T1 CALL; T1 commit"},
-    {"late call", "SETUP; T1 begin; RIVAL; materialize; evict; T1 CALL; T1 commit"},
+    {"late call", "SETUP; T1 begin; RIVAL; materialize; evict; T1 CALL; T1 commit", true},
     {"late call", "SETUP; THIRD; T1 begin; RIVAL; THIRD; background; T1 CALL; T1 commit"},
     // What the call would have found is gone, and so is the reason why T1 looks for it.
     {"late call",
@@ -35,9 +52,9 @@ constexpr RaceShape kFixedShapes[] = {
     {"extend", "SETUP; T1 CALL; RIVAL; T1 extend; T1 CALL; T1 commit"},
     {"two calls", "SETUP; T1 THIRD; T1 CALL; RIVAL; T1 commit"},
     {"two calls", "SETUP; T1 CALL; T1 THIRD; RIVAL; T1 commit"},
-    {"two calls", "SETUP; T1 TWIN-CALL; T1 CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 TWIN-CALL; T1 CALL; RIVAL; T1 commit", true},
     {"two calls", "SETUP; T1 CALL; T1 TWIN-CALL; RIVAL; T1 commit"},
-    {"two calls", "SETUP; T1 CALL; T1 UNDO-CALL; RIVAL; T1 commit"},
+    {"two calls", "SETUP; T1 CALL; T1 UNDO-CALL; RIVAL; T1 commit", true},
     {"two calls", "T3 begin; SETUP; T1 ENABLE; T1 CALL; RIVAL; UNDO-RIVAL; T1 commit"},
     {"earlier rival",
      "T3 begin; SETUP; TWIN-RIVAL; TWIN-RIVAL; THIRD; THIRD; T1 CALL; RIVAL; T1 commit"},
@@ -61,11 +78,12 @@ constexpr RaceShape kFixedShapes[] = {
     {"two rivals", "SETUP; T1 CALL; RIVAL; UNDO-RIVAL; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; RIVAL; THIRD; T1 commit"},
     {"two rivals", "SETUP; T1 CALL; T2 RIVAL; T2 THIRD; T2 commit; T1 commit"},
-    {"widened", "option escalate; SETUP; T1 CALL; T2 WIDE-RIVAL; T2 commit; T1 commit"},
-    {"widened", "option escalate; SETUP; T1 WIDE-CALL; RIVAL; T1 commit"},
+    {"widened", "option escalate; SETUP; T1 CALL; T2 WIDE-RIVAL; T2 commit; T1 commit", true},
+    {"widened", "option escalate; SETUP; T1 WIDE-CALL; RIVAL; T1 commit", true},
     // The key makes sure that the first attempt loses.
     {"retry",
-     "SETUP; T1 run; T1 get-key partition r; T1 CALL; RIVAL; put-key partition r x; T1 commit;"
+     "SETUP; T1 run; T1 once x; T1 get-key partition r; T1 CALL; RIVAL; put-key partition r x; T1 "
+     "commit;"
      "T2 THIRD; T2 commit; T1 commit"},
     {"restart", "SETUP; reopen; T1 begin; RIVAL; materialize; T1 CALL; T1 commit; crash lose"},
     {"restart", "SETUP; checkpoint; RIVAL; CALL; THIRD; materialize; crash keep; CALL"},
@@ -76,6 +94,8 @@ constexpr RaceShape kFixedShapes[] = {
 
 constexpr RaceShape kPausedShapes[] = {
     {"pause", "SETUP; CALL @any; RIVAL; background"},
+    // A call that moves the snapshot must not carry the earlier read past the rival.
+    {"pause after a read", "SETUP; T1 READ; T1 CALL @any; RIVAL; materialize; T1 commit", true},
     {"pause", "SETUP; RIVAL; CALL @any; THIRD; checkpoint; crash lose"},
 };
 
@@ -89,8 +109,13 @@ class RaceWriter {
   explicit RaceWriter(const SmallRace& race) : race_(race), random_(race.seed) {}
 
   Scenario Write() {
-    // With Git the last checks cost little beside the rest, and they delete the pruned packs.
-    if (!race_.needs_git()) steps_.push_back({0, Verb::kOption, {"no-rest"}});
+    // The last checks delete the removed packs, after which Git would miss a lost object.
+    const bool rewrites =
+        absl::StrContains(race_.call->effects + race_.rival->effects, "rewritten");
+    const bool is_of_store = !race_.call->info().is_call() || !race_.rival->info().is_call();
+    const bool is_plain = race_.shape == &FixedShapes().front();
+    if (!race_.needs_git() || (is_plain && !rewrites && !is_of_store))
+      steps_.push_back({0, Verb::kOption, {"no-rest"}});
     for (const absl::string_view line : absl::StrSplit(race_.shape->steps, ';'))
       AddLine(absl::StripAsciiWhitespace(line));
     return Numbered(std::move(steps_));
@@ -107,6 +132,8 @@ class RaceWriter {
     const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
     if (word == "SETUP") {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
+    } else if (word == "AGE") {
+      AddAge();
     } else if (word == "CROWD") {
       AddCrowd();
     } else if (const Move* const move = MoveFor(word)) {
@@ -123,6 +150,8 @@ class RaceWriter {
   const Move* MoveFor(absl::string_view word) {
     if (word == "CALL") return race_.call;
     if (word == "RIVAL") return race_.rival;
+    if (word == "READ") return &FindRead();
+    if (word == "SPOIL") return &FindSpoiler();
     if (word == "THIRD") return &DrawThird();
     if (absl::ConsumePrefix(&word, "TWIN-")) return &DrawTwin(MoveFor(word));
     if (absl::ConsumePrefix(&word, "UNDO-")) return &FindUndo(MoveFor(word));
@@ -141,7 +170,7 @@ class RaceWriter {
     const bool needs_slot = slot == 0 && move.steps.size() > 1;
     if (!move.info().is_call()) {
       // The store's own transaction stops before its conflict check instead.
-      if (std::exchange(slot, 0) == 1) pause = {PausePoint::kPartition, 1};
+      if (std::exchange(slot, 0) == 1 && pause.count == 0) pause = {PausePoint::kPartition, 1};
     } else if (slot == 1 && !std::exchange(has_write_, true)) {
       // A transaction without a write is never validated.
       steps_.push_back({slot, Verb::kPutKey, {"partition", "w", "x"}});
@@ -215,6 +244,35 @@ class RaceWriter {
     }
   }
 
+  // Each batch is less than half of the one before, so that reftables stay apart.
+  void AddAge() {
+    const auto write_out = [this] {
+      for (const char* line : {"pack-refs A", "materialize"}) AddLine(line);
+    };
+    AddLine("push A c1 full");
+    for (const auto& [count, value] : {std::pair(20, "c1"), std::pair(6, "-")}) {
+      for (int i = 0; i < count; ++i)
+        AddLine(absl::StrCat("T2 set-ref A refs/heads/", i % 2 == 0 ? "a" : "z", i, " ", value));
+      AddLine(count == 20 ? "T2 RIVAL" : "T2 UNDO-RIVAL");
+      AddLine("T2 commit");
+      write_out();
+    }
+    AddLine("set-ref A refs/heads/a6 -");
+    write_out();
+  }
+
+  // Without such a read, the rival itself stands in.
+  const Move& FindRead() const {
+    const Rows after = race_.rival->prediction.view.Result();
+    const auto fits = [&](const Move& move) {
+      return move.info().kind == VerbKind::kRead && !move.info().needs_git &&
+             Collide(move, *race_.rival) &&
+             Predict(move.modelled, &after).result != move.prediction.result;
+    };
+    const auto found = std::ranges::find_if(race_.fixture->moves, fits);
+    return found != race_.fixture->moves.end() ? *found : *race_.rival;
+  }
+
   // A write that fails on the fixture counts too, because it may undo one of the other two.
   const Move& DrawThird() {
     const std::vector<Move>& moves = race_.fixture->moves;
@@ -253,6 +311,20 @@ class RaceWriter {
         continue;
       const Rows after = move.prediction.view.Result();
       if (Predict(race_.call->modelled, &after).is_ok()) return move;
+    }
+    return DrawThird();
+  }
+
+  const Move& FindSpoiler() {
+    const Rows after = race_.rival->prediction.view.Result();
+    for (const Move& move : race_.fixture->moves) {
+      if (move.info().needs_git || move.prediction.is_ok() || !Collide(move, *race_.rival))
+        continue;
+      const Rows spoiled = Predict(move.modelled, &after).view.Result();
+      Step call = race_.call->modelled;
+      // Both steps may create a repository.
+      std::ranges::replace(call.arguments, std::string(kFreshLetter), "Y");
+      if (Predict(call, &spoiled).is_ok() != race_.call->prediction.is_ok()) return move;
     }
     return DrawThird();
   }

@@ -14,12 +14,15 @@ struct RaceShape {
   // Steps, separated by ";". SETUP, CALL, RIVAL and THIRD stand for those of the race, and WIDE-
   // adds enough similar steps to widen their locks. FORKED- takes the step in a new fork instead.
   // TWIN- changes one argument, UNDO- takes the write back, and ENABLE is a write after which a
-  // failing call succeeds. CROWD is many writes near the rival's.
+  // failing call succeeds. CROWD is many writes near the rival's, READ is a read that it
+  // invalidates, and AGE leaves deleted refs below several reftables or packings.
   const char* steps;
+  bool is_basic = false;  // The core runs every call in it.
 };
 
 // The first is the plain race: the rival commits between the call and its commit. In the second
-// it commits just before the conflict check, when the commit has looked at its objects.
+// it commits just before the conflict check, when the commit has looked at its objects. In the
+// third, a second write that the rival has made possible (SPOIL) changes the result of the call.
 absl::Span<const RaceShape> FixedShapes();
 // These have one pause at `any`, which is meant to be moved.
 absl::Span<const RaceShape> PausedShapes();

@@ -84,6 +84,11 @@ absl::StatusOr<std::string> PerformHostCall(txn::Store& store, txn::Transaction&
                                                                        {RefValueOf(a[2]).oid()}));
       return commits > 0 ? "ok" : "ok unchanged";
     }
+    case Verb::kGitReadAll:
+      status = txn::RunGit(txn, id, {"rev-parse", "--git-dir"},
+                           {.tracking = txn::ReadTracking::kWholeRepository})
+                   .status();
+      break;
     case Verb::kSetQuota:
       status = txn::SetQuota(txn, id, a[1] == "on" ? std::optional<int64_t>(1) : std::nullopt);
       break;

@@ -2,6 +2,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model_trees.h"
 #include "fuzz/scenario/sample_objects.h"
 
 namespace repotxn::scenario {
@@ -34,6 +35,9 @@ std::string ModelTransaction::ApplyHostCall(const Context& c) {
       if (c.call.result == "refused" && c.check != ObjectCheck::kExact) return "refused";
       return SetRef(c, c[2], before);
     }
+    case Verb::kGitReadAll:
+      ChainOf(view_, c[0]);
+      return ReadAll(c, "ok");
     case Verb::kCombine:
       return Combine(c);
     case Verb::kCopyCommits:
@@ -43,8 +47,13 @@ std::string ModelTransaction::ApplyHostCall(const Context& c) {
       return "ok";
     case Verb::kReserve:
       return Reserve(c);
+    case Verb::kCaptureFile:
+    case Verb::kCaptureRemoval:
+    case Verb::kCaptureDeletion:
+    case Verb::kCaptureObject:
+      return CaptureEdit(c);
     default:
-      return "ok";
+      return kNoRule;
   }
 }
 
@@ -68,17 +77,53 @@ std::string ModelTransaction::CopyCommits(const Context& c) {
   if (!IsLive(c[1])) return "not-found";
   view_.Read(c[1] + ":file:config");
   if (!Sees(c[1], c[2], c.call.result != "not-found", c.check)) return "not-found";
-  // The target keeps a copy of those that it does not see already.
+  return AddMissingObjects(c, c[2]);
+}
+
+std::string ModelTransaction::CaptureEdit(const Context& c) {
+  if (c.call.verb == Verb::kCaptureObject) {
+    // Git still finds the packs that this transaction removes.
+    return has_maintained_ && c.call.result == "missing-object" ? c.call.result
+                                                                : AddMissingObjects(c, c[1]);
+  }
+  // What the directory showed is not declared as read.
+  const bool is_unchanged = c.call.result == "ok unchanged";
+  if (is_unchanged && (c.check != ObjectCheck::kExact || c.call.follows_fault))
+    return c.call.result;
+  if (c.call.verb == Verb::kCaptureDeletion) {
+    const std::string before = view_.Read(c[0] + ":ref:" + c[1]);
+    if (is_unchanged && (c[1] == "HEAD" || FindSample(before) == nullptr)) return c.call.result;
+    return c.RelyOn({{c[1], before}}, SetRef(c, "", before));
+  }
+  Call plain = c.call;
+  plain.verb = c.call.verb == Verb::kCaptureFile ? Verb::kPutFile : Verb::kRemoveFile;
+  RowView edited = view_;
+  const std::string row = c[0] + ":file:" + c[1];
+  ApplyFileCall(edited, plain);
+  if (is_unchanged && (!IsCapturedPath(c[1]) || edited.Peek(row) == view_.Peek(row)))
+    return c.call.result;
+  return ApplyFileCall(view_, plain);
+}
+
+std::string ModelTransaction::AddMissingObjects(const Context& c, const std::string& tip) {
+  UseObject(c[0], tip);
   Names objects;
-  AddReachable(c[2], &objects);
+  AddReachable(tip, &objects);
+  Rows missing;
+  for (const std::string& object : objects) {
+    if (!Sees(c[0], object, true, c.check)) missing[object] = c.Stamp();
+  }
+  missing = c.Take(missing);
   for (const std::string& object : objects) {
     const std::string key = absl::StrCat(c[0], ":object:", object);
-    const std::string state = view_.Peek(key);
-    if (state.empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
+    if (view_.Peek(key).empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
+    if (missing.contains(object)) view_.Put(key, c.Stamp());
   }
   view_.Put(c[0] + ":rewritten", c.Stamp());
   // Where no commit is missing, there is a pack only if a tag is.
-  if (c.call.result == "ok unchanged") return c.call.result;
+  has_copied_ |= !missing.empty();
+  missing.erase("tag");
+  if (c.call.result == "ok unchanged" && missing.empty()) return c.call.result;
   view_.Put(c[0] + ":pushed", c.Stamp());
   return "ok";
 }

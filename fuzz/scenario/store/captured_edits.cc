@@ -1,0 +1,58 @@
+#include "fuzz/scenario/store/captured_edits.h"
+
+#include <filesystem>
+
+#include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/vocabulary.h"
+#include "storage/status_macros.h"
+#include "txn/capture.h"
+#include "txn/write_snapshot.h"
+
+namespace repotxn::scenario {
+namespace {
+
+// Returns whether the directory has changed.
+absl::StatusOr<bool> EditSnapshot(storage::FileSystem& fs, txn::WriteSnapshot& snapshot,
+                                  const RepositoryId& id, const Call& call) {
+  const std::string& name = call.arguments[1];
+  const auto git = [&](std::vector<std::string> words, std::string input) -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult result,
+        snapshot.Run(snapshot.Command(id, std::move(words)), std::move(input)));
+    return result.exit_code == 0;
+  };
+  if (call.verb == Verb::kCaptureObject)
+    return git({"unpack-objects", "-q"}, FindSample(name)->full_pack);
+  REPOTXN_ASSIGN_OR_RETURN(Rows shown, ReadBareRepository(fs, snapshot.path(id)));
+  if (call.verb == Verb::kCaptureDeletion) {
+    if (name == "HEAD" || !shown.contains("ref:" + name)) return false;
+    return git({"update-ref", "--no-deref", "-d", name}, "");
+  }
+  if (!IsCapturedPath(name)) return false;
+  const std::string& old = shown["file:" + name];
+  if (old == kDirectoryRow) return false;
+  const storage::StorePath path = snapshot.path(id) / name;
+  if (call.verb == Verb::kCaptureRemoval) return fs.Remove(path).ok();
+  if (old == call.arguments[2] || !storage::MakeDirectories(fs, path.Parent()).ok()) return false;
+  const txn::FileValue file = FileOf(call.arguments[2]);
+  if (!storage::WriteFile(fs, path, file.content).ok()) return false;
+  std::filesystem::permissions(absl::StrCat(snapshot.absolute_path(id), "/", name),
+                               static_cast<std::filesystem::perms>(file.mode));
+  return true;
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> CaptureEdit(storage::FileSystem& fs, txn::Transaction& txn,
+                                        const RepositoryId& id, const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot* const snapshot, txn.OpenWriteSnapshot({id}, {}));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_changed, EditSnapshot(fs, *snapshot, id, call));
+  if (!is_changed) return "ok unchanged";
+  REPOTXN_ASSIGN_OR_RETURN(const auto captured, txn.Capture(snapshot));
+  // Git unpacks only the objects that it lacks.
+  return call.verb == Verb::kCaptureObject && captured.front().new_objects == 0 ? "ok unchanged"
+                                                                                : "ok";
+}
+
+}  // namespace repotxn::scenario
