@@ -11,7 +11,7 @@ COPY . .
 ARG CMAKE_OPTIONS=""
 ARG JOBS=""
 RUN cmake --preset package ${CMAKE_OPTIONS}
-RUN cmake --build --preset package --target package --parallel "${JOBS:-$(nproc)}"
+RUN jobs=$(scripts/jobs) && cmake --build --preset package --target package -j "$jobs"
 
 FROM ${BASE}
 # The user's id is fixed, so that a volume outlives the image. Installing the package generates a token, which must

@@ -24,10 +24,19 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     target_compile_options(repotxn_flags INTERFACE -Wno-subobject-linkage)
     # Collecting garbage takes GCC about a seventh of its time on these large units. Where memory
     # allows, it starts at 2 GiB. The generated code is the same.
-    cmake_host_system_information(RESULT host QUERY TOTAL_PHYSICAL_MEMORY NUMBER_OF_LOGICAL_CORES)
-    list(JOIN host " / " host)
-    math(EXPR mebibytes_per_core "${host}")
-    if(mebibytes_per_core GREATER 6000)
+    if(NOT DEFINED REPOTXN_SPARE_MEMORY)
+      set(jobs bash ${PROJECT_SOURCE_DIR}/scripts/jobs)
+      execute_process(COMMAND ${jobs} OUTPUT_VARIABLE usual OUTPUT_STRIP_TRAILING_WHITESPACE)
+      execute_process(COMMAND ${jobs} --cores 9999 --mebibytes 5000 OUTPUT_VARIABLE large
+        OUTPUT_STRIP_TRAILING_WHITESPACE)
+      set(fits OFF)
+      # The script answers 1 even if no job fits.
+      if(large GREATER 1 AND large GREATER_EQUAL usual)
+        set(fits ON)
+      endif()
+      set(REPOTXN_SPARE_MEMORY ${fits} CACHE BOOL "Let GCC take more memory to compile faster")
+    endif()
+    if(REPOTXN_SPARE_MEMORY)
       add_compile_options(--param=ggc-min-heapsize=2097152)
     endif()
   endif()

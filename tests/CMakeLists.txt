@@ -15,6 +15,7 @@ repotxn_test(Lint.LintersCheckOnlyNewFiles lint/new_files_test LABELS lint)
 repotxn_test(Lint.UnregisteredTestFailsTheBuild lint/registry_test LABELS lint)
 repotxn_test(Lint.SummaryNamesSkipsAndCiRefusesThem runner/summarize_test LABELS lint)
 repotxn_test(Lint.SetupInstallsOnlyWhatItCanAndMust lint/setup_test LABELS lint)
+repotxn_test(Lint.BuildsAreBoundedByMemory lint/jobs_test LABELS lint)
 repotxn_test(Lint.LintersFindNothing ${top}/scripts/lint --build-dir ${PROJECT_BINARY_DIR} LABELS lint TIMEOUT 3600)
 repotxn_test_files(lint/dropped_statuses lint/exempt_files lint/skip_system_headers.cc)
 
