@@ -1,6 +1,7 @@
 #include "daemon/base/metrics.h"
 
 #include <algorithm>
+#include <map>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -270,6 +271,18 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
   }
 }
 
+void AppendStatusMetrics(const std::vector<txn::HealthReason>& reasons, std::string* out) {
+  AppendHead("repotxn_status_reasons", "gauge", "Reasons that `status` gives for this store.", out);
+  // A code can have several reasons, and a scrape must not repeat a series.
+  std::map<std::string, int> counts;
+  for (const txn::HealthReason& reason : reasons) {
+    ++counts[absl::StrFormat(R"({code="%s",severity="%s"})", reason.code,
+                             reason.is_warning ? "warning" : "error")];
+  }
+  for (const auto& [labels, count] : counts)
+    absl::StrAppend(out, "repotxn_status_reasons", labels, " ", count, "\n");
+}
+
 void AppendHostMetrics(txn::Activity& activity, std::string* out) {
   AppendHead("repotxn_build_info", "gauge", "Always 1; the label is the server's version.", out);
   absl::StrAppend(out, "repotxn_build_info{version=\"", REPOTXN_VERSION_TEXT, "\"} 1\n");
@@ -385,6 +398,8 @@ void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
       {"cluster_owner", "gauge", "1 while this node owns the log.", metrics.is_owner ? 1.0 : 0.0},
       {"cluster_epoch", "gauge", "Ownership epoch; increases with each change of owner.",
        number(metrics.epoch)},
+      {"cluster_writable", "gauge", "1 while this node reaches an owner that commits.",
+       metrics.is_writable ? 1.0 : 0.0},
       {"cluster_follows", "gauge", "1 while this node follows or owns the log.",
        metrics.follows ? 1.0 : 0.0},
       {"cluster_taken_over_total", "counter", "Times that this node became the owner.",

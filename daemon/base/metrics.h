@@ -59,6 +59,9 @@ void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std:
 // Appends the text of a store's counters.
 void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out);
 
+// Counts the reasons by code and severity, so that a new code needs no metric of its own.
+void AppendStatusMetrics(const std::vector<txn::HealthReason>& reasons, std::string* out);
+
 // The version, the free disk space, and what the Git program cannot read.
 void AppendHostMetrics(txn::Activity& activity, std::string* out);
 
@@ -73,7 +76,7 @@ void AppendBucketMetrics(const txn::CacheStatus& status, std::string* out);
 
 // Of a node of a cluster.
 struct ClusterMetrics {
-  bool is_owner = false, follows = false;
+  bool is_owner = false, follows = false, is_writable = false;
   uint64_t epoch = 0;
   int64_t forwarded_writes = 0;
   txn::ReplicaMetrics replica;

@@ -122,6 +122,7 @@ void ClusterApi::AppendMetrics(std::string* out) const {
   ClusterMetrics metrics;
   metrics.is_owner = status.refusal.ok();
   metrics.follows = node_->Health().ok();
+  metrics.is_writable = node_->CheckWritable().ok();
   metrics.epoch = status.record ? status.record->epoch : 0;
   metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
   metrics.replica = node_->store()->replica()->Metrics();

@@ -11,6 +11,7 @@
 #include "absl/time/clock.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/status_page.h"
+#include "services/verify/health.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "txn/activity.h"
@@ -209,6 +210,7 @@ void RequestHandler::Probe(ProbeKind probe, ResponseWriter& out) {
   append_metrics_(&text);
   AppendFetchMetrics(git_.Metrics(), &text);
   AppendStoreMetrics(store_->Metrics(), &text);
+  AppendStatusMetrics(txn::CheckHealthWithoutWriting(*store_), &text);
   AppendHostMetrics(*store_->activity(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendBackupMetrics(store_->backups()->Status(), &text);

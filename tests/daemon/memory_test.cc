@@ -138,6 +138,14 @@ TEST(MetricsTest, CountsRequestsByKindClassAndTime) {
   EXPECT_THAT(text, HasSubstr("repotxn_requests_in_flight 0\n"));
 }
 
+TEST(MetricsTest, CountsStatusReasonsByCodeAndSeverity) {
+  std::string text;
+  AppendStatusMetrics({{"damage", "a"}, {"task_limit", "b", true}, {"damage", "c"}}, &text);
+  EXPECT_THAT(text, ::testing::EndsWith(
+                        " gauge\nrepotxn_status_reasons{code=\"damage\",severity=\"error\"} 2\n"
+                        "repotxn_status_reasons{code=\"task_limit\",severity=\"warning\"} 1\n"));
+}
+
 TEST(MetricsTest, WritesLargeLsnsInFull) {
   txn::StoreMetrics store;
   store.committed_lsn = 123'456'789'012;

@@ -208,6 +208,7 @@ TEST_F(ReferenceTest, MetricsAreThoseOfTheServer) {
   std::string text = ScrapeMetrics();
   AppendClusterMetrics({}, &text);
   AppendBucketMetrics({.state = txn::CacheStatus::State::kAttached}, &text);
+  AppendStatusMetrics({{"damage", "", false}}, &text);
   AppendEtcdMetrics({}, &text);
   AppendReadMetrics(0, 0, &text);
 

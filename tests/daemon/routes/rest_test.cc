@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/base/check.h"
 #include "tests/daemon/served_store.h"
 
 namespace repotxn::daemon {
@@ -370,6 +371,15 @@ TEST_F(RestTest, AnswersProbesAndMetrics) {
   EXPECT_THAT(ServedStore::Get("/metrics"),
               AllOf(HasSubstr("repotxn_store_commits_total 1\n"),
                     HasSubstr("repotxn_requests_total{kind=\"rest\",class=\"2xx\"} 1\n")));
+}
+
+TEST_F(RestTest, MetricsShowABrokenInvariant) {
+  const SurvivedInvariants survived;
+  const std::string before = ServedStore::Get("/metrics");
+  EXPECT_THAT(before, ::testing::Not(HasSubstr("invariant_broken")));
+  EXPECT_FALSE(REPOTXN_ALWAYS(before.empty()));
+  EXPECT_THAT(ServedStore::Get("/metrics"),
+              HasSubstr("\nrepotxn_status_reasons{code=\"invariant_broken\",severity=\"error\"} 1\n"));
 }
 
 // Goal: each route asks for the right that it needs. Asking for an outcome may fence it, so it writes.

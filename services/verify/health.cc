@@ -1,6 +1,9 @@
 // CheckHealth() of txn/activity.h.
+#include "services/verify/health.h"
+
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,9 +20,10 @@
 namespace repotxn::txn {
 namespace {
 
-void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
+// `ready` is the result of Store::Readiness(), if that was asked.
+void CheckWriteHealth(Store& store, const std::optional<absl::Status>& ready,
+                      std::vector<HealthReason>& reasons) {
   const absl::Status poison = store.Health();
-  const absl::Status ready = store.Readiness();
   const StoreMetrics metrics = store.Metrics();
   if (!poison.ok()) {
     reasons.push_back(
@@ -32,11 +36,14 @@ void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
                       (consumer.lag_bytes >> 20) + 1, " MiB of the log");
     }
     reasons.push_back({"disk_full", std::move(text)});
-  } else if (metrics.background_is_failing && !ready.ok()) {
+  } else if (!ready) {
+    if (metrics.background_is_failing)
+      reasons.push_back({"background_failing", "background work is failing"});
+  } else if (metrics.background_is_failing && !ready->ok()) {
     reasons.push_back(
-        {"background_failing", absl::StrCat("background work is failing: ", ready.message())});
-  } else if (!ready.ok()) {
-    reasons.push_back({"not_writable", absl::StrCat("writes fail: ", ready.message())});
+        {"background_failing", absl::StrCat("background work is failing: ", ready->message())});
+  } else if (!ready->ok()) {
+    reasons.push_back({"not_writable", absl::StrCat("writes fail: ", ready->message())});
   }
   if (metrics.repositories_set_aside > 0) {
     reasons.push_back(
@@ -184,11 +191,10 @@ void CheckPutOffTasks(const HousekeepingOverview& housekeeping, int64_t free_byt
        true});
 }
 
-}  // namespace
-
-std::vector<HealthReason> CheckHealth(Store& store) {
+std::vector<HealthReason> CollectHealthReasons(Store& store,
+                                               const std::optional<absl::Status>& ready) {
   std::vector<HealthReason> reasons;
-  CheckWriteHealth(store, reasons);
+  CheckWriteHealth(store, ready, reasons);
   CheckTaskLimit(reasons);
   if (const int64_t broken = BrokenInvariants(); broken > 0) {
     reasons.push_back(
@@ -219,6 +225,16 @@ std::vector<HealthReason> CheckHealth(Store& store) {
   std::stable_partition(reasons.begin(), reasons.end(),
                         [](const HealthReason& reason) { return !reason.is_warning; });
   return reasons;
+}
+
+}  // namespace
+
+std::vector<HealthReason> CheckHealth(Store& store) {
+  return CollectHealthReasons(store, store.Readiness());
+}
+
+std::vector<HealthReason> CheckHealthWithoutWriting(Store& store) {
+  return CollectHealthReasons(store, std::nullopt);
 }
 
 }  // namespace repotxn::txn
