@@ -488,15 +488,15 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   for (bool is_changed = true; is_changed;) {
     is_changed = false;
     REPOTXN_ASSIGN_OR_RETURN(HousekeepingPlan plan, Plan(id));
-    if (run.grace) {
+    if (run.grace || !run.expire_now.empty()) {
       // A merge would first copy the garbage into a pack with live objects.
       std::erase_if(plan.needs, [&](const TaskNeed& need) {
         return need.task == HousekeepingTask::kMergePacks && plan.sizes.loose_objects == 0 && !was_run[IndexOf(HousekeepingTask::kRepack)];
       });
-      // Whoever gives a grace period wants objects pruned, whether or not a repack is due.
+      // Whoever gives a grace period or ids to expire wants objects pruned, whether or not a repack is due.
       const auto place = std::find_if(plan.needs.begin(), plan.needs.end(),
                                       [](const TaskNeed& need) { return need.task >= HousekeepingTask::kRepack; });
-      plan.needs.insert(place, {HousekeepingTask::kRepack, "a grace period was given"});
+      plan.needs.insert(place, {HousekeepingTask::kRepack, "a prune was asked for"});
     }
     for (const TaskNeed& need : plan.needs) {
       if (was_run[IndexOf(need.task)]) continue;
