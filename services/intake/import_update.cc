@@ -8,6 +8,7 @@
 #include "objects/child/served_settings.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/read/ancestry.h"
+#include "objects/write/closure_check.h"
 #include "refs/ref_error.h"
 #include "services/intake/import_check.h"
 #include "storage/status_macros.h"
@@ -146,9 +147,14 @@ class UpdateMerge {
   }
 
   absl::Status StageRef(const refs::RefName& name, const refs::RefValue& value) {
-    ++staged_.refs;
     const absl::Status status = transaction_.UpdateRef(
         id_, {.name = name, .expected = {}, .value = value, .no_deref = true});
+    if (name.IsHead() && objects::TipFaultOf(status) == objects::TipFaultKind::kNotACommit) {
+      next_.Set(name.text(), last_.Find(name.text()));
+      Note(name.text(), "is not a commit in the source, so the store keeps its own");
+      return absl::OkStatus();
+    }
+    ++staged_.refs;
     const auto blocked = refs::DirectoryFileDetail(status);
     if (!blocked) return AboutImported(name.view(), status);
     staged_.conflicts.push_back(

@@ -91,7 +91,7 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
                     &txn::VerifyFinding::text, ::testing::StartsWith("HEAD is not a commit"))));
   }
   {
-    GitStore other;
+    GitStore other(base_.format());
     ASSERT_OK_AND_ASSIGN(const auto exported, txn::OpenExport(store(), Path("a"), {}));
     ASSERT_OK(
         other.store().imports()->Import(Path("a"), exported->source(), {}).value().ToStatus());
@@ -100,6 +100,18 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
     const auto reader = other.store().Begin({}).value();
     EXPECT_EQ(reader->ReadRef(reader->OpenRepository(Path("a")).value(), Ref("HEAD")).value().oid(),
               Tip("HEAD"));
+
+    // An update takes the branches, and keeps a HEAD that works.
+    const RepositoryId updated = other.Create("b");
+    txn::ImportOptions update;
+    update.updates = update.overwrites = true;
+    ASSERT_OK_AND_ASSIGN(const auto again, txn::OpenExport(store(), Path("a"), {}));
+    ASSERT_OK(
+        other.store().imports()->Import(Path("b"), again->source(), update).value().ToStatus());
+    const auto later = other.store().Begin({}).value();
+    EXPECT_FALSE(later->ReadRef(updated, Ref("HEAD")).value().is_object());
+    EXPECT_EQ(later->ReadRef(updated, Ref("refs/heads/main")).value().oid(),
+              Tip("refs/heads/main"));
   }
   const wal::Lsn unusable = store().committed_lsn();
   ASSERT_OK(set_head(base_));
