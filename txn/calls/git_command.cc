@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "objects/child/id_file.h"
+#include "objects/child/pack_threads.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/stream_wait.h"
@@ -145,6 +146,10 @@ class CommandRun {
   void EnterWorkTree(objects::GitCommand* command) const {
     command->environment = {{"GIT_DIR", absl::StrCat(command->repository, "/", WorkTreeState())},
                             {"GIT_WORK_TREE", WorkTree()}};
+    // A file `config` in the work tree is not the repository's.
+    command->settings.insert(
+        command->settings.begin(),
+        objects::PackThreadsSetting(objects::OwnPackThreadsIn(command->repository)));
     // It is also the working directory.
     command->repository = WorkTree();
   }

@@ -156,6 +156,12 @@ TEST_P(GitCommandTest, StagesNeitherIndexNorWorkTree) {
   EXPECT_EQ(Temporaries(), "");
 }
 
+TEST_P(GitCommandTest, ACheckedOutFileSetsNoThreads) {
+  Point("refs/heads/topic", Commit(base_, {Edit::Put("config", "[pack]\nthreads = 1\n")}));
+  EXPECT_EQ(Git({"config", "pack.threads"}, {.checkout = "topic"}),
+            Git({"config", "pack.threads"}));
+}
+
 TEST_P(GitCommandTest, StagesNothingUnlessAskedAndSuccessful) {
   EXPECT_EQ(Git({"branch", "dropped", "main"}), "");
   const std::string script = "git branch half main; echo why >&2; exit 3";
