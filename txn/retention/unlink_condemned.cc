@@ -113,7 +113,7 @@ void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, Reposit
       committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->ReleaseMergedPacks(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     // The refs on the disk may still name what a prune has removed.
-    return pack.id != repository.id() || !pack.has_files || pack.redundant_since == wal::Lsn::Max() ||
+    return pack.id != repository.id() || !pack.has_files || pack.redundant_since >= pack.lsn ||
            committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
   });
   if (packs.empty() || applier.deferred()->Concerns(repository.id())) return;
