@@ -42,8 +42,9 @@ absl::Status LendDirectory(CommittedState& committed, const storage::StorePath& 
   const storage::StorePath packs = directory / "pack";
   // The refs of the copy may need a pack that was removed later.
   const auto is_hidden = [&](absl::string_view pack) {
-    const wal::Lsn removed = committed.condemned().RemovalOf(
-        packs / objects::PackFileName(pack, objects::PathKind::kPack));
+    const storage::StorePath file = packs / objects::PackFileName(pack, objects::PathKind::kPack);
+    if (absl::c_linear_search(loan.left_packs, file)) return true;
+    const wal::Lsn removed = committed.condemned().RemovalOf(file);
     return removed != wal::Lsn::Zero() && removed <= loan.at;
   };
   REPOTXN_ASSIGN_OR_RETURN(const auto shown, objects::ListPackNames(fs, packs, is_hidden,

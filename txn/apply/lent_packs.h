@@ -30,6 +30,8 @@ struct PackLoan {
   wal::Lsn at;
   // The alternates file of one of the directories names a pool that the copy must not see.
   bool has_staged_unlink = false;
+  // The `.pack` files that such an unlink removes, which are hidden too.
+  std::vector<storage::StorePath> left_packs = {};
 };
 
 // Leaves the copy alone if no lost object is on the disk and no unlink is staged. Errors are those

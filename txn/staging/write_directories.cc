@@ -13,6 +13,7 @@
 #include "storage/log.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
 #include "txn/apply/lent_packs.h"
 #include "txn/apply/private_files.h"
@@ -177,7 +178,11 @@ absl::Status WriteDirectories::HideLostObjects(StagedChanges* changes, Part* par
     REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(*state_, changes).Chain(part->id));
   }
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
-  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_, has_staged_unlink});
+  PackLoan loan{part->path, part->format, std::move(directories), lsn_, has_staged_unlink};
+  for (const auto& [id, staged] : changes->repositories) {
+    for (const std::string& name : staged.left_packs) loan.left_packs.push_back(layout::PackFile(id, name, objects::PathKind::kPack));
+  }
+  return LendPacksIfNeeded(*state_, loan);
 }
 
 absl::Status WriteDirectories::TakeFirstLook(Part* part) {
