@@ -110,9 +110,9 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   REPOTXN_RETURN_IF_ERROR(transaction.Alternates(id).status());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
   for (const std::string& pack : request.packs) changes->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
-  bool needs_no_pool = false;
+  bool is_member = false, needs_no_pool = false;
   if (alternates.size() == 1 && objects::Reaches(count, objects::Threshold::kOutgrowingObjects)) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_member, IsPoolOfNetwork(committed, *changes, alternates[0]));
+    REPOTXN_ASSIGN_OR_RETURN(is_member, IsPoolOfNetwork(committed, *changes, alternates[0]));
     REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
       needs_no_pool = is_member && objects::HoldAllCommits(*committed.file_system(), {request.live / objects::kPackDirectory, request.packs},
                                                            request.tips, request.format, request.cancellation);
@@ -126,7 +126,13 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   }
   const auto shallow = transaction.ReadFile(id, "shallow");
   if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
-  const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
+  const bool may_be_whole = !repository->alternates && (!shallow.ok() || shallow->content.empty());
+  if (is_member && !needs_no_pool && may_be_whole && request.is_incremental) {
+    // A ref has moved into the pool. The old bitmap stays valid, and only a repack can make a new one possible.
+    REPOTXN_ASSIGN_OR_RETURN(const DerivedIndexes old, IndexesAfter(*committed.file_system(), *repository));
+    if (old.has_bitmap && old.has_multi_pack_index) return old;
+  }
+  const bool is_whole = alternates.empty() && may_be_whole;
   // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
   // through the link.
   request.has_commit_graph = is_whole;
