@@ -376,7 +376,7 @@ class Repacking {
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
   absl::Status KeepYoungBorrowed() {
     const auto is_cruft_there = [this](size_t i) { return own_.fates[i] == Fate::kUnreachable; };
-    if (request_.sheds_unused_copies && std::ranges::any_of(young_borrowed_, is_cruft_there)) {
+    if (request_.sheds_unused_copies && request_.knows_dropped_tips && std::ranges::any_of(young_borrowed_, is_cruft_there)) {
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<bool> is_older, OlderThanCruftOfAlternates(fs_, request_, options_));
       for (const size_t i : young_borrowed_) {
         if (is_cruft_there(i) && is_older.at(i)) own_.fates[i] = Fate::kBorrowed;

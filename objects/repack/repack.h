@@ -88,6 +88,9 @@ struct RepackRequest {
   int64_t whole_history_bytes_max = 0;
   // Gives up a young unreachable object that an alternate has too, unless one of `unexpiring` leads to it.
   bool sheds_unused_copies = false;
+  // Whether `unexpiring` has all that refs have left since `expire_before`. Otherwise an old copy may have been in use until
+  // just now, and the cruft of an alternate, which expires sooner, cannot stand in for it.
+  bool knows_dropped_tips = false;
 };
 
 struct RepackedObjects {

@@ -608,8 +608,9 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
-  repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
+  // This reads the clock first, so that a history as long as the grace period covers all of it.
   repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
+  repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
   repack.expire_now = run.expire_now;
   repack.aggressive = run.aggressive;
   const storage::WaitLimit limit = LimitOf(run);

@@ -244,6 +244,7 @@ class RepackStaging {
       REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed_, changes_, users, removal_.get()));
       if (grace > absl::ZeroDuration()) request_.expire_before = std::min(request_.expire_before, *request_.now - grace);
     }
+    request_.knows_dropped_tips = options_.history_since <= request_.expire_before;
     return absl::OkStatus();
   }
 
