@@ -351,6 +351,11 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     const std::shared_ptr<RepositoryState> live = repository->live;
     if (live == nullptr) return CreatedInSameTransaction();
+    if (!repository->left_packs.empty()) {
+      // An unlink has rewritten the packs already.
+      REPOTXN_ASSIGN_OR_RETURN(const auto packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
+      return PackMerge{.packs_before = std::ssize(packs)};
+    }
     if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
     auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);

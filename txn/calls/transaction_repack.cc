@@ -141,6 +141,7 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
+    if (!repository_->left_packs.empty()) return KeepPacksOfUnlink(std::move(result));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
@@ -287,6 +288,14 @@ class RepackStaging {
     return result;
   }
 
+  // The unlink has rewritten the packs already, and new ones would bring back what it has left to the pool.
+  static absl::StatusOr<Repack> KeepPacksOfUnlink(Repack result) {
+    if (result.removed > 0) return absl::FailedPreconditionError("cannot prune in a transaction that unlinks: commit the unlink first");
+    result.packs_after = result.packs_before;
+    result.borrowed = 0;
+    return result;
+  }
+
   absl::Status StageNewPacks(const objects::RepackedObjects& packed) {
     const PackOrigin searched = packed.has_left_out_search ? PackOrigin::kJoined : PackOrigin::kSearched;
     for (const std::string& name : packed.searched_packs) repository_->operations.push_back(OriginRecord(*repository_, name, searched));
@@ -382,7 +391,8 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
     // One: what a second one relies on may be what the first one gives up.
     for (const auto& [other, staged] : changes_->repositories) {
-      if (staged.removes_packs() || !staged.given_up_objects.empty()) {
+      // Beside an unlink, the commit refuses a repack that gives up anything.
+      if ((staged.removes_packs() && staged.left_packs.empty()) || !staged.given_up_objects.empty()) {
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }
