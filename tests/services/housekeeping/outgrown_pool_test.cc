@@ -13,6 +13,7 @@
 #include "txn/calls/transaction_parts.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/fork_network.h"
+#include "txn/git_operations.h"
 #include "txn/quota.h"
 #include "txn/repository_objects.h"
 
@@ -188,6 +189,60 @@ TEST_P(OutgrownPoolTest, ACopyOfThePoolsGarbageStaysOnlyIfItIsYounger) {
     Tend("fork", {.tasks = {HousekeepingTask::kRepack}});
     EXPECT_EQ(ForkHoldsSide(), time == "tomorrow");
   }
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, AnOldCopyStaysUnlessTheRefHistoryCoversTheGracePeriod) {
+  DeleteSide();
+  Tend(pool());
+  for (const int shortfall : {0, 1}) {
+    CopySideToFork();
+    world_.Close();
+    world_.git().Run("touch -d yesterday " + GitStore::Directory(fork_) + "/objects/pack/*.pack");
+    StoreOptions options = GitStore::Options();
+    options.ref_history_objects_kept = options.unreachable_grace - absl::Hours(shortfall);
+    world_.Open(options);
+    Tend("fork", {.tasks = {HousekeepingTask::kRepack}});
+    EXPECT_EQ(ForkHoldsSide(), shortfall > 0);
+  }
+}
+
+TEST_P(OutgrownPoolTest, GitWritesAgainWhatAnUnlinkLeaves) {
+  CopySideToFork();
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
+    GitOptions options{.stages_changes = true};
+    options.input = objects::TextSource("999\n");
+    return RunGit(txn, fork_, {"hash-object", "-w", "--stdin"}, options).status();
+  }));
+  EXPECT_TRUE(Sees(fork_, "side:file"));
+  EXPECT_FALSE(Sees(fork_, "side"));
+}
+
+TEST_P(OutgrownPoolTest, AnUnlinkMayBeFollowedByAMergeOrARepackButNotByAPrune) {
+  CopySideToFork();
+  ASSERT_OK(world_.Do(
+      [&](Transaction& txn) { return txn.Objects(fork_).value()->WriteBlob("garbage").status(); }));
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
+    EXPECT_OK(txn.MergePacks(fork_, {}));
+    EXPECT_OK(txn.RepackObjects(fork_, {}));
+    EXPECT_THAT(txn.RepackObjects(fork_, {.expire_before = absl::InfiniteFuture()}),
+                repotxn::testing::StatusIs(absl::StatusCode::kFailedPrecondition));
+    return txn.RepackObjects(pool_, {}).status();
+  }));
+  EXPECT_FALSE(ForkHoldsSide());
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, ARefIntoThePoolDoesNotCostTheBitmap) {
+  DeleteSide();
+  EXPECT_TRUE(Tend("r"));
+  ASSERT_OK(world_.Do([&](Transaction& txn) {
+    return txn.UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/synced"),
+                               .value = refs::RefValue::Object(Oid("side"))});
+  }));
+  EXPECT_TRUE(Tend("r", {.tasks = {HousekeepingTask::kIndexes}}));
   ExpectWhole();
 }
 
