@@ -1,4 +1,4 @@
-// How many durable single-ref commits a second, by 1 to 256 committers, in one partition and in 64?
+// How many durable single-ref commits a second, by 1 to 256 committers, in one repository and in 1,024?
 //
 // Each shape is measured in pairs (pairs.h) with RocksDB's transactions, and RocksDB with itself to
 // show the noise. The JSON also has a raw log, Git, RocksDB's plain writes and RocksDB without log
@@ -18,7 +18,7 @@
 namespace repotxn::bench {
 namespace {
 
-constexpr int kPartitions = 64;
+constexpr int kManyRepositories = 1024;
 
 class StoreContender final : public Contender {
  public:
@@ -60,10 +60,12 @@ enum class RocksLoad { kTransactions, kPuts, kBatches };
 
 class RocksContender final : public Contender {
  public:
-  RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int in_flight, RocksLoad load)
+  RocksContender(const History* history, std::unique_ptr<RocksPeer> peer, int in_flight, RocksLoad load, int repositories)
       : history_(history),
         peer_(std::move(peer)),
         load_(load),
+        in_flight_(in_flight),
+        repositories_(repositories),
         batch_(load == RocksLoad::kBatches ? in_flight : 1),
         threads_(in_flight / batch_) {}
 
@@ -81,7 +83,8 @@ class RocksContender final : public Contender {
   absl::Status Write(int thread, int64_t number) {
     const ObjectId& value = history_->commits[static_cast<size_t>(number) % history_->commits.size()];
     for (int lane = thread * batch_; lane < (thread + 1) * batch_; ++lane) {
-      const std::string ref = absl::StrCat("refs/heads/c", lane);
+      // The committers go through the repositories as ours do. The key is short enough to need no allocation.
+      const std::string ref = absl::StrCat((lane + number * in_flight_) % repositories_, "/c", lane);
       REPOTXN_RETURN_IF_ERROR(load_ == RocksLoad::kPuts ? peer_->Put(ref, value) : peer_->Transact(thread, ref, value));
     }
     return load_ == RocksLoad::kBatches ? peer_->SyncBatch() : absl::OkStatus();
@@ -90,6 +93,8 @@ class RocksContender final : public Contender {
   const History* const history_;
   const std::unique_ptr<RocksPeer> peer_;
   const RocksLoad load_;
+  const int in_flight_;
+  const int repositories_;
   const int batch_;  // The commits that one thread has in flight.
   LoadThreads threads_;
 };
@@ -115,6 +120,11 @@ class CommitBench final : public Program {
     const std::vector<int> counts = options().quick ? std::vector{1, 64} : std::vector{1, 4, 16, 64, 256};
     for (const int n : counts) Add("DurableSingleRefCommit", n, "blocking", Ours({.committers = n}), rocks_, Rocks(n));
     for (const int n : counts) {
+      if (options().quick && n != 64) continue;
+      Add("ManyRepositories", n, "blocking, 1,024 repositories", Ours({.committers = n, .partitions = kManyRepositories}), rocks_,
+          Rocks(n, RocksLoad::kTransactions, /*recycles_log=*/true, kManyRepositories));
+    }
+    for (const int n : counts) {
       if (n < 64) continue;
       // The faster of the two peers is the baseline.
       const MakeContender ours = Ours({.committers = n, .is_async = true});
@@ -132,11 +142,11 @@ class CommitBench final : public Program {
   MakeContender Ours(const StoreCommitters::Shape& shape) const {
     return [=, this](const std::string& directory) { return std::make_unique<StoreContender>(&history_, directory, shape); };
   }
-  MakeContender Rocks(int committers, RocksLoad load = RocksLoad::kTransactions, bool recycles_log = true) const {
+  MakeContender Rocks(int committers, RocksLoad load = RocksLoad::kTransactions, bool recycles_log = true, int repositories = 1) const {
     return [=, this](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
       const RocksPeer::Options rocks{.threads = committers, .recycles_log = recycles_log, .is_batched = load == RocksLoad::kBatches};
       REPOTXN_ASSIGN_OR_RETURN(auto peer, RocksPeer::Open(directory, rocks));
-      return std::make_unique<RocksContender>(&history_, std::move(peer), committers, load);
+      return std::make_unique<RocksContender>(&history_, std::move(peer), committers, load, repositories);
     };
   }
 
@@ -145,13 +155,12 @@ class CommitBench final : public Program {
       Add(name, n, "blocking", Ours({.committers = n}), peer, std::move(make), /*is_detail=*/true);
     };
     add("BesideRawLog", "raw log", [n](const std::string& path) { return std::make_unique<PlainContender<RawCommitters>>(path, n); });
-    if (n != 1 && n != 64) return;
     add("BesideGit", "git update-ref --stdin", [n, this](const std::string& directory) {
       return std::make_unique<PlainContender<GitCommitters>>(&history_, directory, n);
     });
+    if (n != 1 && n != 64) return;
     add("BesideRocksPut", rocks_ + ", synced put", Rocks(n, RocksLoad::kPuts));
     add("BesideGrowingLog", rocks_ + ", no recycling", Rocks(n, RocksLoad::kTransactions, /*recycles_log=*/false));
-    add("BesidePartitions", "the same in 64 partitions", Ours({.committers = n, .partitions = kPartitions}));
   }
 
   void Add(const std::string& name, int committers, const std::string& kind, MakeContender ours, const std::string& peer,

@@ -1,5 +1,6 @@
 // Throughput, abort rate and latency of read-modify-write transactions on 1,000 refs of one
-// repository, with uniform and Zipfian access, while housekeeping repacks and prunes it.
+// repository, with uniform and Zipfian access. One more row shows what it costs if housekeeping
+// repacks and prunes that repository all the time.
 //
 // A transaction reads two refs and moves the first to the next commit of a history, so each ref
 // counts its updates and a lost update fails the benchmark. It is retried until it commits, and its
@@ -38,6 +39,7 @@ struct Shape {
   const History* history = nullptr;
   int clients = 1;
   double exponent = 0;
+  bool has_housekeeping = false;
 };
 
 // The clients and their accounts, which are the same on both sides.
@@ -122,7 +124,7 @@ class Clients : public Contender {
 
 class RocksClients final : public Clients {
  public:
-  explicit RocksClients(const Shape& shape) : Clients(shape, "peer_") {}
+  using Clients::Clients;
 
   absl::Status Open(const Shape& shape, const std::string& directory) {
     REPOTXN_ASSIGN_OR_RETURN(rocks_, RocksPeer::Open(directory, {.threads = shape.clients}));
@@ -154,7 +156,8 @@ class RocksClients final : public Clients {
 
 class StoreClients final : public Clients {
  public:
-  explicit StoreClients(const Shape& shape) : Clients(shape, "") {}
+  StoreClients(const Shape& shape, std::string prefix)
+      : Clients(shape, std::move(prefix)), has_housekeeping_(shape.has_housekeeping) {}
 
   absl::Status Open(const Shape& shape, const std::string& directory) {
     REPOTXN_ASSIGN_OR_RETURN(store_, BenchStore::Make(shape.history, directory, 1,
@@ -167,17 +170,8 @@ class StoreClients final : public Clients {
   }
 
   LoadResult Run(absl::Duration duration) override {
-    absl::Notification is_over;
-    absl::Status housekeeping;
-    std::thread housekeeper([&] {
-      do {
-        housekeeping = AddGarbageAndPrune(&pruned_);
-      } while (housekeeping.ok() && !is_over.WaitForNotificationWithTimeout(kHousekeepingPause));
-    });
-    LoadResult result = Clients::Run(duration);
-    is_over.Notify();
-    housekeeper.join();
-    result.status.Update(housekeeping);
+    LoadResult result =
+        has_housekeeping_ ? RunBesideHousekeeping(duration) : Clients::Run(duration);
     AddTo(&result, [this] { return store_->store().RunBackgroundWork(); });
     AddTo(&result, [this] { return store_->store().Materialize(); });
     return result;
@@ -213,6 +207,21 @@ class StoreClients final : public Clients {
     return value.oid();
   }
 
+  LoadResult RunBesideHousekeeping(absl::Duration duration) {
+    absl::Notification is_over;
+    absl::Status housekeeping;
+    std::thread housekeeper([&] {
+      do {
+        housekeeping = AddGarbageAndPrune(&pruned_);
+      } while (housekeeping.ok() && !is_over.WaitForNotificationWithTimeout(kHousekeepingPause));
+    });
+    LoadResult result = Clients::Run(duration);
+    is_over.Notify();
+    housekeeper.join();
+    result.status.Update(housekeeping);
+    return result;
+  }
+
   absl::Status AddGarbageAndPrune(int64_t* pruned) {
     const std::string garbage = absl::StrCat("garbage ", ++garbage_);
     const auto add = [&](txn::Transaction& txn) -> absl::Status {
@@ -230,15 +239,16 @@ class StoreClients final : public Clients {
     return absl::OkStatus();
   }
 
+  const bool has_housekeeping_;
   std::unique_ptr<BenchStore> store_;
   int64_t garbage_ = 0;
   int64_t pruned_ = 0;
 };
 
 template <typename Side>
-MakeContender MakeSide(const Shape& shape) {
-  return [shape](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
-    auto side = std::make_unique<Side>(shape);
+MakeContender MakeSide(const Shape& shape, const char* prefix) {
+  return [=](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
+    auto side = std::make_unique<Side>(shape, prefix);
     REPOTXN_RETURN_IF_ERROR(side->Open(shape, directory));
     return side;
   };
@@ -254,19 +264,28 @@ class ContentionBench final : public Program {
       Add("uniform", {&history_, clients, 0});
       Add("Zipfian", {&history_, clients, kZipfExponent});
     }
+    Compare("Housekeeping", "uniform, with housekeeping",
+            {.history = &history_, .clients = 64, .has_housekeeping = true}, "the same without",
+            MakeSide<StoreClients>({&history_, 64}, "peer_"));
     return std::move(questions_);
   }
 
  private:
   void Add(const std::string& access, const Shape& shape) {
-    const std::string name = absl::StrCat("Contention/", access, "/clients:", shape.clients);
+    Compare("Contention/" + access, access, shape, RocksPeer::Name(),
+            MakeSide<RocksClients>(shape, "peer_"));
+  }
+
+  void Compare(const std::string& family, const std::string& access, const Shape& shape,
+               const std::string& peer, MakeContender theirs) {
+    const std::string name = absl::StrCat(family, "/clients:", shape.clients);
     const int pairs = PairsToRun(options(), /*is_detail=*/shape.clients != 64);
-    RegisterPairs(name, {MakeSide<StoreClients>(shape), MakeSide<RocksClients>(shape),
-                         Directory("pairs"), pairs, Length(0.75, 0.5)});
+    RegisterPairs(name, {MakeSide<StoreClients>(shape, ""), std::move(theirs), Directory("pairs"),
+                         pairs, Length(0.75, 0.5)});
     questions_.push_back({.text = absl::StrCat(shape.clients, " contending, ", access),
                           .unit = "/s",
                           .benchmark = name,
-                          .peer = RocksPeer::Name(),
+                          .peer = peer,
                           .measure = kPairs});
   }
 

@@ -12,6 +12,7 @@ from typing import TypedDict
 
 TIME_UNITS = ("ns", "us", "ms")
 SIZE_UNITS = ("B", "KiB", "MiB")
+OUR_LINES = {"DurableSingleRefCommit": "repotxn, one repository", "ManyRepositories": "repotxn, 1,024 repositories"}
 Series = dict[str, list[tuple[int, float]]]
 
 
@@ -158,13 +159,14 @@ def draw_commits(rows: list[Row], directory: Path) -> None:
     series: Series = defaultdict(list)
     for row in rows:
         name, _, count = row["benchmark"].partition("/committers:")
-        if name in ("DurableSingleRefCommit", "AsyncSingleRefCommit"):
-            series["repotxn, " + row["question"].split()[-1]].append((int(count), row["value"]))
-        draws_peer = name in ("DurableSingleRefCommit", "AsyncBesideBatches", "BesideRawLog")
+        if name in OUR_LINES:
+            series[OUR_LINES[name]].append((int(count), row["value"]))
+        draws_peer = name in ("DurableSingleRefCommit", "BesideGit")
         if draws_peer and row["peer"] and row["peer_value"]:
             series[row["peer"]].append((int(count), row["peer_value"]))
     if series:
-        draw(directory / "commits.svg", 860, 420, lines(series, "Commits in flight", "Durable commits per second"))
+        draw(directory / "commits.svg", 720, 360,
+             ["set yrange [0:*]", *lines(series, "Threads", "Durable commits per second")])
 
 
 def draw_contention(rows: list[Row], directory: Path) -> None:
