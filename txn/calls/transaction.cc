@@ -297,7 +297,7 @@ absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std
 }
 
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
+  const auto stage = [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     if (update.value.is_object() && update.value.oid().format() != repository->format()) {
@@ -365,7 +365,8 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
       repository->absent.insert(target.text());
     }
     return absl::OkStatus();
-  });
+  };
+  return RunTransactionCall(outcomes_, validator_, changes_.get(), stage, &id);
 }
 
 absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::string_view path) {

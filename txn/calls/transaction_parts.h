@@ -32,7 +32,7 @@ struct TransactionParts {
   // Runs `body`, which returns a StatusOr, as a call of the transaction on the objects of `id`.
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(const RepositoryId& id, Body body) const {
-    return Call([&](const ActiveCall& call) -> std::invoke_result_t<Body, ObjectView&> {
+    const auto with_view = [&](const ActiveCall& call) -> std::invoke_result_t<Body, ObjectView&> {
       REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
       REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
       ObjectView view(state, changes, repository);
@@ -45,7 +45,8 @@ struct TransactionParts {
                            *state, changes, id);
       }
       return ConflictOr(*state, *validator, changes, id, result.status());
-    });
+    };
+    return RunTransactionCall(outcomes, validator, changes, with_view, &id);
   }
 
   // Precedes a call that writes objects. Fails if the transaction cannot write.

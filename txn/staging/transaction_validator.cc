@@ -76,8 +76,8 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
 }
 
 absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
-                                          bool holds_snapshot) {
-  const bool is_lost = holds_snapshot && MarkLostObject(*changes, &error);
+                                          bool holds_snapshot, const RepositoryId* subject) {
+  const bool is_lost = holds_snapshot && MarkLostObject(*changes, &error, subject);
   if (absl::IsAborted(error)) return Record(std::move(error), changes, holds_snapshot);
   if (!is_lost) return error;
   // If all that the transaction has seen still holds, it would get the same error after the winner.
@@ -99,7 +99,8 @@ absl::Status TransactionValidator::ReportRefusedCommit(absl::Status error, Stage
   return Record(std::move(error), changes, /*holds_snapshot=*/true);
 }
 
-bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::Status* error) {
+bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::Status* error,
+                                          const RepositoryId* subject) {
   const std::optional<ObjectId> oid = ObjectNamedBy(*error);
   // An error with text for the host has been here before, on its way out of an inner call.
   if (!oid || changes.has_ended || changes.access == Access::kReadOnly ||
@@ -121,7 +122,7 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
   }
   if (absl::IsFailedPrecondition(*error) || absl::IsNotFound(*error)) {
     for (const auto& [id, repository] : changes.repositories) {
-      if (!race && repository.live != nullptr)
+      if (!race && repository.live != nullptr && (subject == nullptr || id == *subject))
         race = lost.Find(user(id), *oid, FirstLookAtObjects(changes));
     }
     if (race && objects::ErrorDetail(*error, "oid").empty())

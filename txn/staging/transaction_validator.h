@@ -31,8 +31,10 @@ class TransactionValidator {
   absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
   // Returns `error` as the caller of a transaction gets it. If a concurrent commit has caused it,
   // that is recorded, and explained unless Store::Run() is going to retry. An error that only
-  // the race explains becomes an abort.
-  absl::Status Report(absl::Status error, StagedChanges* changes, bool holds_snapshot);
+  // the race explains becomes an abort. If the call has looked for objects in only one repository,
+  // `subject` names it, so that a prune elsewhere is not blamed.
+  absl::Status Report(absl::Status error, StagedChanges* changes, bool holds_snapshot,
+                      const RepositoryId* subject = nullptr);
   // The same for a commit, whose error keeps its code.
   absl::Status ReportRefusedCommit(absl::Status error, StagedChanges* changes);
   CommitPipeline* pipeline() const { return pipeline_; }
@@ -53,7 +55,8 @@ class TransactionValidator {
 
  private:
   // Marks `error` with the commit that has taken away the object that it names, if there is one.
-  bool MarkLostObject(const StagedChanges& changes, absl::Status* error);
+  bool MarkLostObject(const StagedChanges& changes, absl::Status* error,
+                      const RepositoryId* subject = nullptr);
   absl::Status Record(absl::Status error, StagedChanges* changes, bool holds_snapshot);
 
   StoreRoot* const root_;
