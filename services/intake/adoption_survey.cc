@@ -345,7 +345,7 @@ class Surveyor {
       } else if (exists && name == refs::kHeadText) {
         REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
         // An export may have such a HEAD, and must still open.
-        if (type != objects::ObjectType::kCommit) survey_.report.notes.push_back({name, "is not a commit, so clones fail: correct it with `head set`"});
+        if (type != objects::ObjectType::kCommit) survey_.report.notes.push_back({name, "is not a commit; a repository with such a HEAD cannot be cloned (see `head set`)"});
       } else if (exists) {
         const absl::Status peeled = objects->Peel(oid).status();
         if (objects::IsTagChainTooLong(peeled)) RefuseUnlessStored(name, std::string(peeled.message()));

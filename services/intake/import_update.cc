@@ -8,7 +8,6 @@
 #include "objects/child/served_settings.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/read/ancestry.h"
-#include "objects/write/closure_check.h"
 #include "refs/ref_error.h"
 #include "services/intake/import_check.h"
 #include "storage/status_macros.h"
@@ -103,6 +102,7 @@ class UpdateMerge {
       pairs.erase(*name);
       next_.Set(finding.path, last_.Find(finding.path));
     }
+    REPOTXN_RETURN_IF_ERROR(LeaveOutBrokenHead(&pairs));
     // Deletions come first, since refs/heads/a may make way for refs/heads/a/b.
     for (const bool is_deletion : {true, false}) {
       for (const auto& [name, sides] : pairs) {
@@ -111,6 +111,21 @@ class UpdateMerge {
         if (takes) REPOTXN_RETURN_IF_ERROR(StageRef(name, sides.source));
       }
     }
+    return absl::OkStatus();
+  }
+
+  absl::Status LeaveOutBrokenHead(RefsOfBothSides* pairs) {
+    const auto head = pairs->find(refs::RefName::Head());
+    if (head == pairs->end()) return absl::OkStatus();
+    const BothSides<refs::RefValue>& sides = head->second;
+    if (!sides.source.is_object() || sides.source.SameAs(sides.store)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const objects, transaction_.Objects(id_));
+    REPOTXN_ASSIGN_OR_RETURN(const auto info, objects->Info(sides.source.oid()));
+    if (info.type == objects::ObjectType::kCommit) return absl::OkStatus();
+    const std::string name = head->first.text();
+    pairs->erase(head);
+    next_.Set(name, last_.Find(name));
+    Note(name, "is not a commit in the source, so the store keeps its own");
     return absl::OkStatus();
   }
 
@@ -147,14 +162,9 @@ class UpdateMerge {
   }
 
   absl::Status StageRef(const refs::RefName& name, const refs::RefValue& value) {
+    ++staged_.refs;
     const absl::Status status = transaction_.UpdateRef(
         id_, {.name = name, .expected = {}, .value = value, .no_deref = true});
-    if (name.IsHead() && objects::TipFaultOf(status) == objects::TipFaultKind::kNotACommit) {
-      next_.Set(name.text(), last_.Find(name.text()));
-      Note(name.text(), "is not a commit in the source, so the store keeps its own");
-      return absl::OkStatus();
-    }
-    ++staged_.refs;
     const auto blocked = refs::DirectoryFileDetail(status);
     if (!blocked) return AboutImported(name.view(), status);
     staged_.conflicts.push_back(
