@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <numeric>
 
 #include "absl/strings/str_cat.h"
 #include "bench/support/async_load.h"
@@ -34,7 +35,8 @@ void Count(const txn::StoreMetrics& before, const txn::StoreMetrics& after,
 }  // namespace
 
 absl::Status StoreCommitters::Open() {
-  last_.assign(static_cast<size_t>(shape_.committers), {});
+  last_.resize(static_cast<size_t>(shape_.committers));
+  for (Committed& last : last_) last.value = nullptr;
   if (store_ != nullptr) return store_->Open();
   REPOTXN_ASSIGN_OR_RETURN(store_, BenchStore::Make(history_, root_, shape_.partitions));
   return absl::OkStatus();
@@ -63,19 +65,20 @@ LoadResult StoreCommitters::Run(absl::Duration duration) {
   }
   return threads_.Run(duration, [&](int thread, int64_t number) {
     const auto next = NextUpdate(thread, number);
-    return store()
-        .Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(next.first, next.second); })
-        .status;
+    const txn::CommitResult result = store().Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(next.first, next.second); });
+    return result.status.ok() && result.lsn == wal::Lsn::Zero() ? absl::InternalError("a commit changed nothing") : result.status;
   });
 }
 
 std::pair<RepositoryId, refs::RefUpdate> StoreCommitters::NextUpdate(int committer,
                                                                      int64_t number) {
   Committed& last = last_[static_cast<size_t>(committer)];
-  last.repository = (committer + number * shape_.committers) % shape_.partitions;
+  const int64_t turn = last.turns++;
+  last.repository = (committer + turn * shape_.committers) % shape_.partitions;
   last.name = shape_.is_new_ref_each_time ? absl::StrCat("refs/heads/c", committer, "/", number)
                                           : absl::StrCat("refs/heads/c", committer);
-  last.value = &CommitAt(*history_, number);
+  // Each visit to a repository needs a new value, or the store would have nothing to log.
+  last.value = &CommitAt(*history_, turn / (shape_.partitions / std::gcd(shape_.partitions, shape_.committers)));
   return {store_->id(last.repository),
           {.name = refs::RefName::Literal(last.name), .value = refs::RefValue::Object(*last.value)}};
 }

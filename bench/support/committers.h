@@ -68,6 +68,7 @@ class StoreCommitters {
     int64_t repository = 0;
     std::string name = {};
     const ObjectId* value = nullptr;
+    int64_t turns = 0;  // It goes on from one run to the next.
   };
   std::vector<Committed> last_;  // of each committer
 };
