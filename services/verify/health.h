@@ -1,4 +1,4 @@
-// The health of a store, for callers that must answer while its disk hangs. Thread-safe.
+// The health of a store, for callers that must not wait for a write to its disk. Thread-safe.
 #ifndef REPOTXN_SERVICES_VERIFY_HEALTH_H_
 #define REPOTXN_SERVICES_VERIFY_HEALTH_H_
 
