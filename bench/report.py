@@ -12,7 +12,6 @@ from typing import TypedDict
 
 TIME_UNITS = ("ns", "us", "ms")
 SIZE_UNITS = ("B", "KiB", "MiB")
-OUR_LINES = {"DurableSingleRefCommit": "repotxn, one repository", "ManyRepositories": "repotxn, 1,024 repositories"}
 Series = dict[str, list[tuple[int, float]]]
 
 
@@ -157,12 +156,14 @@ def draw_history(rows: list[Row], directory: Path) -> None:
 
 def draw_commits(rows: list[Row], directory: Path) -> None:
     series: Series = defaultdict(list)
+    # Each of our lines comes with the peer of its own pairs. A quick run has none with Git.
+    ours = {"BesideGit": "repotxn, one repository", "ManyRepositories": "repotxn, 1,024 repositories"}
+    if not any(row["benchmark"].startswith("BesideGit/") for row in rows):
+        ours = {"DurableSingleRefCommit": ours["BesideGit"]}
     for row in rows:
         name, _, count = row["benchmark"].partition("/committers:")
-        if name in OUR_LINES:
-            series[OUR_LINES[name]].append((int(count), row["value"]))
-        draws_peer = name in ("DurableSingleRefCommit", "BesideGit")
-        if draws_peer and row["peer"] and row["peer_value"]:
+        if name in ours and row["peer"] and row["peer_value"]:
+            series[ours[name]].append((int(count), row["value"]))
             series[row["peer"]].append((int(count), row["peer_value"]))
     if series:
         draw(directory / "commits.svg", 720, 360,
