@@ -39,6 +39,11 @@ class StatedErrorsTest : public repotxn::testing::GitCallsWorld {
     CommitAndBegin();
     return fork;
   }
+  absl::Status BeginAs(const TransactionId& id) {
+    BeginOptions options;
+    options.transaction_id = id;
+    return store().Begin(options).status();
+  }
   ObjectId LeaveGarbage() {
     const ObjectId garbage = Objects().WriteBlob("garbage").value();
     CommitAndBegin();
@@ -109,8 +114,8 @@ TEST_P(StatedErrorsTest, EachCallGivesItsCode) {
       // Opening, and running a transaction
       STATED(kNotFound, Store::Open(top + "/none", {})),
       STATED(kUnavailable, Store::Open(top + "/store", {.lock_wait = absl::ZeroDuration()})),
-      STATED(kFailedPrecondition, store().Begin({.transaction_id = used})),
-      STATED(kFailedPrecondition, store().Begin({.transaction_id = t_->id()})),
+      STATED(kFailedPrecondition, BeginAs(used)),
+      STATED(kFailedPrecondition, BeginAs(t_->id())),
       STATED(kFailedPrecondition, Given(t_->Commit()), t_->Commit()),
       STATED(kInvalidArgument, Given(t_->RunOnce("s", [] { return absl::OkStatus(); })),
              t_->RunOnce("s", [] { return absl::StatusOr<int>(1); })),
