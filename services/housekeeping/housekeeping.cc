@@ -477,7 +477,8 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   if (run.grace && *run.grace < absl::ZeroDuration()) {
     return absl::InvalidArgumentError("invalid grace period: expected zero or more");
   }
-  const auto room = run.grace || root_->space()->is_full() ? root_->space()->PrepareToFree() : nullptr;
+  const bool prunes = run.grace || !run.expire_now.empty();
+  const auto room = prunes || root_->space()->is_full() ? root_->space()->PrepareToFree() : nullptr;
   if (run.all) return RunAll(id, run);
   if (run.aggressive) return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");
   std::vector<TaskResult> results;
@@ -488,7 +489,7 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   for (bool is_changed = true; is_changed;) {
     is_changed = false;
     REPOTXN_ASSIGN_OR_RETURN(HousekeepingPlan plan, Plan(id));
-    if (run.grace || !run.expire_now.empty()) {
+    if (prunes) {
       // A merge would first copy the garbage into a pack with live objects.
       std::erase_if(plan.needs, [&](const TaskNeed& need) {
         return need.task == HousekeepingTask::kMergePacks && plan.sizes.loose_objects == 0 && !was_run[IndexOf(HousekeepingTask::kRepack)];
