@@ -28,6 +28,7 @@
 #include "objects/repack/repack_writer.h"
 #include "objects/repack/unused_copies.h"
 #include "objects/repack/whole_history.h"
+#include "storage/base/check.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
@@ -70,6 +71,7 @@ class Repacking {
     REPOTXN_RETURN_IF_ERROR(KeepWholeHistory());
     REPOTXN_RETURN_IF_ERROR(KeepYoungBorrowed());
     REPOTXN_RETURN_IF_ERROR(MarkExpired());
+    REPOTXN_ASSIGN_OR_RETURN(const int64_t replaced_garbage, LeaveOutReplacedPacks());
     if (request_.is_incremental) {
       REPOTXN_RETURN_IF_ERROR(KeepIndexedPacks());
       REPOTXN_RETURN_IF_ERROR(KeepLargePacks());
@@ -93,7 +95,7 @@ class Repacking {
     result.expired = own_.With(Fate::kExpired);
     result.copied = std::ssize(copies_.objects);
     result.reachable = std::ranges::count(own_.fates, Fate::kReachable) + result.copied;
-    result.cruft = std::ranges::count(own_.fates, Fate::kUnreachable);
+    result.cruft = std::ranges::count(own_.fates, Fate::kUnreachable) - replaced_garbage;
     REPOTXN_RETURN_IF_ERROR(ProveClosure(result));
     REPOTXN_RETURN_IF_ERROR(VerifyRemainingCopies(result));
     return result;
@@ -166,6 +168,10 @@ class Repacking {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_borrowed, borrowed_->Holds(own_.ids[i]));
       if (!is_borrowed) continue;
       if (std::binary_search(request_.never_borrowed.begin(), request_.never_borrowed.end(), own_.ids[i])) continue;
+      if (request_.keeps_copies) {
+        young_borrowed_.push_back(i);
+        continue;
+      }
       if (IsYoung(i)) {
         young_borrowed_.push_back(i);
         // If a ref leaves the object during this repack, only the alternate's older cruft time would remain.
@@ -337,6 +343,27 @@ class Repacking {
     });
   }
 
+  // Unlike a kept pack, a replaced one cannot stand in for a copy in another pack. Returns the number of unreachable objects
+  // that are left out.
+  absl::StatusOr<int64_t> LeaveOutReplacedPacks() {
+    if (request_.replaced_packs.empty()) return 0;
+    REPOTXN_DCHECK(!request_.is_incremental && !request_.does_what_fits);
+    own_.is_in_kept_pack.assign(own_.ids.size(), true);
+    for (OldPack& pack : packs_) {
+      pack.is_kept = std::ranges::find(request_.replaced_packs, pack.name) != request_.replaced_packs.end();
+      if (pack.is_kept) continue;
+      REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([this](const ObjectId& oid, int64_t) {
+        own_.is_in_kept_pack[*own_.Find(oid)] = false;
+        return absl::OkStatus();
+      }));
+    }
+    int64_t garbage = 0;
+    for (size_t at = 0; at < own_.ids.size(); ++at) {
+      if (own_.is_in_kept_pack[at] && own_.fates[at] == Fate::kUnreachable) ++garbage;
+    }
+    return garbage;
+  }
+
   absl::Status KeepPacksOfGarbage(int64_t bytes_min) {
     for (OldPack& pack : packs_) {
       if (!request_.links_garbage || pack.is_kept || pack.bytes < bytes_min) continue;
@@ -375,6 +402,7 @@ class Repacking {
 
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
   absl::Status KeepYoungBorrowed() {
+    if (request_.keeps_copies) return absl::OkStatus();
     const auto is_cruft_there = [this](size_t i) { return own_.fates[i] == Fate::kUnreachable; };
     if (request_.sheds_unused_copies && request_.knows_dropped_tips && std::ranges::any_of(young_borrowed_, is_cruft_there)) {
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<bool> is_older, OlderThanCruftOfAlternates(fs_, request_, options_));

@@ -261,6 +261,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
+  for (const std::string& name : repository->left_packs) std::erase(names, name);
   const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
   REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
   const std::vector<std::string>& chosen = input.names;
@@ -330,7 +331,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
       validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), origin, repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
-  repository->merges_packs = !removed.empty();
+  repository->merges_packs = !removed.empty() && repository->left_packs.empty();
   for (const std::string& name : removed) {
     repository->operations.push_back(wal::RemovePack{id, name});
     if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
@@ -351,12 +352,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     const std::shared_ptr<RepositoryState> live = repository->live;
     if (live == nullptr) return CreatedInSameTransaction();
-    if (!repository->left_packs.empty()) {
-      // An unlink has rewritten the packs already.
-      REPOTXN_ASSIGN_OR_RETURN(const auto packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
-      return PackMerge{.packs_before = std::ssize(packs)};
-    }
-    if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
+    if (repository->is_repacked()) return absl::FailedPreconditionError("transaction already repacks a repository");
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
     auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
     // A purge on demand does not wait, and may have taken the directory away during the call.

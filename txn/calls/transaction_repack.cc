@@ -141,7 +141,6 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
-    if (!repository_->left_packs.empty()) return KeepPacksOfUnlink(std::move(result));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
@@ -154,6 +153,8 @@ class RepackStaging {
     request_.is_incremental = changes_->is_incremental;
     request_.does_what_fits = request_.links_garbage = changes_->job != nullptr;
     request_.collects_all_garbage = changes_->collects_all_garbage;
+    request_.keeps_copies = repository_->has_operation<wal::UnlinkAlternate>();
+    request_.replaced_packs = repository_->left_packs;
     REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
@@ -274,8 +275,8 @@ class RepackStaging {
   absl::StatusOr<Repack> Summarize(const objects::RepackedObjects& packed) const {
     Repack result;
     result.packs_before = static_cast<int64_t>(request_.packs.size());
-    result.packs_after =
-        std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
+    result.packs_after = std::ssize(packed.kept_packs) - std::ssize(request_.replaced_packs) +
+                         (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
     result.reachable = packed.reachable;
     result.cruft = packed.cruft;
     result.borrowers = std::ssize(borrowers_);
@@ -285,14 +286,6 @@ class RepackStaging {
     }
     result.borrowed = static_cast<int64_t>(packed.borrowed.size());
     result.removed = static_cast<int64_t>(packed.expired.size());
-    return result;
-  }
-
-  // The unlink has rewritten the packs already, and new ones would bring back what it has left to the pool.
-  static absl::StatusOr<Repack> KeepPacksOfUnlink(Repack result) {
-    if (result.removed > 0) return absl::FailedPreconditionError("cannot prune in a transaction that unlinks: commit the unlink first");
-    result.packs_after = result.packs_before;
-    result.borrowed = 0;
     return result;
   }
 
@@ -391,8 +384,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
     // One: what a second one relies on may be what the first one gives up.
     for (const auto& [other, staged] : changes_->repositories) {
-      // Beside an unlink, the commit refuses a repack that gives up anything.
-      if ((staged.removes_packs() && staged.left_packs.empty()) || !staged.given_up_objects.empty()) {
+      if (staged.is_repacked() || !staged.given_up_objects.empty()) {
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }

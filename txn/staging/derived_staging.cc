@@ -63,7 +63,10 @@ absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* ch
   const RepositoryState& live = *repository->live;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, live.directory()));
   DeclareDerivedRead(changes, repository->id, objects::kMultiPackIndex, there);
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_stale, NamesOneOf(fs, live, removed_packs));
+  // This call takes back what an unlink has staged of the index, so it decides for the unlink's packs too.
+  std::set<std::string> gone = removed_packs;
+  gone.insert(repository->left_packs.begin(), repository->left_packs.end());
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_stale, NamesOneOf(fs, live, gone));
   if (!removed_packs.empty() || is_stale) UnstageIndex(repository, /*of_packs=*/true);
   if (!is_stale) return absl::OkStatus();
   for (const std::string& path : there) {

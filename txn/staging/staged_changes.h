@@ -86,6 +86,11 @@ struct StagedRepository {
                        [](const wal::Operation& operation) { return std::holds_alternative<Operation>(operation); });
   }
   bool removes_packs() const { return has_operation<wal::RemovePack>(); }
+  // Whether it removes any pack besides `left_packs`.
+  bool is_repacked() const {
+    const auto removes = [](const wal::Operation& operation) { return std::holds_alternative<wal::RemovePack>(operation); };
+    return std::ranges::count_if(operations, removes) > std::ssize(left_packs);
+  }
   // Whether it gets pushed or written objects, as opposed to repacked ones.
   bool has_new_objects() const { return objects != nullptr || pending_objects != nullptr || !written_packs.empty(); }
   // `objects`, `more_objects` and `written_packs`.

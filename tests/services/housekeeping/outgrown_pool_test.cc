@@ -84,6 +84,24 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
     world_.Open();
     return absl::StrContains(held, Oid("side").ToHex());
   }
+  // The unlink replaces the fork's first pack, which an index names. `rewrite` has to join two
+  // more, which share commits with the first pack and with the pool.
+  void UnlinkForkAnd(const std::function<void(Transaction&)>& rewrite) {
+    CopySideToFork();
+    Tend("fork", {.tasks = {HousekeepingTask::kIndexes}});
+    ASSERT_OK(world_.Push("work", "main~418", "fork", "refs/heads/main", "^main~421"));
+    ASSERT_OK(world_.Push("work", "main~417", "fork", "refs/heads/main", "^main~418"));
+    ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
+      rewrite(txn);
+      EXPECT_TRUE(absl::IsFailedPrecondition(txn.MergePacks(fork_, {}).status()));
+      EXPECT_TRUE(absl::IsFailedPrecondition(txn.RepackObjects(fork_, {}).status()));
+      return absl::OkStatus();
+    }));
+    EXPECT_EQ(world_.store().PlanHousekeeping(GitStore::Path("fork"))->sizes.packs, 2);
+    EXPECT_FALSE(ForkHoldsSide());
+    ExpectWhole();
+  }
   void ExpectWhole() {
     world_.Close();
     for (const RepositoryId& id : {id_, fork_}) {
@@ -219,18 +237,44 @@ TEST_P(OutgrownPoolTest, GitWritesAgainWhatAnUnlinkLeaves) {
   EXPECT_FALSE(Sees(fork_, "side"));
 }
 
-TEST_P(OutgrownPoolTest, AnUnlinkMayBeFollowedByAMergeOrARepackButNotByAPrune) {
+TEST_P(OutgrownPoolTest, AMergeAfterAnUnlinkJoinsTheOtherPacks) {
+  UnlinkForkAnd([&](Transaction& txn) {
+    ASSERT_OK_AND_ASSIGN(const PackMerge merge, txn.MergePacks(fork_, {.all = true}));
+    EXPECT_EQ(merge.packs_merged, 2);
+  });
+}
+
+TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesTheOtherPacks) {
+  UnlinkForkAnd([&](Transaction& txn) {
+    ASSERT_OK_AND_ASSIGN(const Repack repack, txn.RepackObjects(fork_, {}));
+    EXPECT_EQ(repack.packs_after, 1);
+    EXPECT_EQ(repack.borrowed, 0);
+    EXPECT_EQ(repack.cruft, 0);
+  });
+}
+
+TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkKeepsTheCopiesOfALargeMember) {
+  EXPECT_TRUE(Tend("r"));
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(id_, pool_));
+    return txn.RepackObjects(id_, {}).status();
+  }));
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, AnUnlinkMayBeFollowedByARepackOfThePoolButNotByAPrune) {
   CopySideToFork();
   ASSERT_OK(world_.Do(
       [&](Transaction& txn) { return txn.Objects(fork_).value()->WriteBlob("garbage").status(); }));
-  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
-    EXPECT_OK(txn.MergePacks(fork_, {}));
-    EXPECT_OK(txn.RepackObjects(fork_, {}));
-    EXPECT_THAT(txn.RepackObjects(fork_, {.expire_before = absl::InfiniteFuture()}),
-                repotxn::testing::StatusIs(absl::StatusCode::kFailedPrecondition));
-    return txn.RepackObjects(pool_, {}).status();
-  }));
+  const auto unlink_and_repack = [&](const RepositoryId& id, const RepackOptions& options) {
+    return world_.Do([&](Transaction& txn) -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
+      return txn.RepackObjects(id, options).status();
+    });
+  };
+  EXPECT_THAT(unlink_and_repack(fork_, {.expire_before = absl::InfiniteFuture()}),
+              repotxn::testing::StatusIs(absl::StatusCode::kFailedPrecondition));
+  ASSERT_OK(unlink_and_repack(pool_, {}));
   EXPECT_FALSE(ForkHoldsSide());
   ExpectWhole();
 }
