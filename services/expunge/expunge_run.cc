@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "services/expunge/fork_network.h"
 #include "services/replica/other_nodes.h"
@@ -162,8 +163,19 @@ class ExpungeRun {
     return absl::OkStatus();
   }
 
-  // Reports the holders that a removal would leave.
-  absl::Status Look() {
+  // While a search runs, an old transaction can copy from a replaced pack that the search has yet
+  // to reach, to a place that it has passed. A search that finds nothing thus proves only that
+  // those packs are gone, and the next one meets any such copy.
+  absl::Status SearchAndConfirm(absl::FunctionRef<absl::Status()> search) {
+    REPOTXN_RETURN_IF_ERROR(search());
+    return IsNothingFound() ? search() : absl::OkStatus();
+  }
+
+  bool IsNothingFound() const {
+    return holders_.empty() && survey_.holders.empty() && survey_.targets.empty();
+  }
+
+  absl::Status LookOnce() {
     Patience patience(this, /*rounds_min=*/1);
     request_.lsn = parts_.state->committed_lsn();
     // A node that is up needs a moment to apply the newest entry.
@@ -171,8 +183,13 @@ class ExpungeRun {
       REPOTXN_RETURN_IF_ERROR(AskAll(Step::kLook));
       if (answers_.size() == nodes_.size() || !patience.PauseForNextRound()) break;
     }
-    REPOTXN_RETURN_IF_ERROR(SearchBucket(/*deletes=*/false));
-    report_.is_gone = holders_.empty() && survey_.holders.empty() && survey_.targets.empty();
+    return SearchBucket(/*deletes=*/false);
+  }
+
+  // Reports the holders that a removal would leave.
+  absl::Status Look() {
+    REPOTXN_RETURN_IF_ERROR(SearchAndConfirm([this] { return LookOnce(); }));
+    report_.is_gone = IsNothingFound();
     std::erase_if(holders_, [this](const ExpungeHolder& holder) {
       return (holder.kind == Kind::kLog && !survey_.targets.empty()) || IsAboutTarget(holder);
     });
@@ -199,8 +216,10 @@ class ExpungeRun {
     };
     do {
       storage::ReportProgress(options_.progress, {"deleting old packs and log files"});
-      REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
-      REPOTXN_RETURN_IF_ERROR(SearchBucket(/*deletes=*/true));
+      REPOTXN_RETURN_IF_ERROR(SearchAndConfirm([this]() -> absl::Status {
+        REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
+        return SearchBucket(/*deletes=*/true);
+      }));
       if (std::ranges::any_of(answers_, &NodeAnswer::awaits_entry))
         REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
     } while (std::ranges::any_of(holders_, may_pass) && patience.PauseForNextRound());

@@ -11,9 +11,11 @@
 #include "gtest/gtest.h"
 #include "services/backup.h"
 #include "storage/posix_file_system.h"
+#include "tests/refs/read_hook_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
+#include "txn/format/layout.h"
 #include "txn/verify.h"
 
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
@@ -217,6 +219,33 @@ TEST_P(ExpungeTest, NeverReportsSuccessWhileAFileCannotBeDeleted) {
 
   EXPECT_EQ(faulty.fault_count(), 1);
   EXPECT_THAT(report, StatusIs(absl::StatusCode::kInternal));
+  ExpectExpungeSucceeds();
+  world_.Close();
+}
+
+TEST_P(ExpungeTest, FindsACopyThatLandsBehindTheSearch) {
+  LeakAndDeleteRef();
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  ReadHookFileSystem hooked(*disk);
+  bool is_armed = false;
+  // The repositories are searched after lost-found, so this search would find nothing.
+  hooked.SetHook([&](absl::string_view operation, const storage::StorePath& path) {
+    if (operation != "list" || path != txn::layout::RepositoryDirectories()) return;
+    if (!is_armed || !FilesWithSecret().empty()) return;
+    git().Run(
+        "mkdir -p store/lost-found\n"
+        "echo leak | git -C work pack-objects -q --revs --stdout >store/lost-found/copy");
+  });
+  world_.OpenOn(&hooked);
+  is_armed = true;
+
+  for (const bool dry_run : {false, true}) {
+    EXPECT_EQ(HoldersOf(Expunge(dry_run)), Names({"file lost-found/copy"}));
+    git().Run("rm store/lost-found/copy");
+  }
+
+  is_armed = false;
   ExpectExpungeSucceeds();
   world_.Close();
 }
