@@ -457,7 +457,9 @@ class Repacking {
     bool has_old = false;
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       if (own_.fates[i] != Fate::kUnreachable) continue;
-      if ((expires_all || own_.times[i] < cut_off || std::ranges::binary_search(request_.expiring, own_.ids[i])) &&
+      const bool is_kept_copy = request_.keeps_copies && std::ranges::binary_search(young_borrowed_, i);
+      const bool is_old = !is_kept_copy && (expires_all || own_.times[i] < cut_off);
+      if ((is_old || std::ranges::binary_search(request_.expiring, own_.ids[i])) &&
           !std::binary_search(request_.unexpiring.begin(), request_.unexpiring.end(), own_.ids[i])) {
         own_.fates[i] = Fate::kExpired;
         has_old = true;

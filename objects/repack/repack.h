@@ -91,7 +91,7 @@ struct RepackRequest {
   // Whether `unexpiring` has all that refs have left since `expire_before`. Otherwise an old copy may have been in use until
   // just now, and the cruft of an alternate, which expires sooner, cannot stand in for it.
   bool knows_dropped_tips = false;
-  // The repository is about to lose an alternate, so it gives up nothing.
+  // The repository is about to lose an alternate, so it gives up nothing, and its copies do not expire by age.
   bool keeps_copies = false;
   // Those of `packs` that the caller replaces itself. They count as kept, and what only they hold goes into no new pack.
   // Not with `is_incremental` or `does_what_fits`.

@@ -246,7 +246,8 @@ TEST_P(OutgrownPoolTest, AMergeAfterAnUnlinkJoinsTheOtherPacks) {
 
 TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesTheOtherPacks) {
   UnlinkForkAnd([&](Transaction& txn) {
-    ASSERT_OK_AND_ASSIGN(const Repack repack, txn.RepackObjects(fork_, {}));
+    ASSERT_OK_AND_ASSIGN(const Repack repack,
+                         txn.RepackObjects(fork_, {.expire_before = absl::InfiniteFuture()}));
     EXPECT_EQ(repack.packs_after, 1);
     EXPECT_EQ(repack.borrowed, 0);
     EXPECT_EQ(repack.cruft, 0);
