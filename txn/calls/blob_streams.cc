@@ -125,7 +125,7 @@ absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, co
                             const ByteSink& sink) {
   if (!sink) return absl::InvalidArgumentError("invalid sink: expected a function");
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call([&](const ActiveCall&) -> absl::Status {
+  return parts.Call(id, [&](const ActiveCall&) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
       return FindBlob(view, blob);
     }));
@@ -137,7 +137,7 @@ absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, co
 absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const RepositoryId& id,
                                          const ByteSource& source) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call([&](const ActiveCall& call) -> absl::StatusOr<ObjectId> {
+  return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<ObjectId> {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
       REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());

@@ -181,7 +181,7 @@ class CommandRun {
 absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
                               std::vector<std::string> arguments, const GitOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call([&](const ActiveCall& call) -> absl::StatusOr<GitRun> {
+  return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<GitRun> {
     REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
     return CommandRun(parts, id, options).Run(std::move(arguments));
   });

@@ -48,7 +48,7 @@ absl::Status ReportIfLostRace(Store& store, const RefusedRequest& request) {
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts,
                            TransactionParts::Of(*reader, request.repository));
-  return parts.Call([&](const ActiveCall& call) -> absl::Status {
+  return parts.Call(request.repository, [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     const StagedRepository& repository = parts.changes->repositories.at(request.repository);
     CommitPipeline* const pipeline = parts.validator->pipeline();

@@ -175,7 +175,7 @@ class TransactionObjects final : public StoredObjects {
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
     return parts_.Call(
-        [&](const ActiveCall& call) -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
+        id_, [&](const ActiveCall& call) -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
           REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
           REPOTXN_ASSIGN_OR_RETURN(const auto live,
                                    parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));

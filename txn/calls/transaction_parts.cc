@@ -14,7 +14,7 @@ constexpr int64_t kPendingObjectBytesMax = 32 << 20;
 }  // namespace
 
 absl::Status TransactionParts::PrepareToWrite(const RepositoryId& id) const {
-  return Call([&](const ActiveCall& call) -> absl::Status {
+  return Call(id, [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
     const auto& pending = repository->pending_objects;

@@ -24,10 +24,10 @@ struct TransactionParts {
   // Opens the repository `id` too, and fails as Transaction::Objects() does.
   static absl::StatusOr<TransactionParts> Of(Transaction& transaction, const RepositoryId& id);
 
-  // See txn/calls/call_runner.h.
+  // Runs `body` as a call on the repository `id`. See txn/calls/call_runner.h.
   template <typename Body>
-  auto Call(Body body) const {
-    return RunTransactionCall(outcomes, validator, changes, body);
+  auto Call(const RepositoryId& id, Body body) const {
+    return RunTransactionCall(outcomes, validator, changes, body, &id);
   }
   // Runs `body`, which returns a StatusOr, as a call of the transaction on the objects of `id`.
   template <typename Body>
@@ -46,7 +46,7 @@ struct TransactionParts {
       }
       return ConflictOr(*state, *validator, changes, id, result.status());
     };
-    return RunTransactionCall(outcomes, validator, changes, with_view, &id);
+    return Call(id, with_view);
   }
 
   // Precedes a call that writes objects. Fails if the transaction cannot write.

@@ -121,8 +121,15 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
         cause.value_or(LostRace{.rule = race->rule, .key = race->key, .is_winner_unknown = true});
   }
   if (absl::IsFailedPrecondition(*error) || absl::IsNotFound(*error)) {
+    const auto is_concerned = [&](const RepositoryId& id) {
+      if (subject == nullptr || id == *subject) return true;
+      // A new repository has no history of its own, so that of its lenders counts.
+      const StagedRepository* const staged = changes.Find(*subject);
+      return staged != nullptr && staged->live == nullptr &&
+             LendersOf(*state_, changes, *subject).contains(id);
+    };
     for (const auto& [id, repository] : changes.repositories) {
-      if (!race && repository.live != nullptr && (subject == nullptr || id == *subject))
+      if (!race && repository.live != nullptr && is_concerned(id))
         race = lost.Find(user(id), *oid, FirstLookAtObjects(changes));
     }
     if (race && objects::ErrorDetail(*error, "oid").empty())
