@@ -295,9 +295,11 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
       answer->holders.push_back(
           {Kind::kRepository, row->path, DeletedForkHolder(*id, *row).detail});
     } else if (storage::Exists(*state.file_system(), file).value_or(true)) {
-      // Otherwise it was condemned, and has been deleted since the search.
       answer->holders.push_back(
           {Kind::kRepository, row->path, "it has its own copy; run an expunge there too"});
+    } else {
+      // A merge may have moved the objects into a pack that the search has not seen.
+      answer->holders.push_back({Kind::kFile, file.text(), "it was replaced during the search"});
     }
   }
   return absl::OkStatus();

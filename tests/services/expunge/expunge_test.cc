@@ -250,6 +250,31 @@ TEST_P(ExpungeTest, FindsACopyThatLandsBehindTheSearch) {
   world_.Close();
 }
 
+TEST_P(ExpungeTest, APackThatIsReplacedDuringEverySearchIsNotGone) {
+  const RepositoryId other = world_.Create("other");
+  ASSERT_OK(world_.Push("work", "leak", "other", "refs/heads/leak"));
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  ReadHookFileSystem hooked(*disk);
+  world_.OpenOn(&hooked);
+  ASSERT_EQ(HoldersOf(Expunge()), Names({"repository other"}));
+  storage::StorePath opened;
+  char digit = '0';
+  hooked.SetHook([&](absl::string_view operation, const storage::StorePath& path) {
+    if (!path.IsWithin(txn::layout::RepositoryDirectory(other))) return;
+    if (operation == "open" && path.text().ends_with(".idx")) opened = path;
+    if (operation != "stat" || path != opened) return;
+    git().Run(absl::StrCat("cd store/", path.Parent().text(), "; for f in *; do mv $f pack-",
+                           std::string(secret_.ToHex().size(), ++digit), ".${f#*.}; done"));
+  });
+
+  EXPECT_THAT(HoldersOf(Expunge(/*dry_run=*/true)),
+              ::testing::ElementsAre(::testing::EndsWith(".idx")));
+
+  hooked.SetHook(nullptr);
+  world_.Close();
+}
+
 TEST_P(ExpungeTest, NamesAStagingDirectoryThatCannotBeDeleted) {
   LeakAndDeleteRef();
   world_.Close();
