@@ -84,11 +84,19 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
     world_.Open();
     return absl::StrContains(held, Oid("side").ToHex());
   }
-  // The unlink replaces the fork's first pack, which an index names. `rewrite` has to join two
-  // more, which share commits with the first pack and with the pool.
+  // The unlink replaces the fork's first two packs, which a multi-pack index names. `rewrite` has
+  // to join two more, which share commits with those and with the pool.
   void UnlinkForkAnd(const std::function<void(Transaction&)>& rewrite) {
+    const auto has_index = [this] {
+      EXPECT_OK(world_.store().Checkpoint());
+      return absl::StrContains(
+          world_.git().Run("ls " + GitStore::Directory(fork_) + "/objects/pack"),
+          "multi-pack-index");
+    };
     CopySideToFork();
-    Tend("fork", {.tasks = {HousekeepingTask::kIndexes}});
+    ASSERT_OK(world_.Push("work", "main~419", "fork", "refs/heads/second", "side ^main~421"));
+    ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.WriteDerivedIndexes(fork_).status(); }));
+    ASSERT_TRUE(has_index());
     ASSERT_OK(world_.Push("work", "main~418", "fork", "refs/heads/main", "^main~421"));
     ASSERT_OK(world_.Push("work", "main~417", "fork", "refs/heads/main", "^main~418"));
     ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
@@ -99,6 +107,7 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
       return absl::OkStatus();
     }));
     EXPECT_EQ(world_.store().PlanHousekeeping(GitStore::Path("fork"))->sizes.packs, 2);
+    EXPECT_FALSE(has_index());
     EXPECT_FALSE(ForkHoldsSide());
     ExpectWhole();
   }
