@@ -207,6 +207,11 @@ class ExpungeRun {
     return absl::OkStatus();
   }
 
+  absl::Status SweepOnce() {
+    REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
+    return SearchBucket(/*deletes=*/true);
+  }
+
   absl::Status Sweep() {
     request_.lsn = parts_.state->committed_lsn();
     Patience patience(this, kSweepRoundsMin);
@@ -216,10 +221,7 @@ class ExpungeRun {
     };
     do {
       storage::ReportProgress(options_.progress, {"deleting old packs and log files"});
-      REPOTXN_RETURN_IF_ERROR(SearchAndConfirm([this]() -> absl::Status {
-        REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
-        return SearchBucket(/*deletes=*/true);
-      }));
+      REPOTXN_RETURN_IF_ERROR(SearchAndConfirm([this] { return SweepOnce(); }));
       if (std::ranges::any_of(answers_, &NodeAnswer::awaits_entry))
         REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
     } while (std::ranges::any_of(holders_, may_pass) && patience.PauseForNextRound());
