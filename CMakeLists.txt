@@ -12,11 +12,6 @@ set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-# Where CMAKE_UNITY_BUILD is on: a build from nothing takes about half the time. So a name at file level, in an anonymous
-# namespace too, must be unique in its library. Off in the presets `debug` and `clang`, where a missing #include is noticed.
-if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
-  set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
-endif()
 
 option(REPOTXN_CLUSTER "Build repotxn::cluster and the server's cluster support, which need gRPC" ${PROJECT_IS_TOP_LEVEL})
 option(REPOTXN_S3 "Build repotxn::s3 and the programs' S3 support, which need libcurl" ${PROJECT_IS_TOP_LEVEL})
@@ -50,6 +45,7 @@ if((repotxn_tests OR REPOTXN_FUZZ OR REPOTXN_BENCH) AND NOT (REPOTXN_CLUSTER AND
   set(REPOTXN_BENCH OFF)
 endif()
 
+include(cmake/unity.cmake)
 include(cmake/headers.cmake)
 include(cmake/repotxn.cmake)
 

@@ -1,6 +1,6 @@
 # Warnings, sanitizers and build tools. Not used when repotxn is a subproject.
 
-include(${CMAKE_CURRENT_LIST_DIR}/unity.cmake)
+include(${CMAKE_CURRENT_LIST_DIR}/unity_by_folder.cmake)
 
 # A build directory keeps its first answer, because a new launcher would compile everything again.
 if(NOT DEFINED REPOTXN_CCACHE)
@@ -20,8 +20,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # At -O3 GCC 12 takes a literal assigned to a std::string for overlapping memory (its bug 105651).
   target_compile_options(repotxn_flags INTERFACE $<$<CONFIG:Release>:-Wno-restrict>)
   if(CMAKE_UNITY_BUILD)
-    # GCC takes the sources of a unity build for headers.
-    target_compile_options(repotxn_flags INTERFACE -Wno-subobject-linkage)
     # Collecting garbage takes GCC about a seventh of its time on these large units. Where memory
     # allows, it starts at 2 GiB. The generated code is the same.
     if(NOT DEFINED REPOTXN_SPARE_MEMORY)

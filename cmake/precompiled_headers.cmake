@@ -1,5 +1,6 @@
 # Precompiled third-party headers. Only unity builds use them, so that the `debug` and `clang`
 # presets still report a missing #include. CMAKE_DISABLE_PRECOMPILE_HEADERS=ON turns them off.
+# A subproject has too few units to gain from them, and they can fail under its parent's flags and tools.
 
 set(repotxn_common_headers
   <algorithm> <atomic> <filesystem> <fstream> <functional> <map> <memory> <optional> <set> <string>
@@ -24,7 +25,7 @@ endfunction()
 
 # repotxn_add_pch(name [headers...]) precompiles the common headers and the given ones.
 function(repotxn_add_pch name)
-  if(NOT CMAKE_UNITY_BUILD OR CMAKE_DISABLE_PRECOMPILE_HEADERS)
+  if(NOT CMAKE_UNITY_BUILD OR CMAKE_DISABLE_PRECOMPILE_HEADERS OR NOT PROJECT_IS_TOP_LEVEL)
     return()
   endif()
   file(CONFIGURE OUTPUT ${name}.cc CONTENT "")

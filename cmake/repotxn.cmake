@@ -54,6 +54,11 @@ if(PROJECT_IS_TOP_LEVEL)
 else()
   # Ahead of the directories inherited from the parent, which may have a storage/clock.h too.
   include_directories(BEFORE ${PROJECT_SOURCE_DIR})
+  include(${CMAKE_CURRENT_LIST_DIR}/parent.cmake)
+endif()
+if(CMAKE_UNITY_BUILD)
+  # GCC takes the sources of a unity build for headers, and gives this warning without being asked.
+  target_compile_options(repotxn_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endif()
 # protoc does not create its output directory.
 file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/generated)
@@ -62,9 +67,9 @@ include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
 repotxn_add_pch(repotxn_pch)
 
 # Code that waits for disks, peers or operators gains nothing from -O3, and compiles in about half
-# the time at -O1. A parent project keeps its own flags.
-if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE STREQUAL "Release")
-  set(repotxn_cold_options -O1)
+# the time at -O1. A parent project that names a level of its own keeps it (parent.cmake).
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND (PROJECT_IS_TOP_LEVEL OR NOT CMAKE_CONFIGURATION_TYPES))
+  set(repotxn_cold_options $<$<NOT:$<BOOL:$<TARGET_PROPERTY:REPOTXN_KEEPS_LEVEL>>>:-O1>)
   repotxn_add_pch(repotxn_cold_pch)
   if(TARGET repotxn_cold_pch)
     target_compile_options(repotxn_cold_pch PRIVATE ${repotxn_cold_options})
@@ -103,7 +108,7 @@ function(repotxn_library folder)
     repotxn_sources(cold ${ARG_COLD})
     list(REMOVE_ITEM cold ${left_out})
     list(REMOVE_ITEM sources ${cold})
-    add_library(${library}_cold OBJECT ${cold})
+    add_library(${library}_cold OBJECT EXCLUDE_FROM_ALL ${cold})
     target_include_directories(${library}_cold PRIVATE ${PROJECT_SOURCE_DIR})
     target_compile_definitions(${library}_cold PRIVATE $<TARGET_PROPERTY:${library},COMPILE_DEFINITIONS>)
     target_compile_options(${library}_cold PRIVATE ${repotxn_cold_options})

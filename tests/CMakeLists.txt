@@ -23,6 +23,7 @@ repotxn_test_files(lint/dropped_statuses lint/exempt_files lint/skip_system_head
 set(build ${PROJECT_BINARY_DIR} ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
 repotxn_test(Install.ConsumerBuildsAndRuns install/consumer_builds ${top} ${build} LABELS install)
 repotxn_test(Install.SubprojectBringsNoDevelopmentSettings install/subproject_settings LABELS install)
+repotxn_test(Install.DefaultBuildIsJoinedAndBounded install/default_build LABELS install)
 repotxn_test(Install.FirstBuildIsKept install/first_build_is_kept LABELS install)
 repotxn_test(Install.CAndPythonUseTheSharedLibrary install/other_languages ${PROJECT_BINARY_DIR} CTest
   LABELS install TIMEOUT 600)
@@ -32,7 +33,12 @@ repotxn_test_files(install/check_headers install/strained_host.c)
 
 # A program written for each release, and the data that each stored.
 repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program program ${build} LABELS released)
-repotxn_test(Upgrade.ReleasedForgeBuildsAndRuns released/check-program forge ${build} LABELS released)
+set(forge_build ${build})
+if(CMAKE_CXX_COMPILER_ID MATCHES Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15 AND NOT REPOTXN_SANITIZE)
+  # The forge needs std::source_location.
+  set(forge_build ${PROJECT_BINARY_DIR} g++)
+endif()
+repotxn_test(Upgrade.ReleasedForgeBuildsAndRuns released/check-program forge ${forge_build} LABELS released)
 repotxn_test(Upgrade.ReleasedStoresOpen released/check-stores LABELS released)
 repotxn_test(Upgrade.ReleasedBackupsExportAndClusterOpen released/938f79d/check LABELS released)
 repotxn_test(Upgrade.ReleasedBucketsAndNetworksOpen released/check-samples 75546c39 LABELS released)
