@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and the long tests and the fuzzers every night. See docs/internals/testing.md.
+# Runs the jobs side by side for each change, and the long tests and the fuzzers every night. See docs/internals/testing.md.
 name: CI
 
 on:
@@ -13,6 +13,15 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: >-
+          ${{ fromJSON(github.event_name == 'schedule' && '["scripts/test --long"]' ||
+          '[".ci/run", "scripts/test release", "scripts/test asan", "scripts/test tsan", "scripts/test gcc"]') }}
+    env:
+      # Nothing would ever read the compiler cache.
+      CCACHE_DISABLE: 1
     runs-on: ubuntu-latest
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 180 }}
     container:
@@ -30,10 +39,7 @@ jobs:
           persist-credentials: false
       # scripts/setup gets a current Git, sshd and SeaweedFS with it.
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
-        if: github.event_name != 'schedule'
-      - run: scripts/test --long
-        if: github.event_name == 'schedule'
+      - run: ${{ matrix.command }}
 
   fuzz:
     if: github.event_name == 'schedule'

@@ -14,6 +14,9 @@ add_executable(repotxn-scenario main.cc)
 target_link_libraries(repotxn-scenario PRIVATE repotxn_scenario repotxn_flags)
 set_target_properties(repotxn-scenario PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 repotxn_use_pch(repotxn-scenario repotxn_pch)
+if(TARGET repotxn_test_runtime AND NOT REPOTXN_SANITIZE)
+  repotxn_use_test_runtime(repotxn-scenario)
+endif()
 
 # The scenario preset. Only the transaction logic guides the fuzzer, and the model and the fakes run
 # at full speed; CI checks them with ASan and UBSan.
