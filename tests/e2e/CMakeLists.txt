@@ -37,6 +37,7 @@ repotxn_e2e(ForkNetworksAreReplicatedAndRestored cluster/fork_networks LABELS sm
 repotxn_e2e(KillsOfTheOwnerLoseNothing cluster/cluster_kill LABELS campaign TIMEOUT 3600)
 repotxn_e2e(ClusterIsUpgradedUnderPushes cluster/cluster_upgrade LABELS campaign TIMEOUT 7200)
 repotxn_test(EndToEnd.HistoryCheckerFindsPlantedViolations cluster/cluster_history_test LABELS e2e e2e/cluster)
+repotxn_test(EndToEnd.LinearizabilityCheckerAgreesWithBruteForce cluster/linearizability_test LABELS e2e e2e/cluster)
 
 repotxn_e2e(BucketKeysStayInTheServer buckets/keys)
 repotxn_e2e(BucketVerbsWorkOnServerAndStore buckets/verbs LABELS smoke)

@@ -1,4 +1,5 @@
 """The faults of cluster_chaos. Each is a context manager that takes the node at which it is aimed."""
+import concurrent.futures
 import contextlib
 import dataclasses
 import errno
@@ -13,6 +14,7 @@ import time
 import cluster_recovery_faults
 import e2e
 from cluster_workload import MAIN
+from local_cluster import wait_for
 
 DISK_BYTES = 2 << 30
 CLONE_NEWNS = 0x20000
@@ -141,6 +143,30 @@ class Faults:
 
     def cut_from_all(self, node):
         return self.cut(node, [*self.peers(node), "etcd"], Effect(allows_local_reads=True))
+
+    @contextlib.contextmanager
+    def cut_when_quiet(self, node, pauses=False):
+        """No failed write tells the node that it was replaced. It then gets requests that its old state can answer."""
+        registers = self.workload.registers
+        old, new = registers.commits
+        other = self.random.choice([one for one in self.cluster.nodes if one is not node])
+        with concurrent.futures.ThreadPoolExecutor(4) as pool, contextlib.ExitStack() as fault:
+            with self.workload.quiet():
+                wait_for("a write", lambda: registers.write(node, old), 60)
+                effect = fault.enter_context(self.cut_from_all(node))
+                with self.paused([node] if pauses else []):
+                    wait_for("another owner", lambda: other.status().get("owner") not in (None, node.name), 60)
+                    wait_for("a write", lambda: registers.write(other, new, is_keyed=True), 60)
+                    asked = [pool.submit(registers.write, node, old), pool.submit(registers.write, node, old, new),
+                             pool.submit(registers.push, node, old, self.random)]
+                concurrent.futures.wait(asked, self.lease / 2)
+                asked.append(pool.submit(registers.repeat, node))
+            yield effect
+        for request in asked:
+            request.result()
+
+    def pause_when_quiet(self, node):
+        return self.cut_when_quiet(node, pauses=True)
 
     def cut_one_way(self, node):
         others = self.random.choice((self.peers(node), ["etcd"]))

@@ -5,6 +5,7 @@ stop the load. A client runs one command at a time, and the number of clients bo
 """
 import collections
 import contextlib
+import functools
 import itertools
 import random
 import re
@@ -18,6 +19,7 @@ import cluster_clients
 import e2e
 import traffic
 from cluster_history import LOST, Checker, Finding, Push, Read
+from cluster_registers import RegisterClient, Registers
 from local_cluster import ask
 
 MAIN, LARGE, SHARED = "team/main", "team/large", "team/shared"
@@ -41,10 +43,26 @@ class Workload:
         self.lost_races = 0
         self.housekeeping = collections.Counter()
         self.may_housekeep = True
+        self.is_quiet, self.busy = False, set()     # while it is quiet, no client begins a step
+        self.registers = None
         self.large_bytes = LARGE_BYTES
         # (class, number of clients, seconds between commands)
         self.groups = [(Writer, 6, 0.5), (Reader, 16, 0.4), (Lister, 32, 0.5), (Housekeeper, 2, 4)]
         self.numbers, self.origin = itertools.count(1), time.monotonic()
+
+    def add_registers(self, nodes):
+        self.registers = Registers(self, nodes)
+        self.groups += [(functools.partial(RegisterClient, self.registers, node), 3, 0.1) for node in nodes]
+
+    @contextlib.contextmanager
+    def quiet(self):
+        self.is_quiet = True
+        try:
+            while self.busy:
+                time.sleep(0.05)
+            yield
+        finally:
+            self.is_quiet = False
 
     def now(self):
         return time.monotonic() - self.origin
@@ -109,9 +127,12 @@ class Workload:
     def running(self, probe_seconds, pace=1):
         """Runs the clients around a block, then waits for their last commands."""
         self.create_repositories()
+        if self.registers:
+            self.registers.create()
         stop, errors = threading.Event(), []
         groups = ((Prober, 48, probe_seconds), *((kind, count, pace * seconds) for kind, count, seconds in self.groups))
-        threads = [threading.Thread(target=launch, args=([kind(self, n) for n in range(count)], seconds, stop, errors))
+        threads = [threading.Thread(target=launch,
+                                    args=(self, [kind(self, n) for n in range(count)], seconds, stop, errors))
                    for kind, count, seconds in groups]
         for thread in threads:
             thread.start()
@@ -139,6 +160,8 @@ class Workload:
         for read in self.reads:
             read.is_local = any(is_local for _, _, is_local in responses[read.name])
         checker = Checker(self.pushes, self.reads + final, windows)
+        if self.registers:
+            checker.findings += self.registers.check()
         try:
             cluster_checks.check_shared(self, SHARED_REF, cluster_checks.same_everywhere(cluster, SHARED)[SHARED_REF])
         except AssertionError as reason:
@@ -159,13 +182,16 @@ class Workload:
         print("housekeeping tasks: " + ", ".join(f"{n} {what}" for what, n in sorted(self.housekeeping.items())))
 
 
-def launch(clients, seconds, stop, errors):
+def launch(workload, clients, seconds, stop, errors):
     """Starts a step of the first idle client at each interval."""
     def step(client):
+        workload.busy.add(client)
         try:
-            client.step()
+            if not workload.is_quiet:
+                client.step()
         except Exception as error:
             errors.append(error)
+        workload.busy.remove(client)
 
     threads = {}
     while not stop.wait(seconds):
