@@ -8,6 +8,7 @@
 #include "storage/base/clean_text.h"
 #include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
+#include "storage/base/unknown_outcome.h"
 
 namespace repotxn::admin {
 
@@ -77,7 +78,9 @@ Json ErrorToJson(const absl::Status& status) {
 }
 
 Reply ErrorReply(const absl::Status& status) {
-  return {HttpStatusOf(status), Json{{"error", ErrorToJson(status)}}, OperatorMessage(status)};
+  Reply reply = {HttpStatusOf(status), Json{{"error", ErrorToJson(status)}}, OperatorMessage(status)};
+  if (storage::HasUnknownOutcome(status)) reply.body["outcome"] = "unknown";
+  return reply;
 }
 
 std::string OperatorMessage(const absl::Status& status) {

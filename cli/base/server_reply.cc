@@ -6,18 +6,17 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/cord.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "admin/base/bounded_json.h"
 #include "admin/base/error_json.h"
+#include "storage/base/unknown_outcome.h"
 
 namespace repotxn::cli {
 namespace {
 
 constexpr size_t kAnswerDepthMax = 32;
 constexpr size_t kQuotedResponseBytesMax = 400;
-constexpr absl::string_view kUnknownOutcomePayload = "repotxn/outcome";
 
 // Parts of the plain-text 503 responses with which a server turns a request away unserved.
 constexpr std::array<absl::string_view, 6> kTurnedAwayTexts = {
@@ -53,6 +52,12 @@ bool HasServerError(const admin::Json& body) {
 absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int status,
                                                absl::string_view body) {
   absl::StatusOr<admin::Json> json = admin::ParseBoundedJson(body, kAnswerDepthMax);
+  // Without a transaction to ask about, the user needs the advice for a lost response.
+  if (status == 503 && json.ok() && json->is_object() && HasServerError(*json) &&
+      json->value("outcome", admin::Json()) == "unknown" && !json->contains("transaction_id")) {
+    const admin::Json message = (*json)["error"].value("message", admin::Json());
+    if (message.is_string()) return NoReplyError(call, message.get<std::string>());
+  }
   if (json.ok() && json->is_object() &&
       (status < 300 || HasServerError(*json) || json->contains("outcome") ||
        (status < 500 && json->contains("error")))) {
@@ -86,12 +91,9 @@ absl::Status NoReplyError(const admin::Call& call, absl::string_view cause) {
       absl::StrCat(error.message(), "; the command may have taken effect: ",
                    call.request_id.empty() ? "check before you repeat it"
                                            : "repeat it with the same request id"));
-  error.SetPayload(kUnknownOutcomePayload, absl::Cord("unknown"));
-  return error;
+  return storage::WithUnknownOutcome(error);
 }
 
-bool IsOutcomeUnknown(const absl::Status& error) {
-  return error.GetPayload(kUnknownOutcomePayload).has_value();
-}
+bool IsOutcomeUnknown(const absl::Status& error) { return storage::HasUnknownOutcome(error); }
 
 }  // namespace repotxn::cli

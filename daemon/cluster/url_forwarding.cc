@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "daemon/base/hosted_request.h"
 #include "daemon/base/routing.h"
+#include "daemon/http/given_up.h"
 #include "http/client.h"
 
 namespace repotxn::daemon {
@@ -122,9 +123,7 @@ ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
 
 void ReportUnknownOutcome(ResponseWriter& out) {
   if (out.is_started()) return out.Abort();
-  out.Reply(503, "text/plain",
-            "the node that owns the store did not respond; the outcome is not known\n",
-            {{"Retry-After", "1"}});
+  GivenUp::Because("the node that owns the store did not respond", /*may_write=*/true).Send(out);
 }
 
 }  // namespace repotxn::daemon

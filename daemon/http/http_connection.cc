@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "daemon/http/given_up.h"
 #include "http/url.h"
 #include "storage/base/check.h"
 #include "storage/clock.h"
@@ -285,9 +286,10 @@ bool HttpConnection::AwaitResponse() {
     if (IsQueued()) Close();
     return false;
   } else {
-    const std::string text = "the request timed out\n";
+    const auto [type, text] =
+        GivenUp::Because("the request timed out", request_->admission.may_write);
     request_->is_fully_read = false;
-    BeginResponse({503, {{"Content-Type", "text/plain"}, {"Retry-After", "1"}}, text.size(), text});
+    BeginResponse({503, {{"Content-Type", type}, {"Retry-After", "1"}}, text.size(), text});
   }
   return true;
 }

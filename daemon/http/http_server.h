@@ -48,6 +48,8 @@ struct Admission {
   absl::Duration body_pause_max = absl::ZeroDuration();
   // The same for the pause before its next request on this connection.
   absl::Duration next_pause_max = absl::ZeroDuration();
+  // If the request times out while its handler runs, the response says that the outcome is unknown.
+  bool may_write = false;
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "daemon/http/given_up.h"
 #include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/clock.h"
@@ -80,7 +81,7 @@ absl::Status InjectedRequest::Run(HttpRequest request, const BodyReader& body,
   while (exchange_->head() == nullptr) {
     if (absl::Now() >= exchange_->request().deadline) {
       exchange_->record().status = 503;
-      out.Reply(503, "text/plain", "the request timed out\n", {{"Retry-After", "1"}});
+      GivenUp::Because("the request timed out", admission_.may_write).Send(out);
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(Wait());

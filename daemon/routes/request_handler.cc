@@ -102,6 +102,7 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   auto route = std::make_shared<const Route>(RouteOf(
       request, cluster_ != nullptr ? cluster_->routes() : absl::Span<const ClusterRoute>()));
   Admission admission = Schedule(*route, request);
+  admission.may_write = !route->is_read && request.method != "GET" && request.method != "HEAD";
   admission.route = std::move(route);
   return admission;
 }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/shared/peer_methods.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/proposal_check.h"
@@ -338,7 +339,9 @@ absl::Status SharedState::SetPaused(bool is_paused) {
     return NextPauseRow(row, is_paused, root_->clock()->Now());
   });
   if (!synced.ok()) {
-    return {synced.code(), absl::StrCat("cannot store the housekeeping pause: ", synced.message())};
+    const absl::Status error(
+        synced.code(), absl::StrCat("cannot store the housekeeping pause: ", synced.message()));
+    return absl::IsUnavailable(error) ? storage::WithUnknownOutcome(error) : error;
   }
   Broadcast(key, table_.Get(key).row);
   return absl::OkStatus();

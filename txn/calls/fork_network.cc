@@ -9,6 +9,7 @@
 #include "locks/derivation.h"
 #include "storage/base/client_message.h"
 #include "storage/base/status_payload.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
@@ -102,7 +103,8 @@ absl::StatusOr<ConvertedForks> ConvertForksToNetwork(
           refusal, storage::kClientMessagePayload,
           absl::StrCat(next.path == path.text() ? next.path : "a related repository",
                        " cannot join the network: ", storage::ClientMessage(result.status)));
-      return refusal;
+      return result.outcome == CommitOutcome::kUnknown ? storage::WithUnknownOutcome(refusal)
+                                                       : refusal;
     }
     if (i == 0) converted.pool = pool;
     if (!is_gone) ++converted.repositories;

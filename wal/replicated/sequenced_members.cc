@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/sequenced_replicator.h"
 #include "wal/replicated/sequenced_turn.h"
@@ -41,11 +42,13 @@ absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
     proposal.expectations.push_back({key, std::move(rows.front().value)});
   }
   // Without an answer it may be applied until the next group: that hears of it, or is what makes it too late.
-  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
-  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  const absl::StatusOr<Decision> decision = Ask(proposal);
+  if (absl::IsUnavailable(decision.status())) return storage::WithUnknownOutcome(decision.status());
+  REPOTXN_RETURN_IF_ERROR(decision.status());
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(*decision));
   if (!Adopt(shown.record)) {
     Lose(absl::UnavailableError("this node no longer owns the store"));
-    return lost_because();
+    return storage::WithUnknownOutcome(lost_because());
   }
   // Also when a first sending of it was applied.
   if (shown.record == next) return absl::OkStatus();

@@ -276,6 +276,22 @@ TEST_F(HttpServerTest, EndsARequestAtItsDeadline) {
   EXPECT_THAT(connection.Read("\r\n\r\n"), Not(HasSubstr("<silence>")));
 }
 
+TEST_F(HttpServerTest, AWriteThatTimesOutHasAnUnknownOutcome) {
+  options_.request_timeout = absl::Milliseconds(100);
+  options_.admit = [](const HttpRequest& request) { return Admission{.may_write = request.method != "GET"}; };
+  const auto answered = std::make_shared<repotxn::testing::Notification>();
+  Serve([answered](const HttpRequest&, const BodyReader&, ResponseWriter&) {
+    EXPECT_TRUE(answered->WaitForNotificationWithTimeout(absl::Seconds(60)));
+  });
+  const std::string write = RawExchange(port(), "DELETE / HTTP/1.1\r\n\r\n");
+  const std::string read = RawExchange(port(), "GET / HTTP/1.1\r\n\r\n");
+  answered->Notify();
+  EXPECT_EQ(StatusOfAnswer(write), 503);
+  EXPECT_THAT(write, HasSubstr(R"("outcome":"unknown")"));
+  EXPECT_EQ(StatusOfAnswer(read), 503);
+  EXPECT_THAT(read, Not(HasSubstr("outcome")));
+}
+
 TEST_F(HttpServerTest, ServesManyConnectionsAtOnce) {
   constexpr int kClients = 64;
   std::atomic<int> inside{0};
