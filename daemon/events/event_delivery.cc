@@ -36,7 +36,16 @@ absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* 
   REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
   std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, name, std::move(sink), options));
   REPOTXN_RETURN_IF_ERROR(delivery->worker_.Start([raw = delivery.get()] { raw->Run(); }));
+  if (!options.group.empty()) {
+    REPOTXN_RETURN_IF_ERROR(delivery->renewer_.Start([raw = delivery.get()] { raw->RenewDuringDeliveries(); }));
+  }
   return delivery;
+}
+
+void EventDelivery::RenewDuringDeliveries() {
+  while (renewer_.Sleep(options_.lease / 3)) {
+    if (is_delivering_) IgnoreBecause(Claim(), "the claim is checked again before the next entry");
+  }
 }
 
 void EventDelivery::Stop() {
@@ -47,6 +56,7 @@ void EventDelivery::Stop() {
     storage::LogWarning(absl::StrCat("event delivery: ", status.message()));
   }
   worker_.Stop();
+  renewer_.Stop();
   store_->ReleaseConsumer(name_);
 }
 
@@ -117,7 +127,9 @@ absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
     REPOTXN_RETURN_IF_ERROR(Claim());
     // Another node may have had the claim since the batch was read.
     if (!options_.group.empty() && IsAcknowledged(*store_, name_, entry.lsn)) return absl::OkStatus();
+    is_delivering_ = true;
     const absl::Status status = sink_->Deliver(entry);
+    is_delivering_ = false;
     if (status.ok()) return absl::OkStatus();
     if (worker_.stop_requested()) break;
     storage::LogWarning(absl::StrCat("cannot deliver the event at LSN ", entry.lsn.value(), " to ",

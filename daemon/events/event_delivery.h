@@ -58,6 +58,8 @@ class EventDelivery {
       : store_(store), name_(name), options_(options), sink_(std::move(sink)) {}
 
   void Run();
+  // A receiver may take longer than the lease, and the sink has a timeout of its own.
+  void RenewDuringDeliveries();
   absl::Status DeliverBatch();
   // kCancelled if it was stopped, or the batch has to be read again.
   absl::Status DeliverUntilDone(const txn::ConsumedEntry& entry);
@@ -82,7 +84,8 @@ class EventDelivery {
   bool has_joined_ = true;  // Whether the latest attempt to register again succeeded.
 
   std::atomic<bool> is_restarted_{false};
-  storage::Worker worker_;
+  std::atomic<bool> is_delivering_{false};
+  storage::Worker worker_, renewer_;
 };
 
 }  // namespace repotxn::daemon

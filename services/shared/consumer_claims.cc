@@ -48,7 +48,11 @@ std::string ConsumerClaims::Answer(const std::string& key) {
     found->second.is_contended = true;
     candidacy = found->second;
   }
-  const bool is_reading = candidacy.is_wanted && shared_->IsFresherThan(candidacy.lease);
+  // Without work to do, readers that call rarely would take turns for ever.
+  const bool is_hung = candidacy.pace.IsHung(candidacy.lease, clock_->Monotonic()) &&
+                       state_->committed_lsn() > shared_->table()->Get(key).row.position.lsn;
+  const bool is_reading =
+      candidacy.is_wanted && !is_hung && shared_->IsFresherThan(candidacy.lease);
   return is_reading ? absl::StrCat(state_->committed_lsn().value()) : "";
 }
 
@@ -112,10 +116,12 @@ absl::Status ConsumerClaims::Claim(absl::string_view name, absl::Duration lease)
   const SharedRow& row = found->item.row;
   bool is_contended = false;
   {
+    const absl::Duration now = clock_->Monotonic();
     const storage::MutexLock lock(&mutex_);
     Candidacy& candidacy = candidacies_[found->key];
     candidacy.is_wanted = !found->item.lacks_log;
     candidacy.lease = lease;
+    candidacy.pace.Note(ReaderPace::Event::kClaims, now);
     candidacy.is_contended |= row.reader != self_;
     is_contended = candidacy.is_contended;
   }
@@ -131,6 +137,15 @@ absl::Status ConsumerClaims::Claim(absl::string_view name, absl::Duration lease)
   storage::LogInfo(
       absl::StrCat("this node takes over consumer ", name, " from node ", row.reader.text()));
   return absl::OkStatus();
+}
+
+void ConsumerClaims::Note(absl::string_view name, ReaderPace::Event event) {
+  const auto found = shared_->table()->FindByConsumer(name);
+  if (!found) return;
+  const absl::Duration now = clock_->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  const auto candidacy = candidacies_.find(found->key);
+  if (candidacy != candidacies_.end()) candidacy->second.pace.Note(event, now);
 }
 
 void ConsumerClaims::Release(absl::string_view name) {

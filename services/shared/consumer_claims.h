@@ -3,8 +3,9 @@
 // The consumer's row names the node that claimed it last. The other candidates ask that node
 // directly whether it is still at work, so an idle consumer causes no writes to the sequencer. They
 // take over at once if it says no or its process is gone, and after a lease if it is silent or has
-// stopped following the log. A node that has been asked stops reading once it has not seen the row
-// for a lease. A claim only avoids duplicates; no entry is lost if two nodes read.
+// stopped following the log. A node says no if its reader hangs. A node that has been asked stops
+// reading once it has not seen the row for a lease. A claim only avoids duplicates; no entry is
+// lost if two nodes read.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_REPLICATION_CONSUMER_CLAIMS_H_
@@ -15,6 +16,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "services/shared/reader_pace.h"
 #include "services/shared/shared_state.h"
 #include "storage/base/sync.h"
 
@@ -31,12 +33,15 @@ class ConsumerClaims {
 
   absl::Status Claim(absl::string_view name, absl::Duration lease) ABSL_LOCKS_EXCLUDED(mutex_);
   void Release(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Tells what the reader of a consumer does between its claims.
+  void Note(absl::string_view name, ReaderPace::Event event) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Candidacy {
     bool is_wanted = false;
     bool is_contended = false;
     absl::Duration lease;
+    ReaderPace pace;
     // The reader that is being watched, its committed LSN, and when it last kept up.
     wal::NodeName watched;
     wal::Lsn watched_lsn;
