@@ -37,6 +37,7 @@
 #include "services/replica/replica_comparison.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "storage/wait_limit.h"
 #include "wal/replicated/sequenced_replicator.h"
 
 namespace repotxn::txn {
@@ -46,6 +47,7 @@ class CommitPipeline;
 class CommittedState;
 class CopySource;
 class EntryApplier;
+class Freshness;
 class KeptPayload;
 class Membership;
 class OutcomeTable;
@@ -153,10 +155,15 @@ class Replica {
   ReplicaStatus Status() const;
   ReplicaMetrics Metrics() const;
   wal::SequencedReplicator* log() { return log_; }
-  // For cluster::Node. Its header is not installed.
+  // For cluster::Node. Their headers are not installed.
+  Freshness* freshness();
   KeptPayload* kept_payload() { return kept_payload_.get(); }
 
  private:
+  // The Freshness::Source of a host without cluster::Node, which calls Follow() by itself.
+  absl::StatusOr<wal::Lsn> AwaitHead(const storage::WaitLimit& limit);
+  // A change of the members is refused by this node's record, which a later owner may have replaced.
+  absl::Status ConfirmMemberChange(const absl::Status& changed);
   // After ownership was lost: what was under way has its outcome, and the place behind the committed LSN is free.
   void StepAside() ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   // The head as it stands still under a new epoch of this node.

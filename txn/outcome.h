@@ -1,7 +1,8 @@
 // What became of a transaction: the outcome law of the error model, as types.
 //
 // Whoever called commit can always tell committed, not committed, or unknown. An unknown outcome is returned only when
-// a sync failed, ownership was lost, or the wait ended after admission; Store::OutcomeOf answers later.
+// a sync failed, ownership was lost, or the wait ended after admission; Store::OutcomeOf answers later. In a cluster it is also
+// returned when the node cannot tell whether an earlier call with the same id has committed; repeat the call then.
 #ifndef REPOTXN_TXN_OUTCOME_H_
 #define REPOTXN_TXN_OUTCOME_H_
 
@@ -34,6 +35,11 @@ struct CommitResult {
   absl::Status status;
   // Body runs that it took (Run only).
   int attempts = 1;
+  // An earlier call with this request id or transaction id has committed, and this is its outcome. Nothing that this call
+  // has staged was stored, so values that its body computed, such as a new repository's id, mean nothing.
+  bool is_repeat = false;
+  // Committed: the BeginOptions::at_least with which any node shows the result, also if nothing had to change.
+  wal::Lsn read_lsn = wal::Lsn::Zero();
 
   bool committed() const { return outcome == CommitOutcome::kCommitted; }
 };

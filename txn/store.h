@@ -204,6 +204,9 @@ struct RunOptions {
   BeginOptions begin;
   // Replays of the body after kAborted.
   int retries_max = 3;
+  // Promises that no earlier call has used `begin.transaction_id`. Otherwise a node that cannot reach etcd reports a failure
+  // as kUnknown, because it cannot tell whether that call has committed.
+  bool is_id_new = false;
 };
 
 // Counters since open, and levels now; all for /metrics.
@@ -285,6 +288,7 @@ class Store {
   // kFailedPrecondition. Nothing else of the store or its handles may be used there.
   ~Store();
 
+  // On a cluster node that does not own the log, a transaction that is not read-only first tries to catch up.
   absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options);
 
   // Runs `body` in a transaction and commits, replaying the body against a fresh snapshot on kAborted: retries_max
@@ -379,7 +383,8 @@ class Store {
   absl::Status JoinConsumer(absl::string_view name, absl::string_view group);
   // Whether this node is the one to read a replicated consumer. Call it before handling each entry, and every 250 ms or so
   // after an error. The node keeps its claim until ReleaseConsumer(), or until it has been unreachable, stalled or without the
-  // sequencer for `lease`, which must be positive. Always OK for a consumer that is not replicated.
+  // sequencer for `lease`, which must be positive. It also loses the claim if entries wait and its reader has made no call for
+  // `lease`, plus twice the time that the last entry took. Always OK for a consumer that is not replicated.
   // Errors: kFailedPrecondition another node reads it; kUnavailable this node cannot now.
   absl::Status ClaimConsumer(absl::string_view name, absl::Duration lease);
   // Publishes the position, and lets another node claim the consumer at once.

@@ -18,6 +18,9 @@
 //                        the store ended the transaction, because it was idle for StoreOptions::idle_lease, kept too
 //                        much memory (kTooOld), or was aborted through Store::activity(). Begin a new one.
 //
+// In a cluster, a commit that changes nothing, and a refusal by a commit, a write or OpenRepository(), have passed Confirm().
+// Inside Store::Run() that holds for the error that the body returns.
+//
 // Durability: none before Commit() or CommitAsync() reports kCommitted.
 // Single-threaded (one caller at a time). If it outlives its Store, its calls fail with kUnavailable.
 #ifndef REPOTXN_TXN_TRANSACTION_H_
@@ -376,6 +379,10 @@ class Transaction {
 
   // Checks the locks without committing: OK, or kAborted. Unlike a commit, it does not notice a pruned object.
   absl::Status DryRun();
+  // In a cluster, checks that what it has read was current at some moment since it began. Call it before you refuse a request
+  // because of a value that you have read; Store::Run() does so by itself. Always OK on a single node and if read-only.
+  // Errors: kAborted the snapshot was too old; kUnavailable etcd does not answer, or this node cannot catch up.
+  absl::Status Confirm();
   // The locks that a commit would derive now, one per element: "S ref <repository id>/HEAD". For
   // diagnostics; the wording may change between releases. The pack of objects written through Objects() is not listed.
   absl::StatusOr<std::vector<std::string>> DescribeLocks();
@@ -403,7 +410,8 @@ class Transaction {
   //
   // Store::Close() and a replica's hand-over first write the entries that have an LSN; later commits get kUnavailable.
   // Close() returns after all callbacks have, unless a callback called it. If a write to the log fails or the node loses
-  // ownership, the entries of that write are kUnknown and those queued behind it kNotCommitted.
+  // ownership, the entries of that write are kUnknown and those queued behind it kNotCommitted. In a cluster, one with a
+  // request id is kUnknown in both cases.
   //
   // Inside Store::Run() the transaction ends with kFailedPrecondition and commits nothing.
   void CommitAsync(std::function<void(const CommitResult&)> done);

@@ -8,6 +8,7 @@
 #include "services/intake/scratch_directory.h"
 #include "services/intake/stored_export.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -124,6 +125,7 @@ absl::StatusOr<std::unique_ptr<BackedUpRepository>> BackedUpRepository::Open(
 }
 
 absl::Status CheckRestorePathIsFree(Store& store, const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(CatchUpWithCluster(store));
   BeginOptions begin;
   begin.access = Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));

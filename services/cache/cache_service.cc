@@ -33,6 +33,7 @@ CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer*
                            RefPacker* ref_packer, Replica* replica, const Replication* replication,
                            bool was_closed_cleanly)
     : materializer_(materializer),
+      pipeline_(pipeline),
       records_(root, state, pipeline),
       tags_(&records_, ref_packer),
       peers_(&records_, checkpointer, replica, replication != nullptr ? replication->link : nullptr,
@@ -279,6 +280,7 @@ absl::StatusOr<PackHold> CacheService::Hold(absl::Span<const RepositoryId> ids,
 }
 
 absl::StatusOr<int64_t> CacheService::Upload(const CacheControl& control) {
+  REPOTXN_RETURN_IF_ERROR(pipeline_->CatchUp(control.cancellation));
   if (!is_in_use()) return absl::FailedPreconditionError("no bucket is attached");
   return Enter(control.cancellation, [&](const auto& cancel) {
     return keeper_.Upload({cancel, control.progress});
@@ -304,12 +306,14 @@ absl::StatusOr<int64_t> CacheService::Evict(const RepositoryPath& path) {
 }
 
 absl::Status CacheService::Attach() {
+  REPOTXN_RETURN_IF_ERROR(pipeline_->CatchUp());
   return Enter({}, [this](const auto& cancel) {
     return keeper_.Ensure(BucketClaim::Want::kAttach, cancel);
   });
 }
 
 absl::Status CacheService::Claim() {
+  REPOTXN_RETURN_IF_ERROR(pipeline_->CatchUp());
   return Enter({}, [this](const auto& cancel) {
     REPOTXN_RETURN_IF_ERROR(keeper_.Ensure(BucketClaim::Want::kSoleUse, cancel));
     keeper_.ShareGrant(cancel);
@@ -318,6 +322,7 @@ absl::Status CacheService::Claim() {
 }
 
 absl::Status CacheService::Detach(const CacheControl& control) {
+  REPOTXN_RETURN_IF_ERROR(pipeline_->CatchUp(control.cancellation));
   return Enter(control.cancellation, [&](const auto& cancel) {
     return keeper_.Detach({cancel, control.progress});
   });

@@ -82,6 +82,7 @@ class CacheService final : public BucketCache, public PackGate {
   void RunLoop(storage::Worker& worker, absl::FunctionRef<absl::Status()> round);
 
   Materializer* const materializer_;
+  CommitPipeline* const pipeline_;
   storage::CancellationSource closing_;
   BucketRecords records_;
   // Otherwise older readers have passed no gate, and nothing may be evicted.

@@ -280,6 +280,7 @@ absl::Status Store::EstablishInventories() {
 
 absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& id, Accepted what) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(impl_->pipeline().CatchUp());
   FileHold hold;
   if (PackGate* const gate = impl_->state().gate(); gate != nullptr && what == Accepted::kEverything) {
     REPOTXN_RETURN_IF_ERROR(gate->CheckCopies(id, PackGate::Check::kAccept, nullptr).status());
@@ -325,6 +326,7 @@ absl::StatusOr<HousekeepingPlan> Store::PlanHousekeeping(const RepositoryPath& p
   return impl_->maintenance().housekeeper.Plan(id);
 }
 absl::StatusOr<std::vector<TaskResult>> Store::RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run) {
+  REPOTXN_RETURN_IF_ERROR(impl_->pipeline().CatchUp(run.cancellation));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
   return impl_->maintenance().housekeeper.Run(id, run);
 }
@@ -375,10 +377,15 @@ void Store::ReleaseConsumer(absl::string_view name) {
 std::vector<ConsumerInfo> Store::ListConsumers() const { return impl_->feed().ListConsumers(); }
 absl::StatusOr<std::vector<ConsumedEntry>> Store::NextEntries(absl::string_view name, const NextOptions& options) {
   if (impl_->shared() != nullptr) REPOTXN_RETURN_IF_ERROR(impl_->shared()->PrepareRead(name));
-  return impl_->feed().NextEntries(name, options);
+  if (impl_->claims() == nullptr) return impl_->feed().NextEntries(name, options);
+  impl_->claims()->Note(name, ReaderPace::Event::kWaitBegins);
+  auto entries = impl_->feed().NextEntries(name, options);
+  impl_->claims()->Note(name, ReaderPace::Event::kWaitEnds);
+  return entries;
 }
 absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
   REPOTXN_RETURN_IF_ERROR(impl_->feed().AcknowledgeEntries(name, lsn));
+  if (impl_->claims() != nullptr) impl_->claims()->Note(name, ReaderPace::Event::kAcknowledges);
   if (impl_->shared() != nullptr) impl_->shared()->Wake();
   return absl::OkStatus();
 }

@@ -115,6 +115,7 @@ absl::StatusOr<ExpungeReport> ExpungeService::Expunge(const RepositoryPath& path
   });
   REPOTXN_RETURN_IF_ERROR(parts_.role->CheckNotOutsideCluster());
   REPOTXN_RETURN_IF_ERROR(parts_.pipeline->refusal());
+  REPOTXN_RETURN_IF_ERROR(parts_.pipeline->CatchUp(options.cancellation));
   expunge::NodeRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.repository, parts_.state->IdOf(path));
   REPOTXN_ASSIGN_OR_RETURN(

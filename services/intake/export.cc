@@ -244,7 +244,9 @@ absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenStoredExport(Store& store,
                                                                    const RepositoryPath& path,
                                                                    const ExportOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(auto exported, OpenExport(store, path, options));
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin({}));
+  BeginOptions begin;
+  begin.access = Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction->OpenRepository(path));
   REPOTXN_ASSIGN_OR_RETURN(auto staging,
                            store.StageObjects(store.NewTransactionId(), path, ObjectFormat::kSha1));

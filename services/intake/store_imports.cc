@@ -533,6 +533,7 @@ class StoreImports::Job {
   absl::Status Commit() {
     RunOptions run;
     run.begin.transaction_id = id_;
+    run.is_id_new = true;
     run.begin.cancellation = options_.cancellation;
     bool is_staged = false;
     const CommitResult result =
@@ -554,6 +555,9 @@ class StoreImports::Job {
       report_.id = target();
       report_.lsn = result.lsn;
     }
+    // The cluster has not confirmed what the body found.
+    if (result.outcome == CommitOutcome::kNotCommitted && absl::IsUnavailable(result.status))
+      return result.status;
     if (result.committed() || (is_staged && options_.mode == ImportMode::kDryRun)) {
       if (report_.is_update) ReportUpdate();
       return absl::OkStatus();
@@ -616,6 +620,7 @@ absl::StatusOr<ImportReport> StoreImports::Import(const RepositoryPath& path,
   REPOTXN_RETURN_IF_ERROR(role_->CheckNotOutsideCluster());
   REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
   if (options.ref_format) REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(*options.ref_format));
+  REPOTXN_RETURN_IF_ERROR(transactions_->pipeline()->CatchUp(options.cancellation));
   return Job(*this, path, options).Run(stream);
 }
 

@@ -10,6 +10,7 @@
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/commit/freshness.h"
 #include "txn/retention/checkpointer.h"
 
 namespace repotxn::txn {
@@ -39,9 +40,35 @@ Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payload
   comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
   membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, role->levels(), link);
   role->levels()->Serve();
+  freshness()->SetSource([this](const storage::WaitLimit& limit, bool /*is_patient*/) { return AwaitHead(limit); });
 }
 
 Replica::~Replica() = default;
+
+Freshness* Replica::freshness() { return pipeline_->freshness(); }
+
+absl::StatusOr<wal::Lsn> Replica::AwaitHead(const storage::WaitLimit& limit) {
+  constexpr absl::Duration kHeadPatience = absl::Seconds(3);
+  constexpr absl::Duration kStep = absl::Milliseconds(10);
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn head, log_->ConfirmHead());
+  // A host that runs the store without threads may have no other one that follows the log.
+  const bool waits = root_->options().background_thread || head <= pipeline_->queue()->reserved_lsn();
+  const absl::Duration until = storage::MonotonicNow() + (waits ? kHeadPatience : absl::ZeroDuration());
+  const std::atomic<bool> never{false};
+  while (state_->committed_lsn() < head) {
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
+    if (storage::MonotonicNow() >= until || state_->publisher()->AwaitChange(head, kStep, never) == Publisher::Wake::kFailed) {
+      return absl::UnavailableError("this node is behind the cluster");
+    }
+  }
+  return head;
+}
+
+absl::Status Replica::ConfirmMemberChange(const absl::Status& changed) {
+  if (changed.ok() || absl::IsUnavailable(changed)) return changed;
+  const absl::Status owned = log_->ReadBarrier();
+  return absl::IsUnavailable(owned) ? owned : changed;
+}
 
 wal::Lsn Replica::trimmed_lsn() const { return role_->trimmed_lsn(); }
 
@@ -334,9 +361,9 @@ ReplicaMetrics Replica::Metrics() const {
   return metrics;
 }
 
-absl::Status Replica::ChangeMembers(const wal::MemberChange& change) { return membership_->Change(change); }
+absl::Status Replica::ChangeMembers(const wal::MemberChange& change) { return ConfirmMemberChange(membership_->Change(change)); }
 absl::Status Replica::SetDrained(const wal::NodeName& node, bool is_drained) {
-  return membership_->SetDrained(node, is_drained);
+  return ConfirmMemberChange(membership_->SetDrained(node, is_drained));
 }
 absl::Status Replica::CheckCanDoWithout(const wal::NodeName& node) { return membership_->CheckCanDoWithout(node); }
 

@@ -3,12 +3,28 @@
 #define REPOTXN_TXN_CALLS_CALL_RUNNER_H_
 
 #include <type_traits>
+#include <utility>
 
 #include "absl/status/statusor.h"
+#include "txn/staging/answer_check.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 
 namespace repotxn::txn {
+
+inline bool HoldsSnapshot(const ActiveCall& call, const StagedChanges& changes) {
+  return call.CheckOpen().ok() && changes.life->CheckNotEnded().ok();
+}
+
+inline absl::Status ReportCallError(absl::Status error, const ActiveCall& call,
+                                    TransactionValidator* validator, StagedChanges* changes,
+                                    const RepositoryId* subject) {
+  const bool holds_snapshot = HoldsSnapshot(call, *changes);
+  // Run() confirms only the error that its body returns. After Begin() there is no later chance.
+  if (holds_snapshot && call.is_deciding() && !changes->is_attempt)
+    error = ConfirmRefusal(std::move(error), *validator, *changes, holds_snapshot);
+  return validator->Report(std::move(error), changes, holds_snapshot, subject);
+}
 
 // Runs `body`, which gets the ActiveCall and returns a Status or a StatusOr. Every error passes
 // through here on its way to the caller, so a conflict is reported wherever it was noticed.
@@ -19,11 +35,10 @@ auto RunTransactionCall(OutcomeTable* outcomes, TransactionValidator* validator,
   const ActiveCall call(outcomes, changes);
   auto result = body(call);
   if (result.ok()) return result;
-  const bool holds_snapshot = call.CheckOpen().ok() && changes->life->CheckNotEnded().ok();
   if constexpr (std::is_same_v<decltype(result), absl::Status>) {
-    result = validator->Report(result, changes, holds_snapshot, subject);
+    result = ReportCallError(result, call, validator, changes, subject);
   } else {
-    result = validator->Report(result.status(), changes, holds_snapshot, subject);
+    result = ReportCallError(result.status(), call, validator, changes, subject);
   }
   return result;
 }

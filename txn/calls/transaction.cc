@@ -224,6 +224,7 @@ absl::Status Transaction::Extend() {
 absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    call.MarkAsDeciding();
     if (changes_->paths.count(path.text()) == 0) {
       changes_->reads.repository_paths.push_back(path.text());
     }
@@ -577,6 +578,10 @@ absl::Status Transaction::DryRun() {
   });
 }
 
+absl::Status Transaction::Confirm() {
+  return Call([&](const ActiveCall& call) { return ConfirmReads(*validator_, *changes_, HoldsSnapshot(call, *changes_)); });
+}
+
 absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::string>> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
@@ -605,6 +610,21 @@ CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes,
   return result;
 }
 
+// Run() does this itself, after its last attempt.
+CommitResult WithEarlierCommit(CommitResult result, OutcomeTable& outcomes, const StagedChanges& changes) {
+  if (changes.is_attempt) return result;
+  return ConfirmNotCommitted(std::move(result), outcomes, changes.freshness.get(), changes.request_id);
+}
+
+// A replicated log rejects an entry when another node may own it, and that node may have committed the request. The thread
+// of the callbacks must not wait to find out.
+AsyncCommits::Callback DoubtingRejection(AsyncCommits::Callback done) {
+  return [done = std::move(done)](CommitResult result) {
+    if (result.outcome == CommitOutcome::kNotCommitted) result.outcome = CommitOutcome::kUnknown;
+    if (done) done(result);
+  };
+}
+
 }  // namespace
 
 CommitResult Transaction::Commit() {
@@ -614,8 +634,8 @@ CommitResult Transaction::Commit() {
   }
   CommitResult result = committer_->CommitChanges(changes_.get());
   committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
-  changes_->result = result;
-  return result;
+  changes_->result = WithEarlierCommit(std::move(result), *outcomes_, *changes_);
+  return *changes_->result;
 }
 
 void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
@@ -646,7 +666,11 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
       } else {
         commit = committer_->StartCommit(changes_.get(), &result);
       }
-      if (commit == nullptr) changes_->result = result;
+      if (commit == nullptr) {
+        changes_->result = result = WithEarlierCommit(result, *outcomes_, *changes_);
+      } else if (changes_->freshness != nullptr && !changes_->request_id.empty()) {
+        done = DoubtingRejection(std::move(done));
+      }
       committer_->End(changes_.get(), /*outcome_unknown=*/false);
     } else {
       result = RefusedCommit(*outcomes_, *changes_, validator_->Report(result.status, changes_.get(), /*holds_snapshot=*/false));

@@ -14,6 +14,7 @@
 #include "txn/calls/freeing_commit.h"
 #include "txn/calls/read_only_check.h"
 #include "txn/history/history_table.h"
+#include "txn/staging/answer_check.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
@@ -59,7 +60,6 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
   const auto run = [&](PendingCommit* pending) {
     if (auto ended = Reserve(changes, pending, &cleanup)) {
       result = *std::move(ended);
-      result.status = validator_->ReportRefusedCommit(std::move(result.status), changes);
       return true;
     }
     if (!pipeline_->committer()->Await(pending, &result)) return false;
@@ -89,7 +89,6 @@ std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(StagedChanges* 
   Cleanup cleanup;
   if (auto ended = Reserve(changes, commit.get(), &cleanup)) {
     *result = *std::move(ended);
-    result->status = validator_->ReportRefusedCommit(std::move(result->status), changes);
     return nullptr;
   }
   PrepareToDetach(changes, std::move(cleanup), commit.get());
@@ -136,17 +135,35 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   if (!changes->request_id.empty() && !changes->fences_request) {
     auto recorded = outcomes_->RecordedRequest(changes->request_id, changes->snapshot_lsn);
     if (!recorded.ok()) return NotCommitted(changes->id, recorded.status());
-    if (*recorded) return **std::move(recorded);
+    if (*recorded) return AsRepeat(**std::move(recorded));
   }
-  if (ChangesNothing(*changes) && changes->request_id.empty()) {
-    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
-      return NotCommitted(changes->id, std::move(admitted));
-    outcomes_->empty_commits()->Add(changes->id);
-    CommitResult result;
-    result.outcome = CommitOutcome::kCommitted;
-    result.transaction_id = changes->id;
-    return result;
+  const bool is_empty = ChangesNothing(*changes) && changes->request_id.empty();
+  std::optional<CommitResult> ended =
+      is_empty ? CommitNothing(*changes) : ReserveEntry(changes, commit, cleanup);
+  if (ended && !ended->committed()) {
+    ended->status = validator_->ReportRefusedCommit(
+        ConfirmRefusal(ended->status, *validator_, *changes, /*holds_snapshot=*/true), changes);
   }
+  return ended;
+}
+
+CommitResult TransactionCommitter::CommitNothing(const StagedChanges& changes) {
+  if (absl::Status current = ConfirmReads(*validator_, changes, /*holds_snapshot=*/true);
+      !current.ok())
+    return NotCommitted(changes.id, std::move(current));
+  if (absl::Status admitted = changes.record->Admit(); !admitted.ok())
+    return NotCommitted(changes.id, std::move(admitted));
+  outcomes_->empty_commits()->Add(changes.id);
+  CommitResult result;
+  result.outcome = CommitOutcome::kCommitted;
+  result.transaction_id = changes.id;
+  result.read_lsn = changes.snapshot_lsn;
+  return result;
+}
+
+std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* changes,
+                                                               PendingCommit* commit,
+                                                               Cleanup* cleanup) {
   NarrowIfBulkUpdate(*state_, *changes);
   commit->begun_at = root_->clock()->Monotonic();
   commit->actor = changes->record->actor();

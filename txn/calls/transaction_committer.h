@@ -70,6 +70,10 @@ class TransactionCommitter {
   // the final result.
   std::optional<CommitResult> Reserve(StagedChanges* changes, PendingCommit* commit,
                                       Cleanup* cleanup);
+  // The two cases of Reserve().
+  CommitResult CommitNothing(const StagedChanges& changes);
+  std::optional<CommitResult> ReserveEntry(StagedChanges* changes, PendingCommit* commit,
+                                           Cleanup* cleanup);
   // Lets the writers that stand in line for the keys of `commit` go first. kAborted if it is put
   // off.
   absl::Status YieldToLines(const PendingCommit& commit, StagedChanges* changes);

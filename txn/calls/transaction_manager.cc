@@ -15,6 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
 #include "txn/commit/conflict_reporter.h"
+#include "txn/staging/answer_check.h"
 #include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {
@@ -28,6 +29,12 @@ constexpr absl::Duration kBackoffMax = absl::Milliseconds(320);
 constexpr absl::Duration kLinePatience = absl::Seconds(2);
 // A slow writer begins its turn with a pause of this fraction of its last attempt.
 constexpr double kSlowTurnPause = 1.0 / 64;
+
+absl::Status CheckGivenRequestId(absl::string_view request_id) {
+  if (request_id.size() > kRequestIdBytesMax)
+    return absl::InvalidArgumentError("request id is longer than 200 bytes");
+  return OutcomeTable::CheckRequestId(request_id);
+}
 
 }  // namespace
 
@@ -49,13 +56,19 @@ storage::WaitLimit TransactionManager::LimitOf(const BeginOptions& options) cons
   return storage::WaitLimit{root_->clock(), options.deadline, options.cancellation};
 }
 
-absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
-    const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record) {
-  const bool is_attempt = run_record != nullptr;
-  if (options.request_id.size() > kRequestIdBytesMax) {
-    return absl::InvalidArgumentError("request id is longer than 200 bytes");
+std::shared_ptr<RequestFreshness> TransactionManager::FreshnessFor(
+    const BeginOptions& options) const {
+  if (pipeline_->freshness() == nullptr || options.access == Access::kReadOnly ||
+      !CheckGivenRequestId(options.request_id).ok()) {
+    return nullptr;
   }
-  REPOTXN_RETURN_IF_ERROR(OutcomeTable::CheckRequestId(options.request_id));
+  return std::make_shared<RequestFreshness>(pipeline_->freshness(), LimitOf(options));
+}
+
+absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(const BeginOptions& options,
+                                                                      RunCall* run) {
+  const bool is_attempt = run != nullptr;
+  REPOTXN_RETURN_IF_ERROR(CheckGivenRequestId(options.request_id));
   if (options.at_least > state_->committed_lsn()) {
     const storage::WaitLimit limit = LimitOf(options);
     pipeline_->committer()->AdvanceUnattended(options.at_least, limit);
@@ -66,6 +79,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
     }
   }
   auto changes = std::make_unique<StagedChanges>();
+  changes->freshness = is_attempt ? run->freshness : FreshnessFor(options);
   changes->deferred_generation = applier_->deferred()->generation();
   changes->id =
       options.transaction_id.IsZero() ? outcomes_->NewTransactionId() : options.transaction_id;
@@ -75,7 +89,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
   changes->is_attempt = is_attempt;
   const absl::Duration now = root_->clock()->Monotonic();
   changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now, changes->limit);
-  changes->record = is_attempt ? run_record : std::make_shared<TransactionRecord>(now);
+  changes->record = is_attempt ? run->record : std::make_shared<TransactionRecord>(now);
   if (!is_attempt) {
     REPOTXN_RETURN_IF_ERROR(
         outcomes_->live()->Enter(changes->id, options.request_id, &changes->record));
@@ -90,7 +104,8 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
   if (!is_attempt && !options.transaction_id.IsZero())
     REPOTXN_RETURN_IF_ERROR(outcomes_->CheckIdIsUnused(options.transaction_id));
   for (const RepositoryPath& path : options.repositories) {
-    REPOTXN_RETURN_IF_ERROR(transaction->OpenRepository(path).status());
+    const absl::Status opened = transaction->OpenRepository(path).status();
+    if (!opened.ok()) return ReportRefusal(*transaction, opened);
   }
   return transaction;
 }
@@ -98,6 +113,15 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
 CommitResult TransactionManager::Run(const RunOptions& options,
                                      absl::FunctionRef<absl::Status(Transaction&)> body) {
   RunCall call;
+  call.freshness = FreshnessFor(options.begin);
+  CommitResult result = RunWithRetries(options, call, body);
+  return ConfirmNotCommitted(std::move(result), *outcomes_, call.freshness.get(),
+                             options.begin.request_id,
+                             options.is_id_new ? TransactionId() : options.begin.transaction_id);
+}
+
+CommitResult TransactionManager::RunWithRetries(
+    const RunOptions& options, RunCall& call, absl::FunctionRef<absl::Status(Transaction&)> body) {
   call.begin = options.begin;
   call.is_id_given = !call.begin.transaction_id.IsZero();
   if (!call.is_id_given) call.begin.transaction_id = outcomes_->NewTransactionId();
@@ -111,7 +135,7 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     CommitResult earlier = outcomes_->ResultOfRefusedRun(options.begin, holds_id, result.status);
     if (earlier.transaction_id.IsZero()) earlier.transaction_id = call.begin.transaction_id;
     earlier.attempts = result.attempts;
-    return earlier;
+    return AsRepeat(std::move(earlier));
   };
   if (!result.status.ok()) return refused(/*holds_id=*/false);
   const auto leave = absl::MakeCleanup([&] {
@@ -218,7 +242,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   CommitResult result;
   result.transaction_id = call->begin.transaction_id;
   call->was_put_off = false;
-  auto transaction = Open(call->begin, call->record);
+  auto transaction = Open(call->begin, call);
   result.status = transaction.status();
   if (!result.status.ok()) return result;
   StagedChanges* const changes = (*transaction)->changes_.get();
@@ -229,7 +253,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   // What the body expects may not hold any more because the request was committed: that comes
   // first.
   auto recorded = outcomes_->RecordedRequest(call->begin.request_id, changes->snapshot_lsn);
-  if (recorded.ok() && *recorded) return **std::move(recorded);
+  if (recorded.ok() && *recorded) return AsRepeat(**std::move(recorded));
   result.status = recorded.status();
   // Before each retry too: another node may have owned the log, and fenced the id, in between.
   if (call->is_id_given || call->is_retry)
@@ -251,7 +275,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
     result = changes->result ? *changes->result : (*transaction)->Commit();
   } else {
     // The store's own bodies also stage changes without a call of the transaction.
-    result.status = ReportError(**transaction, result.status);
+    result.status = ReportRefusal(**transaction, result.status);
     NoteLossInBody(result.status, changes);
   }
   if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(*changes);
@@ -305,6 +329,14 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
 
 absl::Status TransactionManager::ReportError(Transaction& transaction, const absl::Status& error) {
   return transaction.Call([&error](const ActiveCall&) { return error; });
+}
+
+absl::Status TransactionManager::ReportRefusal(Transaction& transaction,
+                                               const absl::Status& refusal) {
+  const StagedChanges& changes = *transaction.changes_;
+  return transaction.Call([&](const ActiveCall& call) {
+    return ConfirmRefusal(refusal, validator_, changes, HoldsSnapshot(call, changes));
+  });
 }
 
 absl::Status TransactionManager::CheckOpen(Transaction& transaction) {

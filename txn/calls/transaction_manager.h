@@ -43,6 +43,7 @@ class TransactionManager {
   static absl::Status ReportError(Transaction& transaction, const absl::Status& error);
   // Fails as a call of the transaction would: once it has ended, or the store is closed.
   static absl::Status CheckOpen(Transaction& transaction);
+  CommitPipeline* pipeline() { return pipeline_; }
   ObjectStager* stager() { return &stager_; }
   void AddTo(StoreMetrics* metrics) const;
 
@@ -53,6 +54,7 @@ class TransactionManager {
     storage::WaitLimit limit;
     std::shared_ptr<TransactionRecord> record;
     std::shared_ptr<RunMemo> memo;
+    std::shared_ptr<RequestFreshness> freshness;
     absl::Status previous_conflict;
     bool is_detached = false;
     bool is_unknown = false;  // The outcome of the last commit.
@@ -69,10 +71,13 @@ class TransactionManager {
     bool is_impatient = false;  // A wait timed out, so later attempts do not queue.
   };
 
-  // `run_record` is null except for the attempts of Run(), which registers and releases their id.
-  absl::StatusOr<std::unique_ptr<Transaction>> Open(
-      const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record);
+  // `run` is null except for the attempts of Run(), which registers and releases their id.
+  absl::StatusOr<std::unique_ptr<Transaction>> Open(const BeginOptions& options, RunCall* run);
+  CommitResult RunWithRetries(const RunOptions& options, RunCall& call,
+                              absl::FunctionRef<absl::Status(Transaction&)> body);
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
+  // ReportError() for an error that ends the transaction, and so becomes the answer.
+  absl::Status ReportRefusal(Transaction& transaction, const absl::Status& refusal);
   // Explains the conflict of an attempt that was to be retried, but has turned out to be the last.
   void ExplainLastConflict(const RunCall& call, absl::Status* lost);
   // For a slow body that has returned the conflict `lost` of Extend() or a similar call.
@@ -84,6 +89,7 @@ class TransactionManager {
   void Pause(absl::Duration backoff, const storage::WaitLimit& limit)
       ABSL_LOCKS_EXCLUDED(pause_mutex_);
   storage::WaitLimit LimitOf(const BeginOptions& options) const;
+  std::shared_ptr<RequestFreshness> FreshnessFor(const BeginOptions& options) const;
   // An OutcomeTable::Recorder.
   absl::Status RecordRequest(absl::string_view request_id, bool is_fence);
 

@@ -13,8 +13,10 @@
 #include "locks/derivation.h"
 #include "locks/verdict.h"
 #include "storage/base/check.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
+#include "txn/commit/freshness.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/transaction_id.h"
 #include "txn/history/history_row.h"
@@ -49,6 +51,7 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
   };
   queue_ = std::make_unique<wal::LogQueue>(replicator_.get(), tail, std::move(queue));
   if (const absl::Status outside = role_->CheckNotOutsideCluster(); !outside.ok()) Suspend(outside);
+  if (role_->is_replica()) freshness_ = std::make_shared<Freshness>(root_, queue_.get());
   Committer::Options committer;
   committer.admission.queue_max = root_->options().admission_queue_max;
   committer.admission.in_flight_max = root_->options().commits_in_flight_max;
@@ -258,6 +261,8 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   }
   payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes,
                          /*file_bytes=*/0, /*is_in_place=*/true);
+  // Most callers pass on only the status.
+  if (!result.committed()) result.status = storage::WithUnknownOutcome(result.status);
   return result;
 }
 
@@ -312,6 +317,16 @@ absl::StatusOr<wal::Lsn> CommitPipeline::PassReadBarrier() {
   // other node's at a moment since the question.
   REPOTXN_RETURN_IF_ERROR(read_barrier_.Pass());
   return state_->committed_lsn();
+}
+
+absl::Status CommitPipeline::CatchUp(const storage::CancellationToken& cancellation) {
+  if (freshness_ == nullptr) return absl::OkStatus();
+  return freshness_->CatchUp({.cancellation = cancellation}).status();
+}
+
+void CommitPipeline::Resume(const wal::LogTail& tail) {
+  if (freshness_ != nullptr) freshness_->BeginTerm(tail.epoch);
+  queue_->Resume(tail);
 }
 
 absl::Status CommitPipeline::SealIfIdle() {

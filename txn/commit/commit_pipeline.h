@@ -23,6 +23,8 @@
 
 namespace repotxn::txn {
 
+class Freshness;
+
 CommitResult NotCommitted(const TransactionId& id, absl::Status why);
 
 class CommitPipeline {
@@ -60,6 +62,11 @@ class CommitPipeline {
   void AwaitPackMerge(const EntryEffects& effects, const storage::WaitLimit& limit);
   // See Store::ReadBarrier().
   absl::StatusOr<wal::Lsn> PassReadBarrier();
+  // Waits until this node shows every entry that was committed before the call. Work that writes,
+  // but decides outside a transaction, begins with it. Errors: kUnavailable; kCancelled.
+  absl::Status CatchUp(const storage::CancellationToken& cancellation = {});
+  // Null outside a cluster.
+  Freshness* freshness() { return freshness_.get(); }
 
   // If nothing was committed since the last call, appends an empty group, which lets recovery tell
   // damage to the last entry from a torn write.
@@ -70,7 +77,7 @@ class CommitPipeline {
 
   // Refuses commits until Resume().
   void Suspend(const absl::Status& why) { queue_->Suspend(why); }
-  void Resume(const wal::LogTail& tail) { queue_->Resume(tail); }
+  void Resume(const wal::LogTail& tail);
   // Reads a committed entry from the log. Returns nothing if it has been truncated or cannot be
   // read.
   std::optional<wal::DecodedEntry> FindEntry(wal::Lsn lsn);
@@ -103,6 +110,7 @@ class CommitPipeline {
   const std::unique_ptr<wal::Replicator> replicator_;
   const std::unique_ptr<PartitionTable> partitions_;
   std::unique_ptr<wal::LogQueue> queue_;
+  std::shared_ptr<Freshness> freshness_;  // Shared, because its header is not installed.
   std::unique_ptr<Committer> committer_;
   PackPressure pack_pressure_;
   ReadBarrier read_barrier_{[this] { return replicator_->ReadBarrier(); }};

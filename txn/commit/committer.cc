@@ -342,7 +342,7 @@ CommitResult Committer::AwaitPublished(PendingCommit* commit) {
     return result;
   }
   result.outcome = CommitOutcome::kCommitted;
-  result.lsn = commit->ticket.lsn();
+  result.read_lsn = result.lsn = commit->ticket.lsn();
   commits_.fetch_add(1, std::memory_order_relaxed);
   return result;
 }

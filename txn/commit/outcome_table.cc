@@ -29,7 +29,7 @@ CommitResult Answer(const TransactionId& id, CommitOutcome outcome, absl::Status
 
 CommitResult CommittedAt(const TransactionId& id, wal::Lsn lsn) {
   CommitResult result = Answer(id, CommitOutcome::kCommitted, absl::OkStatus());
-  result.lsn = lsn;
+  result.read_lsn = result.lsn = lsn;
   return result;
 }
 
@@ -47,8 +47,20 @@ absl::StatusOr<std::optional<OutcomeTable::KnownOutcome>> OutcomeTable::FindOutc
   if (recorded && !recorded->committed()) {
     return KnownOutcome{Answer(id, CommitOutcome::kNotCommitted, absl::NotFoundError("transaction was not committed")), true};
   }
-  if (recorded || row || is_buffered) return KnownOutcome{CommittedAt(id, wal::Lsn::Zero()), recorded.has_value()};
-  return std::nullopt;
+  if (!recorded && !row && !is_buffered) return std::nullopt;
+  KnownOutcome empty{CommittedAt(id, wal::Lsn::Zero()), recorded.has_value()};
+  empty.result.read_lsn = state_->committed_lsn();
+  return empty;
+}
+
+absl::StatusOr<std::optional<CommitResult>> OutcomeTable::FindEarlier(absl::string_view request_id, const TransactionId& id) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto recorded, RecordedRequest(request_id, state_->committed_lsn()));
+  if (recorded || id.IsZero()) return recorded;
+  REPOTXN_ASSIGN_OR_RETURN(const auto known, FindOutcome(id));
+  // That this id was fenced says nothing about other attempts of the request.
+  if (known && (request_id.empty() || known->result.committed())) recorded = known->result;
+  return recorded;
 }
 
 absl::Status OutcomeTable::CheckIdIsUnused(const TransactionId& id, bool is_retry) {

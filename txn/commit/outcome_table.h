@@ -16,6 +16,12 @@
 
 namespace repotxn::txn {
 
+// The result of a call that has found the outcome of an earlier one.
+inline CommitResult AsRepeat(CommitResult earlier) {
+  earlier.is_repeat = earlier.committed();
+  return earlier;
+}
+
 class OutcomeTable {
  public:
   // Commits an entry that records a request id as fenced or committed. Returns kAborted if the id
@@ -54,6 +60,9 @@ class OutcomeTable {
   // Nullopt if the request has no outcome at `at`.
   absl::StatusOr<std::optional<CommitResult>> RecordedRequest(absl::string_view request_id,
                                                               wal::Lsn at);
+  // The final outcome that this node has for either id. Each may be empty.
+  absl::StatusOr<std::optional<CommitResult>> FindEarlier(absl::string_view request_id,
+                                                          const TransactionId& id);
 
   LiveTransactions* live() { return &live_; }
   EmptyCommits* empty_commits() { return &empty_commits_; }

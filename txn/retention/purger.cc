@@ -237,6 +237,7 @@ absl::Status Purger::PurgeRemoved() {
 
 absl::Status Purger::PurgeNow(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(pipeline_->CatchUp());
   root_->space()->Update();
   if (root_->space()->is_full()) root_->space()->PrepareToFree();
   std::vector<RepositoryId> pools;

@@ -33,6 +33,7 @@ namespace repotxn::txn {
 
 class EmptyKeyRanges;
 class PackJob;
+class RequestFreshness;
 struct ObjectRemoval;
 
 struct StagedRepository {
@@ -123,6 +124,8 @@ struct StagedChanges {
   std::unique_ptr<TransactionLife> life;
   std::shared_ptr<TransactionRecord> record;
   mutable std::shared_ptr<RunMemo> memo;  // null until it is needed
+  // Null if no answer needs a confirmation: outside a cluster, and in a read-only transaction.
+  std::shared_ptr<RequestFreshness> freshness;
   wal::Lsn snapshot_lsn;
   // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
   wal::Lsn first_snapshot_lsn;
@@ -130,17 +133,18 @@ struct StagedChanges {
   // Of txn/staging/long_step.h: what it validates besides the footprint, and the first snapshot that it moved away from.
   std::vector<locks::DeclaredReads::OfRepository> long_step_guards;  // files
   wal::Lsn advanced_from = wal::Lsn::Max();
-  Access access = Access::kReadWrite;
   storage::WaitLimit limit;
   std::string request_id;
+  std::optional<CommitResult> result;  // of Commit(), which the body of Run may call itself
+  // Filled by a commit that lost, or was put off: the lines to stand in.
+  std::vector<locks::IntentQueue::Claim> lines_to_stand_in;
+  int nested_calls = 0;
+  Access access = Access::kReadWrite;
   bool is_attempt = false;  // of Run: the id stays live between attempts
   bool has_retry = false;   // Another attempt follows a conflict.
-  std::optional<CommitResult> result;  // of Commit(), which the body of Run may call itself
   bool has_ended = false;   // by its owner
   // Commits of keys for which others stand in line are put off: unless this is one whose turn it is.
   bool has_turn = true;
-  // Filled by a commit that lost, or was put off: the lines to stand in.
-  std::vector<locks::IntentQueue::Claim> lines_to_stand_in;
   bool was_put_off = false;
   // Set by a commit whose caller left before the outcome was known: the commit itself lets the id go.
   bool is_detached = false;

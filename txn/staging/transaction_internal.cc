@@ -50,14 +50,18 @@ ActiveCall::ActiveCall(OutcomeTable* outcomes, StagedChanges* changes)
     : outcomes_(outcomes),
       changes_(changes),
       entered_(changes->has_ended ? absl::FailedPreconditionError("transaction has ended")
-                                  : outcomes->EnterCall(changes->life.get())) {}
+                                  : outcomes->EnterCall(changes->life.get())) {
+  ++changes_->nested_calls;
+}
 
 ActiveCall::~ActiveCall() {
+  --changes_->nested_calls;
   if (entered_.ok()) outcomes_->LeaveCall(changes_->life.get());
 }
 
 absl::Status ActiveCall::CheckWritable() const {
   REPOTXN_RETURN_IF_ERROR(entered_);
+  MarkAsDeciding();
   return changes_->access == Access::kReadOnly
              ? absl::PermissionDeniedError("cannot write in a read-only transaction")
              : absl::OkStatus();

@@ -31,11 +31,16 @@ class ActiveCall {
   const absl::Status& CheckOpen() const { return entered_; }
   // The same, and kPermissionDenied for a write in a read-only one.
   absl::Status CheckWritable() const;
+  // Says that a host is likely to answer its client with this call's refusal. CheckWritable() implies it.
+  void MarkAsDeciding() const { is_deciding_ = true; }
+  // False within another call, which may go on after the refusal.
+  bool is_deciding() const { return is_deciding_ && changes_->nested_calls == 1; }
 
  private:
   OutcomeTable* const outcomes_;
   StagedChanges* const changes_;
   const absl::Status entered_;
+  mutable bool is_deciding_ = false;
 };
 
 // Declares that the repository was found live or deleted (`has_row`), or not at all. The read conflicts with its creation,

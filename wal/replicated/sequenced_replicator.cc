@@ -285,6 +285,20 @@ absl::Status SequencedReplicator::ReadBarrier() {
   return absl::UnavailableError("this node no longer owns the store");
 }
 
+absl::StatusOr<Lsn> SequencedReplicator::ConfirmHead() {
+  const Lsn known = head().position.lsn;
+  // Only a proposal is ordered with the appends. A plain read may be old.
+  Proposal proposal;
+  proposal.changes = {{keys_.barrier(), options_.self.text(), ""}};
+  proposal.reads = {{keys_.head(), "", 0}};
+  const absl::StatusOr<Decision> decision = Ask(proposal);
+  if (!decision.ok()) return absl::UnavailableError(decision.status().message());
+  if (decision->reads.empty() || decision->reads.front().empty()) return absl::UnavailableError("cluster is not initialized yet");
+  REPOTXN_ASSIGN_OR_RETURN(const LogHead shown, DecodeHead(decision->reads.front().front().value));
+  if (shown.position.lsn < known) return absl::UnavailableError("the sequencer (etcd) has lost entries");
+  return shown.position.lsn;
+}
+
 bool SequencedReplicator::is_owner() const {
   const MutexLock lock(&mutex_);
   return is_owner_;

@@ -213,6 +213,9 @@ class SequencedReplicator : public Replicator {
   // kAborted: others have changed the rows. kUnavailable: perhaps done in part. In both cases make a new plan.
   absl::Status Restore(const DecidingRows& seen, const RestorePlan& plan);
 
+  // A position that includes every entry that was committed before the call. Works on any node. kUnavailable.
+  absl::StatusOr<Lsn> ConfirmHead();
+
   // On the owner, tells nodes again to discard the payload of transactions that were not committed. Call it now and then.
   void RepeatDiscards();
 

@@ -14,6 +14,8 @@
 #include "objects/child/git_program.h"
 #include "objects/config/ref_format_config.h"
 #include "refs/ref_backend.h"
+#include "refs/ref_error.h"
+#include "storage/base/check.h"
 #include "tests/runner/labels.h"
 #include "tests/support/sampling.h"
 #include "tests/txn/replicas.h"
@@ -39,9 +41,19 @@ struct Attempt {
   std::optional<RefFormat> format;  // that it also migrates to
 };
 
+// An answer that did not pass the log, and the value that it implies.
+struct Claim {
+  std::string branch;
+  std::string value;
+  wal::Lsn from, to;  // The head of the log before and after the call.
+};
+
 class Simulation {
  public:
   int changes() const { return changes_; }
+
+  int false_claims() const { return false_claims_; }
+  int claims() const { return static_cast<int>(claims_.size()); }
 
   int migrations() const { return migrations_; }
 
@@ -88,7 +100,10 @@ class Simulation {
   void Write(size_t node) {
     Attempt attempt;
     attempt.branch = absl::StrCat("b", Draw(4));
-    attempt.value = static_cast<int>(Draw(10));
+    attempt.value = static_cast<int>(Draw(3));
+    std::optional<refs::RefValue> expected;
+    if (Draw(4) == 0) expected = World::At(static_cast<int>(Draw(3)));
+    Claim claim{attempt.branch, "", Head(), {}};
     const bool is_large = Draw(5) == 0;
     if (migrates_ && Draw(2) == 0) attempt.format = Draw(3) == 0 ? RefFormat::kFiles : RefFormat::kReftable;
     const CommitResult result = nodes_.world(node).store().Run({}, [&](txn::Transaction& txn) -> absl::Status {
@@ -96,14 +111,33 @@ class Simulation {
       if (is_large) {
         REPOTXN_RETURN_IF_ERROR(txn.PutFile(id_, "description", {.content = std::string(70'000, 'x')}));
       }
-      return txn.UpdateRef(id_, {.name = Branch(attempt.branch), .expected = {}, .value = World::At(attempt.value)});
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue found, txn.ReadRef(id_, Branch(attempt.branch)));
+      claim.value = World::Name(found);
+      return txn.UpdateRef(id_, {.name = Branch(attempt.branch), .expected = expected, .value = World::At(attempt.value)});
     });
     attempt.id = result.transaction_id;
     attempt.outcome = result.outcome;
     attempt.lsn = result.lsn;
-    // A ref that had the value already: nothing was to be committed.
-    if (result.committed() && result.lsn == wal::Lsn::Zero()) return;
-    attempts_.push_back(attempt);
+    claim.to = Head();
+    const bool is_empty = result.committed() && result.lsn == wal::Lsn::Zero();
+    if (is_empty || refs::RefMismatchDetail(result.status)) claims_.push_back(claim);
+    if (!is_empty) attempts_.push_back(attempt);
+  }
+
+  wal::Lsn Head() {
+    for (const auto& [key, value] : nodes_.engine().rows()) {
+      if (absl::EndsWith(key, "/head")) return wal::DecodeHead(value)->position.lsn;
+    }
+    return wal::Lsn::Zero();
+  }
+
+  static bool WasTrue(const Claim& claim, const std::map<wal::Lsn, const Attempt*>& history) {
+    bool was_true = claim.value == World::Name(refs::RefValue::Absent());
+    for (const auto& [lsn, attempt] : history) {
+      if (lsn > claim.to || attempt->branch != claim.branch) continue;
+      was_true = claim.value == World::Name(World::At(attempt->value)) || (was_true && lsn > claim.from);
+    }
+    return was_true;
   }
 
   void Follow(size_t node) {
@@ -223,6 +257,7 @@ class Simulation {
       EXPECT_TRUE(attempt.outcome != CommitOutcome::kCommitted || now.lsn == attempt.lsn);
       EXPECT_TRUE(!now.committed() || history.emplace(now.lsn, &attempt).second) << "two writes at one LSN";
     }
+    for (const Claim& claim : claims_) false_claims_ += WasTrue(claim, history) ? 0 : 1;
     std::map<std::string, int> refs;
     for (const auto& [lsn, attempt] : history) refs[attempt->branch] = attempt->value;
     std::string expected = "HEAD ref: refs/heads/main\n";
@@ -274,6 +309,8 @@ class Simulation {
   const bool migrates_;
   std::set<size_t> needs_copy_;
   std::vector<Attempt> attempts_;
+  std::vector<Claim> claims_;
+  int false_claims_ = 0;
   FaultChances chances_;
   int changes_ = 0;  // of the members
   int migrations_ = 0;
@@ -290,15 +327,29 @@ TEST(ReplicaSimulationTest, KeepsEveryAnswerWhateverHappens) {
   for (int64_t seed = 1; seed <= Setting("REPOTXN_SIMULATION_SEEDS", 12 / SweepStride()); ++seed) seeds.push_back(static_cast<uint64_t>(seed));
   const int64_t alone = Setting("REPOTXN_SIMULATION_SEED", 0);
   if (alone != 0) seeds = {static_cast<uint64_t>(alone)};
-  int changes = 0;
+  int changes = 0, claims = 0;
   for (const uint64_t seed : seeds) {
     SCOPED_TRACE(absl::StrCat("seed ", seed));
     Simulation simulation(seed % 3 == 0 ? 5 : 3, seed);
     simulation.Run(250);
+    EXPECT_EQ(simulation.false_claims(), 0);
     if (HasFailure()) return;
+    claims += simulation.claims();
     changes += simulation.changes();
   }
   EXPECT_GT(changes, 0) << "no members have changed";
+  EXPECT_GT(claims, 0) << "every answer has passed the log";
+}
+
+TEST(ReplicaSimulationTest, FindsAnswersFromAnOldState) {
+  const PlantedBug bug("replica.unconfirmed_answer");
+  int false_claims = 0;
+  for (uint64_t seed = 1; seed <= 12 && false_claims == 0; ++seed) {
+    Simulation simulation(3, seed);
+    simulation.Run(250);
+    false_claims = simulation.false_claims();
+  }
+  EXPECT_GT(false_claims, 0);
 }
 
 TEST(ReplicaSimulationTest, KeepsEveryAnswerAcrossRefMigrations) {
@@ -310,6 +361,7 @@ TEST(ReplicaSimulationTest, KeepsEveryAnswerAcrossRefMigrations) {
     SCOPED_TRACE(absl::StrCat("seed ", seed));
     Simulation simulation(seed % 3 == 0 ? 5 : 3, static_cast<uint64_t>(seed), /*migrates=*/true);
     simulation.Run(250);
+    EXPECT_EQ(simulation.false_claims(), 0);
     migrations += simulation.migrations();
   }
   EXPECT_TRUE(alone != 0 || migrations > 0) << "no migration was committed";

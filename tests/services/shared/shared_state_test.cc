@@ -7,6 +7,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
+#include "services/shared/reader_pace.h"
 #include "services/shared/shared_row.h"
 #include "tests/txn/replicas.h"
 
@@ -350,6 +351,43 @@ TEST_F(SharedStateTest, OneNodeAtATimeHasTheClaim) {
   EXPECT_EQ(Claim(0), Code::kFailedPrecondition);
   wait_a_lease(0);
   EXPECT_EQ(Claim(0), Code::kOk);
+}
+
+TEST_F(SharedStateTest, AHungReaderLosesItsClaimAndASlowOneKeepsIt) {
+  for (size_t node = 0; node < 3; ++node) ASSERT_THAT(At(node).JoinConsumer("c", "g"), IsOk());
+  const auto claim_after = [&](absl::Duration time) {
+    nodes_.world(0).clock().Advance(time);
+    Settle();
+    return Claim(1);
+  };
+  ASSERT_EQ(Claim(0), Code::kOk);
+  EXPECT_EQ(claim_after(2 * kLease), Code::kFailedPrecondition) << "no entry waits";
+  Commit(2);
+  EXPECT_EQ(Read(0), (Lsns{2, 3}));
+  EXPECT_EQ(claim_after(kLease), Code::kFailedPrecondition);
+  EXPECT_EQ(claim_after(kLease), Code::kOk);
+
+  // It was only slow. Its work counts, and the next entry may take twice as long, and a lease.
+  ASSERT_THAT(At(0).AcknowledgeEntries("c", wal::Lsn(2)), IsOk());
+  At(1).ReleaseConsumer("c");
+  Settle();
+  ASSERT_EQ(Claim(0), Code::kOk);
+  EXPECT_EQ(claim_after(5 * kLease), Code::kFailedPrecondition);
+  EXPECT_EQ(claim_after(absl::Milliseconds(1)), Code::kOk);
+  EXPECT_EQ(Read(1), Lsns{3});
+}
+
+TEST(ReaderPaceTest, AWaitIsNoHangAndTheAllowanceIsLimited) {
+  using Event = txn::ReaderPace::Event;
+  constexpr absl::Duration kSecond = absl::Seconds(1);
+  txn::ReaderPace pace;
+  pace.Note(Event::kWaitBegins, 0 * kSecond);
+  EXPECT_FALSE(pace.IsHung(kSecond, 10 * kSecond));
+  pace.Note(Event::kWaitEnds, 10 * kSecond);
+  EXPECT_TRUE(pace.IsHung(kSecond, 12 * kSecond));
+  pace.Note(Event::kAcknowledges, 1000 * kSecond);
+  EXPECT_FALSE(pace.IsHung(kSecond, 1101 * kSecond));
+  EXPECT_TRUE(pace.IsHung(kSecond, 1102 * kSecond));
 }
 
 TEST_F(SharedStateTest, ACutOfTheLogMovesConsumersBack) {

@@ -1,0 +1,38 @@
+#include "txn/current_answers.h"
+
+#include "services/replica.h"
+#include "storage/status_macros.h"
+#include "txn/commit/freshness.h"
+
+namespace repotxn::txn {
+
+absl::Status CatchUpWithCluster(Store& store, absl::Time deadline,
+                                const storage::CancellationToken& cancellation) {
+  if (store.replica() == nullptr) return absl::OkStatus();
+  return store.replica()
+      ->freshness()
+      ->CatchUp({storage::Clock::System(), deadline, cancellation})
+      .status();
+}
+
+RefusalCheck::RefusalCheck(Store& store, absl::Time deadline,
+                           const storage::CancellationToken& cancellation) {
+  if (store.replica() == nullptr) return;
+  freshness_ = std::make_shared<RequestFreshness>(
+      store.replica()->freshness(),
+      storage::WaitLimit{storage::Clock::System(), deadline, cancellation});
+}
+
+absl::StatusOr<bool> RefusalCheck::IsCurrent(wal::Lsn seen) {
+  if (freshness_ == nullptr) return true;
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn oldest, freshness_->OldestCurrent());
+  return seen >= oldest;
+}
+
+absl::Status RefusalCheck::CheckNotOvertaken(wal::Lsn seen) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_current, IsCurrent(seen));
+  if (is_current || freshness_->has_kept_log()) return absl::OkStatus();
+  return absl::UnavailableError("this node no longer owns the store");
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,31 @@
+// Confirms the answers of a transaction that do not pass the log (txn/commit/freshness.h).
+// Private to txn/. Thread-compatible.
+#ifndef REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
+#define REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "txn/commit/freshness.h"
+#include "txn/commit/outcome_table.h"
+#include "txn/staging/transaction_validator.h"
+
+namespace repotxn::txn {
+
+// OK if all that the transaction has read was current at a moment during its request. kAborted if
+// it was not, after which a new snapshot is current. Otherwise the errors of Freshness::Source.
+absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& changes,
+                          bool holds_snapshot);
+
+// Returns `refusal`, or the error of ConfirmReads().
+absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validator,
+                            const StagedChanges& changes, bool holds_snapshot);
+
+// "Not committed" speaks for every call with the same ids, and another owner may have committed
+// one. Returns that outcome then, or kUnknown if this node cannot tell. Any argument may be empty.
+CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,
+                                 RequestFreshness* freshness, absl::string_view request_id,
+                                 const TransactionId& id = {});
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
