@@ -71,6 +71,10 @@ class ReadIndex {
   void Stop();
 
  private:
+  friend class Node;
+  // A txn::Freshness::Source.
+  absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient);
+
   class Impl;
   const std::unique_ptr<Impl> impl_;
 };

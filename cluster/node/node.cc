@@ -34,6 +34,7 @@
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
+#include "txn/commit/freshness.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
@@ -113,6 +114,7 @@ class Node::Impl {
     positions_ = std::make_unique<PeerPositions>(store_->replica()->log(), link_.get());
     reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease,
                                          [this] { return positions_->Newest(); });
+    store_->replica()->freshness()->SetSource(std::bind_front(&ReadIndex::CatchUp, reads_.get()));
     hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
     rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), link_.get(), subscription_.get(),
@@ -226,7 +228,19 @@ class Node::Impl {
                : absl::FailedPreconditionError("node is not currently a member of the cluster");
   }
 
+  // A probe needs no token, so these messages name no repository.
   absl::Status CheckWritable() const {
+    REPOTXN_RETURN_IF_ERROR(CheckIsInCluster());
+    // A node that does not follow would show old refs as new ones, and forward to nobody.
+    if (!Health().ok()) return absl::UnavailableError("the node is not following the log");
+    if (condition_->IsDiskHung() || !store_->Readiness().ok() || !faults_->CheckFit().ok()) {
+      return absl::UnavailableError("the node has a local fault or too little disk space");
+    }
+    return CheckReachesOwner();
+  }
+
+  absl::Status CheckReachesOwner() const {
+    REPOTXN_RETURN_IF_ERROR(CheckIsInCluster());
     if (ownership_->is_owner()) {
       return CommitsAsOwner() ? absl::OkStatus() : absl::UnavailableError("this node owns the log, but lacks etcd or a majority");
     }
@@ -256,6 +270,10 @@ class Node::Impl {
   }
 
  private:
+  absl::Status CheckIsInCluster() const {
+    return is_member() || is_reader() ? absl::OkStatus() : absl::UnavailableError("the node is not a member of the cluster");
+  }
+
   std::vector<storage::Worker*> Workers() { return {rounds_->worker(), failover_->worker(), hearsay_->worker()}; }
 
   absl::StatusOr<wal::Lsn> AskForBarrier(const wal::NodeName& owner) {
@@ -403,6 +421,7 @@ absl::Duration Node::FailOverTime() const { return impl_->FailOverTime(); }
 void Node::AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) { impl_->AwaitOtherOwner(known, timeout); }
 absl::Status Node::Health() const { return impl_->Health(); }
 absl::Status Node::CheckWritable() const { return impl_->CheckWritable(); }
+absl::Status Node::CheckReachesOwner() const { return impl_->CheckReachesOwner(); }
 absl::Status Node::ReloadCertificates() { return impl_->ReloadCertificates(); }
 absl::Time Node::certificate_expiry() const { return impl_->profile()->certificate_expiry(); }
 void Node::DeclareSetting(const std::string& name, const std::string& value) { impl_->profile()->SetSetting(name, value); }

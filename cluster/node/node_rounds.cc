@@ -175,6 +175,11 @@ absl::Status NodeRounds::FollowAndCheckOwner() {
     condition_->NoteApplied(applied.status());
     if (stall_.NeedsCopy(applied.status(), storage::MonotonicNow()))
       return absl::OutOfRangeError(applied.status().message());
+    if (!applied.ok() && replica->log()->is_owner()) {
+      // An owner that has lost its peers too has probably been replaced, and nobody can tell it.
+      IgnoreBecause(ownership_->KeepOnlyWithMajority(/*has_etcd=*/false),
+                    "it steps down before it tells etcd");
+    }
     REPOTXN_RETURN_IF_ERROR(applied.status());
     if (*applied == 0) break;
   }

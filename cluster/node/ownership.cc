@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/owner_watch.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -70,17 +71,19 @@ bool Ownership::has_majority() const {
 }
 
 absl::Status Ownership::Transfer(const wal::NodeName& to) {
-  if (to == self_ && is_owner()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(store_->replica()->HandOver(to));
+  if (to == self_ && is_owner()) return store_->ReadBarrier().status();
+  const absl::Status released = store_->replica()->HandOver(to);
+  if (absl::IsUnavailable(released)) return storage::WithUnknownOutcome(released);
+  REPOTXN_RETURN_IF_ERROR(released);
   // Asked at once, not found out by looking: nobody can write until then.
   absl::Status taken =
       link_->Call(to, kTakeOverMethod, "", {}, {}, std::max(options_.lease, TakeOverTime()))
           .status();
   signal_->Notify();
   if (taken.ok()) return taken;
-  return absl::UnavailableError(absl::StrCat("node ", to.plain().text(),
-                                             " did not take over the log (", taken.message(),
-                                             "); another node will within one lease period"));
+  return storage::WithUnknownOutcome(absl::UnavailableError(
+      absl::StrCat("node ", to.plain().text(), " did not take over the log (", taken.message(),
+                   "); another node will within one lease period")));
 }
 
 absl::StatusOr<wal::NodeName> Ownership::AwaitSuccessor(const wal::NodeName& wanted) {
@@ -172,7 +175,7 @@ std::optional<std::vector<wal::NodeName>> Ownership::ReachMajority(const wal::Re
   return reached.size() + 1 >= record.majority() ? std::optional(std::move(reached)) : std::nullopt;
 }
 
-absl::Status Ownership::KeepOnlyWithMajority() {
+absl::Status Ownership::KeepOnlyWithMajority(bool has_etcd) {
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration now = clock->Monotonic();
   if (now < next_look_) return absl::OkStatus();
@@ -191,7 +194,7 @@ absl::Status Ownership::KeepOnlyWithMajority() {
     if (is_reached) reached_at_ = clock->Monotonic();
     if (!is_reached && clock->Monotonic() - reached_at_ < options_.lease) return absl::OkStatus();
   }
-  if (is_reached) return recovery_->CheckStillOwns();
+  if (is_reached) return has_etcd ? recovery_->CheckStillOwns() : absl::OkStatus();
   // The partition may have ended during the look. A release would then fail the writes that have
   // just resumed.
   if (ReachMajority(*record, kLastLook)) {

@@ -74,7 +74,7 @@ class Ownership {
   absl::Status ClaimWhatNobodyHas();
   // Releases the log after a lease without a majority that it can call and be called by. Only one
   // thread may call it.
-  absl::Status KeepOnlyWithMajority();
+  absl::Status KeepOnlyWithMajority(bool has_etcd = true);
 
  private:
   absl::Status StandBackForOthers(const wal::ReplicaRecord& record);

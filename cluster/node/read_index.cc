@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <utility>
 
@@ -61,6 +62,7 @@ class ReadIndex::Impl {
         link_(link),
         nodes_(std::move(nodes)),
         known_(std::move(known)),
+        lease_(lease),
         timeouts_(lease),
         // A latency of a third of the lease is not an outage.
         etcd_timeout_(std::min(lease, kDefaultLease) / 2 + absl::Milliseconds(100)) {
@@ -87,7 +89,11 @@ class ReadIndex::Impl {
     puller_.worker.Stop();
   }
 
-  absl::StatusOr<ReadPoint> Locate(absl::Duration timeout) {
+  absl::StatusOr<ReadPoint> Locate(absl::Duration timeout, const std::stop_token& cancel = {}) {
+    const std::stop_callback wake(cancel, [this] {
+      const storage::MutexLock waking(&mutex_);
+      finished_.SignalAll();
+    });
     const absl::Duration begun = storage::MonotonicNow();
     const std::vector<wal::NodeName> names = Peers();
     const wal::Lsn local = store_->committed_lsn();
@@ -96,7 +102,7 @@ class ReadIndex::Impl {
     std::vector<Ticket> others;
     others.reserve(names.size());
     for (const wal::NodeName& name : names) others.push_back(TicketFor(PeerSource(name)));
-    while (!is_stopped_) {
+    while (!is_stopped_ && !cancel.stop_requested()) {
       if (own.IsAnswered()) return etcd_.answer;
       Request(own);
       const absl::Duration waited = storage::MonotonicNow() - begun;
@@ -111,10 +117,10 @@ class ReadIndex::Impl {
     return Unconfirmed();
   }
 
-  absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout) {
+  absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout, const std::stop_token& cancel = {}) {
     const absl::Duration until = storage::MonotonicNow() + timeout;
     do {
-      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - storage::MonotonicNow()));
+      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - storage::MonotonicNow(), cancel));
       if (point.is_confirmed) return point;
       const storage::MutexLock lock(&mutex_);
       Pause();
@@ -139,6 +145,34 @@ class ReadIndex::Impl {
       Request(TicketFor(&puller_));
     }
     return store_->committed_lsn() >= lsn;
+  }
+
+  absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient) {
+    // etcd elects a leader within the default lease, however short this cluster's is.
+    const absl::Duration patience = std::max(lease_, kDefaultLease);
+    absl::Duration timeout = patience;
+    if (limit.clock != nullptr) timeout = std::min(timeout, limit.deadline - limit.clock->Now());
+    const absl::StatusOr<ReadPoint> point =
+        is_patient ? Confirm(timeout, limit.cancellation) : Locate(timeout, limit.cancellation);
+    if (!point.ok() || !point->is_confirmed) {
+      REPOTXN_RETURN_IF_ERROR(limit.Check());
+      return Unconfirmed();
+    }
+    // The log also looks empty while the node that has the store has yet to found it.
+    if (point->lsn == wal::Lsn::Zero() && !replica_->log()->record())
+      return absl::UnavailableError("cluster is not initialized yet");
+    const absl::Duration until = storage::MonotonicNow() + patience;
+    while (!AwaitApplied(point->lsn, kSourceRetryPause)) {
+      REPOTXN_RETURN_IF_ERROR(limit.Check());
+      const bool gives_up = storage::MonotonicNow() >= until || !store_->Health().ok() ||
+                            (!is_patient && !CanCatchUp());
+      const storage::MutexLock lock(&mutex_);
+      if (gives_up || is_stopped_) return absl::UnavailableError("this node is behind the cluster");
+      // After a failed append, AwaitApplied() returns at once until the node follows again.
+      Request(TicketFor(&puller_));
+      finished_.WaitFor(&mutex_, kPullAfter);
+    }
+    return point->lsn;
   }
 
   bool CanCatchUp() const {
@@ -317,6 +351,7 @@ class ReadIndex::Impl {
   wal::PeerLink* const link_;
   const std::vector<wal::NodeName> nodes_;
   const std::function<wal::Lsn()> known_;
+  const absl::Duration lease_;
   const Timeouts timeouts_;
   // Before the sequencer extends it for a long lease.
   const absl::Duration etcd_timeout_;
@@ -349,6 +384,9 @@ absl::StatusOr<ReadPoint> ReadIndex::Confirm(absl::Duration timeout) {
 }
 bool ReadIndex::AwaitApplied(wal::Lsn lsn, absl::Duration timeout) {
   return impl_->AwaitApplied(lsn, timeout);
+}
+absl::StatusOr<wal::Lsn> ReadIndex::CatchUp(const storage::WaitLimit& limit, bool is_patient) {
+  return impl_->CatchUp(limit, is_patient);
 }
 bool ReadIndex::CanCatchUp() const { return impl_->CanCatchUp(); }
 std::vector<wal::NodeName> ReadIndex::Peers() const { return impl_->Peers(); }

@@ -95,7 +95,10 @@ absl::StatusOr<Handover> WriteRouter::Drain(
     absl::Duration patience) {
   if (!node_->is_owner()) return NotTheOwner();
   REPOTXN_ASSIGN_OR_RETURN(wal::NodeName successor, choose());
-  if (successor == node_->members()->self()) return Handover{successor, absl::ZeroDuration()};
+  if (successor == node_->members()->self()) {
+    REPOTXN_RETURN_IF_ERROR(node_->store()->ReadBarrier().status());
+    return Handover{successor, absl::ZeroDuration()};
+  }
 
   bool has_waited = false;
   const auto may_go_on = [&]() -> absl::Status {

@@ -7,6 +7,7 @@
 #include "daemon/base/error_reply.h"
 #include "daemon/base/metrics.h"
 #include "daemon/cluster/cluster_status.h"
+#include "daemon/http/given_up.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "txn/activity.h"
@@ -114,7 +115,9 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
                      {{"Retry-After", "5"}});
   }
   if (!failure.ok()) out.notes().detail = absl::StrCat("forwarding failed: ", failure.message());
-  out.Reply(503, "text/plain", absl::StrCat(ExplainUnrouted(failure).message(), ", try again\n"), {{"Retry-After", "1"}});
+  // Only an owner could tell whether an earlier request with this key has committed.
+  const bool may_be_repeat = !request.Header("idempotency-key").empty();
+  GivenUp::Because(absl::StrCat(ExplainUnrouted(failure).message(), ", try again"), may_be_repeat).Send(out);
 }
 
 void ClusterApi::AppendMetrics(std::string* out) const {
@@ -122,7 +125,7 @@ void ClusterApi::AppendMetrics(std::string* out) const {
   ClusterMetrics metrics;
   metrics.is_owner = status.refusal.ok();
   metrics.follows = node_->Health().ok();
-  metrics.is_writable = node_->CheckWritable().ok();
+  metrics.is_writable = node_->CheckReachesOwner().ok();
   metrics.epoch = status.record ? status.record->epoch : 0;
   metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
   metrics.replica = node_->store()->replica()->Metrics();

@@ -70,18 +70,11 @@ class ClusterNode final : public ClusterRole {
   }
 
   bool ReplyIfUnready(ResponseWriter& out) override {
-    const auto reply = [&out](absl::string_view text, const char* retry_after) {
-      out.Reply(503, "text/plain", text, {{"Retry-After", retry_after}});
-      return true;
-    };
-    if (!node_->is_member() && !node_->is_reader())
-      return reply("the node is not a member of the cluster\n", "5");
-    // A node that does not follow would show old refs as new ones, and forward to nobody.
-    if (!node_->Health().ok()) return reply("the node is not following the log\n", "1");
-    if (!node_->CheckFit().ok())
-      return reply("the node has a local fault or too little disk space\n", "5");
     const absl::Status writable = node_->CheckWritable();
-    return !writable.ok() && reply(absl::StrCat(writable.message(), "\n"), "1");
+    if (writable.ok()) return false;
+    out.Reply(503, "text/plain", absl::StrCat(writable.message(), "\n"),
+              {{"Retry-After", node_->is_member() || node_->is_reader() ? "1" : "5"}});
+    return true;
   }
   absl::Status ReadReadiness() override { return reads_.Readiness(); }
   void AddToStatus(admin::Json& status) override {

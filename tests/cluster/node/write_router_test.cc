@@ -79,6 +79,15 @@ TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
   EXPECT_OK(follower.Write(serve, flaky));
   EXPECT_TRUE(absl::IsUnavailable(follower.Write(serve, give_up)));
   EXPECT_TRUE(absl::IsFailedPrecondition(outsider.Write(serve, flaky)));
+  EXPECT_THAT(std::string(c->CheckWritable().message()), ::testing::HasSubstr("not a member"));
+  for (int i = 0; i < 20; ++i) {
+    const auto path = *txn::RepositoryPath::Parse(absl::StrCat("r", i));
+    const auto create = [&](txn::Transaction& t) { return t.CreateRepository(path, {}).status(); };
+    ASSERT_OK(a->store()->Run({}, create).status);
+    EXPECT_OK(b->store()
+                  ->Run({}, [&](txn::Transaction& t) { return t.OpenRepository(path).status(); })
+                  .status);
+  }
   EXPECT_EQ(attempts, 2);
   EXPECT_EQ(served, 0);
 
@@ -132,6 +141,7 @@ TEST_F(WriteRouterTest, HandsOverAfterWaitingOrAFailureAndKnowsFormerMembers) {
   b->NoteWriteFailure(storage::ErrnoStatus(EIO, "sync"), 100);
   while (!a->is_owner() && !c->is_owner()) absl::SleepFor(absl::Milliseconds(10));
   EXPECT_TRUE(absl::IsUnavailable(b->CheckFit()));
+  EXPECT_TRUE(absl::IsUnavailable(b->CheckWritable()));
 
   Members* const members = (a->is_owner() ? a : c)->members();
   const wal::NodeName x = *wal::NodeName::Parse("x");
