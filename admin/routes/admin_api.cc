@@ -13,6 +13,7 @@
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::admin {
 namespace {
@@ -90,6 +91,29 @@ void LimitReplyToPrefix(Json& reply) {
   if (reply.contains("status")) RemoveConflictNames(reply["status"]);
   // The store does not record which repositories a transaction id belongs to.
   reply.erase("ask");
+}
+
+// Store::Run() confirms what a transaction decides. This covers what a write's handler decides outside one.
+Reply HandleOnCurrentState(txn::Store& store, const RouteRule& rule, const Call& call, absl::FunctionRef<Reply()> handle) {
+  if (store.replica() == nullptr || absl::string_view(rule.method) == "GET" || rule.traits.is_local) return handle();
+  const auto unconfirmed = [&call](const absl::Status& why) {
+    Reply reply = ErrorReply(why);
+    // Another owner may have committed an earlier call with this id.
+    if (!call.request_id.empty()) reply.body["outcome"] = "unknown";
+    return reply;
+  };
+  // These work in several steps, and so cannot be run again.
+  if (rule.traits.kind != CallKind::kShort || rule.traits.on_repeat) {
+    const absl::Status current = txn::CatchUpWithCluster(store, call.deadline, call.cancellation);
+    return current.ok() ? handle() : unconfirmed(current);
+  }
+  txn::RefusalCheck check(store, call.deadline, call.cancellation);
+  const wal::Lsn seen = store.committed_lsn();
+  Reply reply = handle();
+  if (reply.status <= 400 || reply.status >= 500 || reply.body.contains("outcome")) return reply;
+  const absl::StatusOr<bool> is_current = check.IsCurrent(seen);
+  if (!is_current.ok()) return unconfirmed(is_current.status());
+  return *is_current ? reply : handle();
 }
 
 }  // namespace
@@ -181,10 +205,11 @@ Reply AdminApi::Handle(const RouteMatch& match, const Call& call, const BackupHo
     return reply;
   }
   if (const absl::Status checked = CheckCall(match, call); !checked.ok()) return ErrorReply(checked);
-  const auto run = [&] {
+  const auto handle = [&] {
     absl::StatusOr<Reply> result = rule->handler({*store_, call, match.owner, match.item, {}, &backup_host, git_});
     return result.ok() ? *std::move(result) : ErrorReply(result.status());
   };
+  const auto run = [&] { return HandleOnCurrentState(*store_, *rule, call, handle); };
   Reply reply = rule->traits.on_repeat ? RunWithRequestId(*store_, call, *rule->traits.on_repeat, run) : run();
   if (!call.prefix.is_whole_store()) LimitReplyToPrefix(reply.body);
   if (call.is_by_operator()) return ForOperator(std::move(reply));

@@ -57,6 +57,7 @@ std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
                                          txn::RunOptions options = {}) {
   options.begin.request_id = StoredRequestId(call.prefix, call.request_id);
   options.begin.deadline = call.deadline;
+  options.is_id_new = true;
   const auto attempt = [&](txn::Transaction& transaction) {
     transaction.SetActor(call.actor, call.origin);
     return WithConflict(body(transaction), transaction.previous_conflict());
@@ -65,8 +66,7 @@ std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
   TransactionId& id = options.begin.transaction_id;
   if (id.IsZero()) id = DrawTransactionId(store, call);
   txn::CommitResult result = store.Run(options, attempt);
-  const bool is_repeat = result.committed() && result.transaction_id != id;
-  if (is_repeat && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, CanonicalRequest(call))) return std::nullopt;
+  if (result.is_repeat && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, CanonicalRequest(call))) return std::nullopt;
   return result;
 }
 
@@ -81,11 +81,7 @@ Reply RunReply(txn::Store& store, const std::optional<txn::CommitResult>& ran, i
   if (!ran) return KeyReusedReply();
   const txn::CommitResult& result = *ran;
   Reply reply = ResultReply(result, committed_status);
-  if (result.committed()) {
-    // What changed nothing has seen something, too.
-    const wal::Lsn seen = result.lsn > wal::Lsn::Zero() ? result.lsn : store.committed_lsn();
-    reply.body["position"] = PositionText(store.incarnation(), seen);
-  }
+  if (result.committed()) reply.body["position"] = PositionText(store.incarnation(), result.read_lsn);
   return reply;
 }
 
@@ -166,7 +162,7 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
   pushes.Finish(is_own ? *ran : txn::CommitResult());
   if (own_server) own_server->Shutdown();
   Reply reply = RunReply(matched.store, ran, committed_status);
-  if (is_own && (ran->committed() || !staged.ok())) reply.body.update(details);
+  if (is_own && ran->status.code() == staged.code()) reply.body.update(details);
   if (is_own && !pushes.messages().empty()) SetBytes(reply.body, "messages", pushes.messages());
   return reply;
 }
@@ -174,7 +170,10 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
 Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, absl::FunctionRef<Reply()> action) {
   if (call.request_id.empty()) return action();
   // A body that fails looks the id up without recording it.
-  const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); });
+  txn::RunOptions look;
+  // A scrub must work without etcd, and it runs again whatever the outcome was.
+  if (on_repeat == OnRepeat::kRunAgain) look.begin.access = txn::Access::kReadOnly;
+  const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); }, look);
   if (!earlier) return KeyReusedReply();
   if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return ResultReply(*earlier, 200);
   Reply reply = action();

@@ -13,6 +13,7 @@
 #include "admin/routes/routes.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/read_only.h"
 #include "txn/ref_history.h"
 
@@ -135,6 +136,7 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
     return absl::OkStatus();
   };
   if (is_dry_run) {
+    REPOTXN_RETURN_IF_ERROR(txn::CatchUpWithCluster(matched.store, matched.call.deadline));
     txn::BeginOptions begin;
     begin.deadline = matched.call.deadline;
     REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));

@@ -13,7 +13,9 @@ absl::Status PlaceRead(const Placement& place, const HttpRequest& request, const
                        ResponseWriter& out, ClusterRole::LocalRead local) {
   const Route& route = *request.route;
   REPOTXN_ASSIGN_OR_RETURN(const ReadDemand demand, ReadDemandOf(request, *place.store));
-  if (place.cluster != nullptr && !route.is_node_local) {
+  // A push's advertisement catches up by itself, and a second read of etcd would slow every push.
+  const bool is_for_push = route.is_git() && !route.is_upload;
+  if (place.cluster != nullptr && !route.is_node_local && !is_for_push) {
     return place.cluster->Read(route, request, demand, body, out, local);
   }
   const absl::Duration lease =

@@ -65,6 +65,7 @@ HookWorkspace::Outcome HookWorkspace::CommitWrites(int retries_max) {
   if (!repository_) return outcome;
   txn::RunOptions run;
   run.begin.transaction_id = store_->NewTransactionId();
+  run.is_id_new = true;
   run.retries_max = retries_max;
   const absl::StatusOr<txn::HookWrites> writes = directory_->Collect(run.begin.transaction_id);
   outcome.has_written = !writes.ok() || !writes->empty();

@@ -43,13 +43,41 @@ PushSession::PushSession(const PushContext& context, const PushRequest& request,
       judge_(request, context_.changes),
       tracked_(TrackPush(*context_.store, *context_.client)),
       transaction_id_(tracked_->id()),
+      refusals_(*context.store, context.client->deadline, context.client->cancellation),
       guards_(context, request, objects_, *tracked_, [this](absl::string_view text) { out_->Progress(text); }) {
-  for (const PushCommand& command : request.commands) {
+  Reset();
+}
+
+void PushSession::Reset() {
+  terms_ = PushTerms();
+  may_be_empty_ = true;
+  runs_hooks_before_ = false;
+  objects_.repository.reset();
+  settled_ = PushReport();
+  for (const PushCommand& command : request_.commands) {
     settled_.refs.push_back(RefReport{command.name, "", ""});
   }
 }
 
 absl::Status PushSession::Prepare() {
+  absl::Status prepared = PrepareAtNewSnapshot();
+  if (prepared.ok() && std::ranges::all_of(settled_.refs, &RefReport::ok)) return prepared;
+  const absl::StatusOr<bool> is_current = refusals_.IsCurrent(began_at_);
+  if (is_current.value_or(false)) return prepared;
+  Reset();
+  return is_current.ok() ? PrepareAtNewSnapshot() : is_current.status();
+}
+
+absl::Status PushSession::ConfirmRefusals() {
+  if (std::ranges::all_of(settled_.refs, &RefReport::ok)) return absl::OkStatus();
+  absl::Status confirmed = refusals_.CheckNotOvertaken(began_at_);
+  if (confirmed.ok()) return confirmed;
+  for (RefReport& ref : settled_.refs) ref = RefReport{ref.name, "", ""};
+  RefuseAll(confirmed);
+  return confirmed;
+}
+
+absl::Status PushSession::PrepareAtNewSnapshot() {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   begin.deadline = context_.client->deadline;
@@ -223,6 +251,7 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
     RefuseAll(received);
     result->status.Update(received);
   }
+  result->status.Update(ConfirmRefusals());
   const bool has_commands = Narrow(&settled_);
   attempt_ = settled_;
   tracked_->SetStage("waiting");
@@ -282,6 +311,7 @@ void PushSession::Commit(Result* result) {
   // Unlike the client's token, this one cannot fire during the sync and leave the outcome unknown.
   if (context_.client->cancellation.stop_possible()) run.begin.cancellation = tracked_->cancellation();
   run.begin.transaction_id = transaction_id_;
+  run.is_id_new = true;
   run.retries_max = context_.options->retries_max;
   const txn::CommitResult commit =
       context_.store->Run(run, [this](txn::Transaction& txn) { return Body(txn); });
@@ -365,6 +395,11 @@ void PushSession::ReportLostRace(const absl::Status& received) {
 }
 
 void PushSession::ReportOutcome(const txn::CommitResult& result) {
+  // Neither the log nor the store has confirmed the refusals of the last attempt.
+  if (absl::IsUnavailable(result.status) || (has_nothing_left_ && !absl::IsCancelled(result.status))) {
+    attempt_ = settled_;
+    has_nothing_left_ = false;
+  }
   if (result.committed() || has_nothing_left_) return;
   if (result.outcome == txn::CommitOutcome::kUnknown) {
     attempt_.RefuseAll(

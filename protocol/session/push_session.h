@@ -13,6 +13,7 @@
 #include "protocol/push/push_judge.h"
 #include "protocol/session/push_guards.h"
 #include "storage/base/client_message.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::protocol {
 
@@ -37,6 +38,11 @@ class PushSession {
   }
 
  private:
+  // Forgets what step 1 has found.
+  void Reset();
+  absl::Status PrepareAtNewSnapshot();
+  // Refuses the whole push if the refusals so far may come from a replaced owner.
+  absl::Status ConfirmRefusals();
   absl::Status PrepareExisting(txn::Transaction& txn, const RepositoryId& id);
   // Steps 2 to 4, which leave their refusals in settled_. Errors refuse the whole push.
   absl::Status Receive(const txn::ByteSource& pack);
@@ -70,6 +76,7 @@ class PushSession {
   const PushJudge judge_;
   const std::shared_ptr<txn::TrackedTransaction> tracked_;
   const TransactionId transaction_id_;
+  txn::RefusalCheck refusals_;
 
   // What step 1 found.
   wal::Lsn began_at_;

@@ -18,6 +18,7 @@
 #include "protocol/wire/served_format.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/ref_selection.h"
 
 namespace repotxn::protocol {
@@ -40,6 +41,8 @@ struct Advertised {
 
 absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& request,
                                           const ReceivePackOptions& options, SharingMembers& sharing) {
+  // Git reports success without sending anything if the advertised refs are what it wants.
+  REPOTXN_RETURN_IF_ERROR(txn::CatchUpWithCluster(*store, request.deadline, request.cancellation));
   Advertised shown;
   shown.format = options.create_format;
   txn::BeginOptions begin;
