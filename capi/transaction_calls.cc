@@ -80,15 +80,36 @@ repotxn_error* BeginWith(decltype(&txn::BeginFirstAttempt) begin, repotxn_store*
 extern "C" repotxn_error* repotxn_run(repotxn_store* store, const repotxn_tx_options* options,
                                       repotxn_body_fn body, void* context,
                                       repotxn_outcome* outcome) {
+  bool is_repeat = false;
+  return repotxn_run_request(store, options, body, context, outcome, &is_repeat);
+}
+
+extern "C" repotxn_error* repotxn_run_request(repotxn_store* store,
+                                              const repotxn_tx_options* options,
+                                              repotxn_body_fn body, void* context,
+                                              repotxn_outcome* outcome, bool* is_repeat) {
   Presume(REPOTXN_OUTCOME_NOT_COMMITTED, outcome);
-  return Call({{"store", store}, {"body", body}}, [&]() -> absl::Status {
+  if (is_repeat != nullptr) *is_repeat = false;
+  return Call({{"store", store}, {"body", body}, {"is_repeat", is_repeat}}, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const TransactionSettings settings, SettingsOf(options));
     const auto attempt = [&](txn::Transaction& transaction) {
       settings.Annotate(transaction);
       repotxn_tx lent{transaction};
       return TakeError(body(context, &lent));
     };
-    return Commit(outcome, [&] { return store->open->store().Run(settings.run, attempt); });
+    return Commit(outcome, [&] {
+      txn::CommitResult result = store->open->store().Run(settings.run, attempt);
+      *is_repeat = result.is_repeat;
+      return result;
+    });
+  });
+}
+
+extern "C" repotxn_error* repotxn_committed_lsn(repotxn_store* store, uint64_t* lsn) {
+  return Call({{"store", store}, {"lsn", lsn}}, [&] {
+    REPOTXN_RETURN_IF_ERROR(store->open->CheckOpen());
+    *lsn = store->open->store().committed_lsn().value();
+    return absl::OkStatus();
   });
 }
 
@@ -102,6 +123,10 @@ extern "C" repotxn_error* repotxn_begin_first_attempt(repotxn_store* store,
                                                       const repotxn_tx_options* options,
                                                       repotxn_tx** tx, repotxn_id* id) {
   return BeginWith(txn::BeginFirstAttempt, store, options, tx, id);
+}
+
+extern "C" repotxn_error* repotxn_tx_confirm(repotxn_tx* tx) {
+  return Call({{"tx", tx}}, [&] { return tx->transaction.Confirm(); });
 }
 
 extern "C" repotxn_error* repotxn_tx_commit(repotxn_tx* tx, repotxn_outcome* outcome) {

@@ -54,6 +54,7 @@ func deliverCompletions(event *os.File) {
 // A pendingCommit is a commit whose result has not been delivered.
 type pendingCommit struct {
 	ctx     context.Context
+	id      ID
 	lasting arena
 	result  chan CommitResult
 	outcome atomic.Pointer[Outcome] // Nil until finish.
@@ -68,6 +69,7 @@ func (p *pendingCommit) start(_ *arena, tx *C.repotxn_tx) *C.repotxn_error {
 
 func (p *pendingCommit) finish(outcome Outcome, err error) {
 	p.lasting.free()
+	outcome.Repeat = outcome.State == Committed && outcome.Transaction != p.id
 	p.outcome.Store(&outcome)
 	p.result <- CommitResult{outcome, outcome.annotate(inContext(p.ctx, err))}
 }

@@ -25,10 +25,13 @@ type Outcome struct {
 	LSN         uint64 // Its position in the log, or 0 if it changed nothing.
 	Transaction ID
 	Attempts    int
+	// This is the outcome of an earlier call with the same RequestID or Transaction. Nothing that
+	// this call has staged or computed was stored.
+	Repeat bool
 }
 
 func goOutcome(o C.repotxn_outcome) Outcome {
-	return Outcome{State(o.state), uint64(o.lsn), goID(o.transaction_id), int(o.attempts)}
+	return Outcome{State(o.state), uint64(o.lsn), goID(o.transaction_id), int(o.attempts), false}
 }
 
 // annotate adds the outcome to an error of the library.
@@ -52,6 +55,16 @@ func (s *Store) NewTransactionID() (ID, error) {
 		return C.repotxn_new_transaction_id(s.c, &id)
 	})
 	return goID(id), err
+}
+
+// CommittedLSN returns the newest entry that is visible here. After a commit that changed nothing,
+// it is the TxOptions.AtLeastLSN with which another node shows the result.
+func (s *Store) CommittedLSN() (uint64, error) {
+	var lsn C.uint64_t
+	err := s.call(context.Background(), func(*arena) *C.repotxn_error {
+		return C.repotxn_committed_lsn(s.c, &lsn)
+	})
+	return uint64(lsn), err
 }
 
 // OutcomeOf tells what became of a transaction. NotCommitted is final. It fails only if the outcome

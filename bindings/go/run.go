@@ -47,6 +47,9 @@ func (s *Store) firstAttempt(ctx context.Context, options *TxOptions, body func(
 	defer tx.end()
 	tx.isLent = true
 	if err := body(tx); err != nil {
+		if stale := tx.Confirm(); stale != nil && !errors.Is(err, ErrAborted) {
+			err = stale
+		}
 		return Outcome{Transaction: tx.id, Attempts: 1}, err
 	}
 	return tx.await(tx.submit())
@@ -71,14 +74,19 @@ func (s *Store) runOnThread(ctx context.Context, o TxOptions, body func(*Tx) err
 		return lend(ctx, handle, body)
 	}
 	var result C.repotxn_outcome
+	var isRepeat C.bool
 	err := s.call(ctx, func(a *arena) *C.repotxn_error {
 		options := o.c(a, a.cancel(ctx))
 		return b.call(func() *C.repotxn_error {
-			return C.repotxn_run(s.c, options, C.repotxn_body_fn(C.repotxnGoBody), a.context(&b), &result)
+			return C.repotxn_run_request(s.c, options, C.repotxn_body_fn(C.repotxnGoBody), a.context(&b), &result, &isRepeat)
 		})
 	})
 	outcome := goOutcome(result)
-	outcome.Attempts = attempts
+	outcome.Attempts, outcome.Repeat = attempts, bool(isRepeat)
+	// The body's error would hide that an earlier call may have committed.
+	if outcome.State == Unknown {
+		return outcome, outcome.annotate(err)
+	}
 	return outcome, b.explain(outcome.annotate(err))
 }
 

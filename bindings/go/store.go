@@ -43,11 +43,12 @@ type Options struct {
 // A Store is a directory of repositories with one log. Only one process can have it open.
 type Store struct {
 	guard
-	c             *C.repotxn_store
-	restart       chan struct{}
-	servers       sync.Map      // Its keys are the open servers.
-	runThreads    chan struct{} // Has an element for each call of repotxn_run.
-	commitThreads chan struct{} // The same for repotxn_tx_commit_async.
+	c              *C.repotxn_store
+	restart        chan struct{}
+	servers        sync.Map      // Its keys are the open servers.
+	runThreads     chan struct{} // Has an element for each call of repotxn_run.
+	commitThreads  chan struct{} // The same for repotxn_tx_commit_async.
+	confirmThreads chan struct{} // The same for repotxn_tx_confirm.
 }
 
 // Open opens the store in a directory, and recovers it after a crash. It returns ErrNotFound if
@@ -107,7 +108,8 @@ func open(a *arena, directory string, o Options, node *C.repotxn_node_options) (
 		return nil, takeError(failure)
 	}
 	runs, commits := make(chan struct{}, runThreadsMax), make(chan struct{}, commitThreadsMax)
-	return &Store{c: store, runThreads: runs, commitThreads: commits, guard: guard{free: func() {
+	confirms := make(chan struct{}, commitThreadsMax)
+	return &Store{c: store, runThreads: runs, commitThreads: commits, confirmThreads: confirms, guard: guard{free: func() {
 		C.repotxn_store_free(store)
 		a.free()
 	}}}, nil

@@ -75,21 +75,30 @@ func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bo
 	return tx, nil
 }
 
-func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
+func (tx *Tx) locked(f func() error) error {
 	// Waiting would deadlock if the running call's own reader or writer made this one.
 	if !tx.mutex.TryLock() {
 		return &Error{Code: ErrFailedPrecondition, Message: "the transaction is in use: expected one call at a time"}
 	}
 	defer tx.mutex.Unlock()
-	if tx.c == nil || tx.isAborted.Load() {
+	if tx.c == nil {
 		return ErrTxDone
 	}
-	if err := contextError(tx.ctx); err != nil {
-		return err
-	}
-	var a arena
-	defer a.free()
-	return inContext(tx.ctx, takeError(f(&a, tx.c)))
+	return f()
+}
+
+func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
+	return tx.locked(func() error {
+		if tx.isAborted.Load() {
+			return ErrTxDone
+		}
+		if err := contextError(tx.ctx); err != nil {
+			return err
+		}
+		var a arena
+		defer a.free()
+		return inContext(tx.ctx, takeError(f(&a, tx.c)))
+	})
 }
 
 // stream is call for a function that uses the reader or writer of b.
@@ -119,6 +128,19 @@ func (tx *Tx) Abort() {
 	}
 }
 
+// Confirm checks that what the transaction has read was current in its cluster. After Begin, call it
+// before you refuse a request because of a value that you have read. Run does so by itself. The
+// error is ErrAborted if the snapshot was too old, and ErrUnavailable if it may be.
+func (tx *Tx) Confirm() error {
+	if tx.store != nil {
+		// It can wait for etcd inside C, where a goroutine holds a thread.
+		tx.store.confirmThreads <- struct{}{}
+		defer func() { <-tx.store.confirmThreads }()
+	}
+	// Run also needs it after an Abort or the end of the context, which call would refuse.
+	return tx.locked(func() error { return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c))) })
+}
+
 // A CommitResult holds the results of Commit.
 type CommitResult struct {
 	Outcome
@@ -144,7 +166,7 @@ func (tx *Tx) CommitAsync() <-chan CommitResult {
 const commitThreadsMax = 128
 
 func (tx *Tx) submit() <-chan CommitResult {
-	p := &pendingCommit{ctx: tx.ctx, result: make(chan CommitResult, 1)}
+	p := &pendingCommit{ctx: tx.ctx, id: tx.id, result: make(chan CommitResult, 1)}
 	if !tx.commit.CompareAndSwap(nil, p) {
 		outcome := Outcome{State: Unknown, Transaction: tx.id, Attempts: 1}
 		if first := tx.commit.Load().outcome.Load(); first != nil {

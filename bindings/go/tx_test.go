@@ -163,7 +163,13 @@ func TestAnIDCommitsOnce(t *testing.T) {
 	id := must(store.NewTransactionID())
 	for _, options := range []*TxOptions{{RequestID: "r"}, {Transaction: id}} {
 		first := must(store.RunWith(background, options, put("k", "v")))
-		equal(t, must(store.RunWith(background, options, func(*Tx) error { return errMine })).LSN, first.LSN)
+		again := must(store.RunWith(background, options, func(*Tx) error { return errMine }))
+		equal(t, again.LSN, first.LSN)
+		equal(t, !first.Repeat && again.Repeat, true)
+		equal(t, must(store.CommittedLSN()) >= first.LSN, true)
+	}
+	for request, isRepeat := range map[string]bool{"r": true, "new": false} {
+		equal(t, must(must(store.Begin(background, &TxOptions{RequestID: request})).Commit()).Repeat, isRepeat)
 	}
 	var parsed ID
 	ok(t, parsed.UnmarshalText(must(id.MarshalText())))
