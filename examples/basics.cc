@@ -76,6 +76,28 @@ void SetOwner(txn::Store& store, const std::string& owner,
   });
 }
 
+absl::StatusOr<std::string> CreateOnce(txn::Store& store, const txn::RepositoryPath& path,
+                                       const std::string& request_id) {
+  const txn::KeySpace keys = txn::KeySpace::OfStore();
+  std::string reply;
+  txn::RunOptions options;
+  options.begin.request_id = request_id;
+  const txn::CommitResult result = store.Run(options, [&](txn::Transaction& t) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, t.CreateRepository(path, {}));
+    reply = id.ToHex();
+    return t.PutKey(keys, "reply/" + request_id, reply);
+  });
+  REPOTXN_RETURN_IF_ERROR(result.status);
+  if (!result.is_repeat) return reply;
+
+  txn::BeginOptions reading;
+  reading.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(reading));
+  REPOTXN_ASSIGN_OR_RETURN(const auto kept, reader->GetKey(keys, "reply/" + request_id));
+  if (!kept) return absl::NotFoundError("the request id belongs to another request");
+  return *kept;
+}
+
 absl::StatusOr<size_t> ReadStandardInput(absl::Span<char> buffer) {
   std::cin.read(buffer.data(), static_cast<std::streamsize>(buffer.size()));
   if (std::cin.bad()) return absl::UnavailableError("cannot read standard input");
@@ -98,6 +120,11 @@ absl::Status Run(const std::string& directory, absl::string_view commit) {
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto fork, txn::RepositoryPath::Parse("team/fork"));
   REPOTXN_RETURN_IF_ERROR(Fork(*store, path, fork).status);
+
+  REPOTXN_ASSIGN_OR_RETURN(const auto once, txn::RepositoryPath::Parse("team/once"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string first, CreateOnce(*store, once, "request-1"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string again, CreateOnce(*store, once, "request-1"));
+  if (again != first) return absl::InternalError("a repeated request got another reply");
 
   std::promise<absl::Status> reply;
   SetOwner(*store, "team", [&reply](const absl::Status& status) { reply.set_value(status); });
