@@ -406,12 +406,12 @@ class Transaction {
   // Back-pressure: the call waits for admission as Commit() does (StoreOptions::commits_in_flight_max; a full queue
   // gives kResourceExhausted). Outside a callback it also waits while that many callbacks are due, so do not hold a
   // lock that they need. The transaction's deadline and cancellation end these waits with kNotCommitted. They have no
-  // effect once the entry has its LSN.
+  // effect once the entry has its LSN. In a cluster, a commit that gets no LSN waits as Confirm() does.
   //
   // Store::Close() and a replica's hand-over first write the entries that have an LSN; later commits get kUnavailable.
   // Close() returns after all callbacks have, unless a callback called it. If a write to the log fails or the node loses
   // ownership, the entries of that write are kUnknown and those queued behind it kNotCommitted. In a cluster, one with a
-  // request id is kUnknown in both cases.
+  // request id or a given transaction id is kUnknown in both cases.
   //
   // Inside Store::Run() the transaction ends with kFailedPrecondition and commits nothing.
   void CommitAsync(std::function<void(const CommitResult&)> done);

@@ -77,10 +77,20 @@ Reply KeyReusedReply() {
   return ResultReply(refused, 200);
 }
 
-Reply RunReply(txn::Store& store, const std::optional<txn::CommitResult>& ran, int committed_status) {
+Reply CallReply(txn::Store& store, const Call& call, const txn::CommitResult& result, int committed_status) {
+  Reply reply = ResultReply(result, committed_status);
+  // Another owner may have committed the request, under the transaction id of an earlier call.
+  if (reply.body.contains("ask") && store.replica() != nullptr && !call.request_id.empty()) {
+    reply.body["ask"] = absl::StrCat(reply.body.value("ask", ""), "?key_hex=", absl::BytesToHexString(call.request_id));
+    reply.body["repeat"] = true;
+  }
+  return reply;
+}
+
+Reply RunReply(txn::Store& store, const Call& call, const std::optional<txn::CommitResult>& ran, int committed_status) {
   if (!ran) return KeyReusedReply();
   const txn::CommitResult& result = *ran;
-  Reply reply = ResultReply(result, committed_status);
+  Reply reply = CallReply(store, call, result, committed_status);
   if (result.committed()) reply.body["position"] = PositionText(store.incarnation(), result.read_lsn);
   return reply;
 }
@@ -126,7 +136,7 @@ Reply ResultReply(const txn::CommitResult& result, int committed_status) {
 
 Reply Commit(const Matched& matched, absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status) {
   if (matched.joint != nullptr) return JoinedReply(*matched.joint, body(*matched.joint->transaction), committed_status);
-  return RunReply(matched.store, RunCall(matched.store, matched.call, body), committed_status);
+  return RunReply(matched.store, matched.call, RunCall(matched.store, matched.call, body), committed_status);
 }
 
 Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(JointWrite&, Json& details)> body,
@@ -161,7 +171,7 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
   const bool is_own = ran && ran->transaction_id == options.begin.transaction_id;
   pushes.Finish(is_own ? *ran : txn::CommitResult());
   if (own_server) own_server->Shutdown();
-  Reply reply = RunReply(matched.store, ran, committed_status);
+  Reply reply = RunReply(matched.store, call, ran, committed_status);
   if (is_own && ran->status.code() == staged.code()) reply.body.update(details);
   if (is_own && !pushes.messages().empty()) SetBytes(reply.body, "messages", pushes.messages());
   return reply;
@@ -175,7 +185,7 @@ Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, 
   if (on_repeat == OnRepeat::kRunAgain) look.begin.access = txn::Access::kReadOnly;
   const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); }, look);
   if (!earlier) return KeyReusedReply();
-  if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return ResultReply(*earlier, 200);
+  if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return CallReply(store, call, *earlier, 200);
   Reply reply = action();
   // The work is done, so the reply is true whether or not the id can be recorded.
   if (reply.ok()) RunCall(store, call, [](txn::Transaction&) { return absl::OkStatus(); });

@@ -1,4 +1,5 @@
 // What became of a transaction or of a request.
+#include "absl/strings/escaping.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "admin/base/error_json.h"
@@ -30,7 +31,17 @@ Reply ToReply(const txn::CommitResult& result) {
 
 absl::StatusOr<Reply> OutcomeOfTransaction(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionId id, TransactionId::FromHex(matched.item));
-  return ToReply(matched.store.OutcomeOf(id));
+  const std::string key = QueryOr(matched.call, "key_hex", "");
+  if (key.size() % 2 != 0 || key.find_first_not_of("0123456789abcdef") != std::string::npos) {
+    return FieldError("invalid key: expected pairs of lowercase hexadecimal digits", "key_hex");
+  }
+  const txn::CommitResult own = matched.store.OutcomeOf(id);
+  if (key.empty() || own.outcome != txn::CommitOutcome::kNotCommitted) return ToReply(own);
+  // OutcomeOfRequest() would fence the key, which the client may still want to use.
+  txn::RunOptions look;
+  look.begin.request_id = StoredRequestId(matched.call.prefix, absl::HexStringToBytes(key));
+  const txn::CommitResult earlier = matched.store.Run(look, [](txn::Transaction&) { return absl::CancelledError(); });
+  return ToReply(earlier.outcome == txn::CommitOutcome::kNotCommitted ? own : earlier);
 }
 
 absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched) {
@@ -57,7 +68,7 @@ std::vector<RouteRule> OutcomeRoutes() {
   using enum Right;
   using enum PrefixRule;
   return {
-      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
+      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore, {.query = {"key_hex"}}},
       {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, {.query = {"id", "issued_at"}}},
   };
 }

@@ -47,8 +47,11 @@ func (s *Store) firstAttempt(ctx context.Context, options *TxOptions, body func(
 	defer tx.end()
 	tx.isLent = true
 	if err := body(tx); err != nil {
-		if stale := tx.Confirm(); stale != nil && !errors.Is(err, ErrAborted) {
-			err = stale
+		// These errors claim nothing about the state.
+		if !errors.Is(err, ErrAborted) && !errors.Is(err, ErrUnavailable) {
+			if stale := tx.Confirm(); stale != nil {
+				err = stale
+			}
 		}
 		return Outcome{Transaction: tx.id, Attempts: 1}, err
 	}

@@ -48,7 +48,7 @@ type Store struct {
 	servers        sync.Map      // Its keys are the open servers.
 	runThreads     chan struct{} // Has an element for each call of repotxn_run.
 	commitThreads  chan struct{} // The same for repotxn_tx_commit_async.
-	confirmThreads chan struct{} // The same for repotxn_tx_confirm.
+	confirmThreads chan struct{} // The same for calls that can wait for etcd.
 }
 
 // Open opens the store in a directory, and recovers it after a crash. It returns ErrNotFound if

@@ -56,6 +56,13 @@ func (s *Store) Begin(ctx context.Context, options *TxOptions) (*Tx, error) {
 }
 
 func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bool) (*Tx, error) {
+	// A wait for an LSN has no bound, so it must not keep others from beginning.
+	if o := orZero(options); !o.ReadOnly && o.AtLeastLSN == 0 {
+		if !s.enterConfirm(ctx) {
+			return nil, contextError(ctx)
+		}
+		defer s.leaveConfirm()
+	}
 	tx := &Tx{ctx: ctx, store: s}
 	err := s.call(ctx, func(a *arena) (failure *C.repotxn_error) {
 		var handle *C.repotxn_tx
@@ -74,6 +81,19 @@ func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bo
 	}
 	return tx, nil
 }
+
+// enterConfirm admits a call that can wait for etcd inside C, where a goroutine holds a thread.
+// It returns false if ctx ends first.
+func (s *Store) enterConfirm(ctx context.Context) bool {
+	select {
+	case s.confirmThreads <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (s *Store) leaveConfirm() { <-s.confirmThreads }
 
 func (tx *Tx) locked(f func() error) error {
 	// Waiting would deadlock if the running call's own reader or writer made this one.
@@ -132,10 +152,9 @@ func (tx *Tx) Abort() {
 // before you refuse a request because of a value that you have read. Run does so by itself. The
 // error is ErrAborted if the snapshot was too old, and ErrUnavailable if it may be.
 func (tx *Tx) Confirm() error {
-	if tx.store != nil {
-		// It can wait for etcd inside C, where a goroutine holds a thread.
-		tx.store.confirmThreads <- struct{}{}
-		defer func() { <-tx.store.confirmThreads }()
+	// Once the context has ended, the call does not wait.
+	if tx.store != nil && tx.store.enterConfirm(tx.ctx) {
+		defer tx.store.leaveConfirm()
 	}
 	// Run also needs it after an Abort or the end of the context, which call would refuse.
 	return tx.locked(func() error { return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c))) })

@@ -90,7 +90,9 @@ void Complain(const AdminVerb& verb, const Json& body, std::ostream& err) {
     }
     err << (detail.empty() ? "" : ")");
   }
-  if (body.contains("ask")) {
+  if (body.contains("repeat")) {
+    err << "; repeat the command with the same --request-id";
+  } else if (body.contains("ask")) {
     err << "; check with `outcome " << PrintableValue(body.value("transaction_id", Json("ID")))
         << "`";
   }

@@ -45,6 +45,7 @@ struct IndexSource {
   ReadPoint answer;  // Of the round `answered`.
   // Renewed by each failure. It expires, so that a resumed process does not trust an old verdict.
   absl::Duration down_until = -absl::InfiniteDuration();
+  absl::Duration down_since;  // The start of the first failed round, while it is down.
   storage::Worker worker;
 
   bool IsDown() const { return storage::MonotonicNow() < down_until; }
@@ -148,12 +149,14 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient) {
-    // etcd elects a leader within the default lease, however short this cluster's is.
+    // etcd elects a leader within the default lease, however short this cluster's is. In a longer
+    // outage, waiting would only use up the threads that reads need.
     const absl::Duration patience = std::max(lease_, kDefaultLease);
     absl::Duration timeout = patience;
     if (limit.clock != nullptr) timeout = std::min(timeout, limit.deadline - limit.clock->Now());
-    const absl::StatusOr<ReadPoint> point =
-        is_patient ? Confirm(timeout, limit.cancellation) : Locate(timeout, limit.cancellation);
+    const absl::StatusOr<ReadPoint> point = is_patient && OutageLength() < patience
+                                                ? Confirm(timeout, limit.cancellation)
+                                                : Locate(timeout, limit.cancellation);
     if (!point.ok() || !point->is_confirmed) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
       return Unconfirmed();
@@ -200,6 +203,11 @@ class ReadIndex::Impl {
 
     bool IsAnswered() const { return source->answered >= round; }
   };
+
+  absl::Duration OutageLength() const {
+    const storage::MutexLock lock(&mutex_);
+    return etcd_.IsDown() ? storage::MonotonicNow() - etcd_.down_since : absl::ZeroDuration();
+  }
 
   static Ticket TicketFor(IndexSource* source) { return {source, source->started + 1}; }
 
@@ -279,6 +287,7 @@ class ReadIndex::Impl {
         source->answer = *answer;
         source->down_until = -absl::InfiniteDuration();
       } else if (!was_suspended) {
+        if (!source->IsDown()) source->down_since = begun;
         source->down_until = storage::MonotonicNow() + kSourceRetryPause + round_max;
       }
       finished_.SignalAll();

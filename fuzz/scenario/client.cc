@@ -176,6 +176,8 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     case kExtend:
       return Done(txn.Extend());
     case kDryRun:
+      // A single store is always current.
+      REPOTXN_RETURN_IF_ERROR(txn.Confirm());
       return Done(txn.DryRun());
     case kOnce:
       return txn.RunOnce("once", [&] {

@@ -289,8 +289,8 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
 
 TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
   const std::set<std::string> exempt = {
-      // It acts only in a cluster.
-      "at_least",
+      // They act only in a cluster.
+      "at_least", "is_id_new",
       // The step `expunge` and the store's housekeeping set them.
       "expire_now", "honors_prune_expire",
       // They change what is written, and neither a read nor a lock.

@@ -613,7 +613,8 @@ CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes,
 // Run() does this itself, after its last attempt.
 CommitResult WithEarlierCommit(CommitResult result, OutcomeTable& outcomes, const StagedChanges& changes) {
   if (changes.is_attempt) return result;
-  return ConfirmNotCommitted(std::move(result), outcomes, changes.freshness.get(), changes.request_id);
+  return ConfirmNotCommitted(std::move(result), outcomes, changes.freshness.get(), changes.request_id,
+                             changes.is_id_given ? changes.id : TransactionId());
 }
 
 // A replicated log rejects an entry when another node may own it, and that node may have committed the request. The thread
@@ -668,7 +669,7 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
       }
       if (commit == nullptr) {
         changes_->result = result = WithEarlierCommit(result, *outcomes_, *changes_);
-      } else if (changes_->freshness != nullptr && !changes_->request_id.empty()) {
+      } else if (changes_->freshness != nullptr && (changes_->is_id_given || !changes_->request_id.empty())) {
         done = DoubtingRejection(std::move(done));
       }
       committer_->End(changes_.get(), /*outcome_unknown=*/false);

@@ -87,6 +87,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(const Begi
   changes->limit = LimitOf(options);
   changes->request_id = options.request_id;
   changes->is_attempt = is_attempt;
+  changes->is_id_given = !is_attempt && !options.transaction_id.IsZero();
   const absl::Duration now = root_->clock()->Monotonic();
   changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now, changes->limit);
   changes->record = is_attempt ? run->record : std::make_shared<TransactionRecord>(now);

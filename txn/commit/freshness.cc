@@ -40,18 +40,24 @@ RequestFreshness::RequestFreshness(Freshness* freshness, storage::WaitLimit limi
   if (term_) return;
   // A failure is reported only when an answer depends on it, so that reads go on without etcd.
   if (const auto head = freshness_->CatchUp(limit_, /*is_patient=*/false); head.ok())
-    oldest_.emplace(head);
+    oldest_ = *head;
+}
+
+void RequestFreshness::OutlastLimit() {
+  constexpr absl::Duration kGrace = absl::Milliseconds(250);
+  REPOTXN_DCHECK(limit_.clock != nullptr);
+  if (!limit_.Check().ok()) limit_ = {limit_.clock, limit_.clock->Now() + kGrace};
 }
 
 absl::StatusOr<wal::Lsn> RequestFreshness::OldestCurrent() {
   if (oldest_) return *oldest_;
-  const absl::StatusOr<wal::Lsn> head = freshness_->CatchUp(limit_);
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn head, freshness_->CatchUp(limit_));
   // A node ends its term before it applies an entry of another owner. So if the term lasts, all
   // entries up to the head are its own, and those that it reserved later are not older than the
   // request.
   const std::optional<Freshness::Term> now = freshness_->CurrentTerm();
-  has_kept_log_ = head.ok() && term_ && now && now->epoch == term_->epoch;
-  return has_kept_log_ ? oldest_.emplace(std::min(*head, term_->reserved)) : oldest_.emplace(head);
+  has_kept_log_ = term_ && now && now->epoch == term_->epoch;
+  return oldest_.emplace(has_kept_log_ ? std::min(head, term_->reserved) : head);
 }
 
 }  // namespace repotxn::txn

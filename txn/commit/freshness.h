@@ -65,17 +65,20 @@ class RequestFreshness {
   RequestFreshness(Freshness* freshness, storage::WaitLimit limit);
 
   // The oldest snapshot that is known to have been current during the request. This node shows it
-  // on return. Only the first call can wait, and later ones repeat its result.
+  // on return. After a success, later calls repeat it without waiting.
   absl::StatusOr<wal::Lsn> OldestCurrent();
+  // Allows one more read of etcd if the request's limit has passed. Otherwise every timeout of a
+  // healthy node would be an unknown outcome.
+  void OutlastLimit();
   // After OldestCurrent(): whether this node owned the log from the start of the request until
   // then.
   bool has_kept_log() const { return has_kept_log_; }
 
  private:
   Freshness* const freshness_;
-  const storage::WaitLimit limit_;
+  storage::WaitLimit limit_;
   const std::optional<Freshness::Term> term_;
-  std::optional<absl::StatusOr<wal::Lsn>> oldest_;
+  std::optional<wal::Lsn> oldest_;
   bool has_kept_log_ = false;
 };
 

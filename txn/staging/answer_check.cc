@@ -15,7 +15,10 @@ absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& 
   // A follower can show an entry before the owner does, so even the owner's snapshot can be too
   // old. But the owner knows what its own entries have changed.
   if (changes.freshness->has_kept_log() && holds_snapshot) return validator.Validate(changes);
-  return absl::AbortedError("the transaction's snapshot was behind the cluster");
+  // A retry would replay what a step of RunOnce() has decided on this snapshot.
+  const bool has_run_step = changes.memo != nullptr && !changes.memo->results.empty();
+  return {has_run_step ? absl::StatusCode::kUnavailable : absl::StatusCode::kAborted,
+          "the transaction's snapshot was behind the cluster"};
 }
 
 absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validator,
@@ -40,6 +43,7 @@ CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,
   // A recorded outcome is final, so it needs no etcd.
   auto earlier = outcomes.FindEarlier(request_id, id);
   if (earlier.ok() && !*earlier) {
+    freshness->OutlastLimit();
     const absl::Status current = freshness->OldestCurrent().status();
     earlier = current.ok() ? outcomes.FindEarlier(request_id, id) : current;
   }

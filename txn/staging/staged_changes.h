@@ -150,6 +150,8 @@ struct StagedChanges {
   bool is_detached = false;
   // Set for an entry that only fences its request id.
   bool fences_request = false;
+  // The host chose the id, so it may have used it on another node too.
+  bool is_id_given = false;
 
   // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
   bool is_incremental = false;

@@ -54,6 +54,18 @@ TEST_F(RepeatedCallsTest, AKeyReplaysItsOwnRequestAndNoOtherAfterACrash) {
             world_.store().OutcomeOfRequest("k", world_.clock().Now()).transaction_id.ToHex());
 }
 
+TEST_F(RepeatedCallsTest, TheOutcomeOfAnAttemptCoversItsKeyWithoutFencingIt) {
+  Call ask;
+  ask.method = "GET";
+  ask.path = "transactions/" + world_.store().NewTransactionId().ToHex();
+  ask.query["key_hex"] = "6b";
+  EXPECT_EQ(AdminApi(&world_.store()).Handle(ask).body["outcome"], "not committed");
+  ASSERT_EQ(Send("k", "POST", "repositories", R"({"path":"a"})").status, 201);
+  EXPECT_EQ(AdminApi(&world_.store()).Handle(ask).body["outcome"], "committed");
+  ask.query["key_hex"] = "k";
+  EXPECT_EQ(AdminApi(&world_.store()).Handle(ask).status, 400);
+}
+
 TEST_F(RepeatedCallsTest, AKeyWithoutAFingerprintReplays) {
   txn::RunOptions options;
   options.begin.request_id = "k";

@@ -93,6 +93,33 @@ TEST_F(CurrentAnswersTest, ASnapshotOfAnEarlierTermIsNotConfirmed) {
   EXPECT_THAT(check.CheckNotOvertaken(seen), StatusIs(Code::kUnavailable));
 }
 
+TEST_F(CurrentAnswersTest, AStaleStepIsNotReplayedAsAnAnswer) {
+  ASSERT_OK(ReplaceOwnerAndSetTwo().status);
+  const txn::CommitResult result = At(0).Run({}, [&](txn::Transaction& transaction) {
+    return transaction.RunOnce("check", [&] {
+      EXPECT_OK(nodes_.replica(0).TakeOver());
+      return Stage(transaction, 3, 2);
+    });
+  });
+  EXPECT_THAT(result.status, StatusIs(Code::kUnavailable));
+}
+
+TEST_F(CurrentAnswersTest, AFailedConfirmationCanBeRepeated) {
+  ASSERT_OK(Set(0, 2).status);
+  const auto transaction = nodes_.world(1).Begin();
+  EXPECT_THAT(transaction->Confirm(), StatusIs(Code::kUnavailable));
+  ASSERT_OK(nodes_.FollowAll());
+  EXPECT_THAT(transaction->Confirm(), StatusIs(Code::kAborted));
+}
+
+TEST_F(CurrentAnswersTest, ATimeoutOfAHealthyOwnerIsNotCommitted) {
+  txn::RunOptions options = WithRequestId();
+  options.begin.deadline = nodes_.world(0).clock().Now() - absl::Seconds(1);
+  const txn::CommitResult result = Set(0, 2, {}, options);
+  EXPECT_THAT(result.status, StatusIs(Code::kDeadlineExceeded));
+  EXPECT_EQ(result.outcome, Outcome::kNotCommitted);
+}
+
 TEST_F(CurrentAnswersTest, LaterCommitsDoNotOutdateASnapshot) {
   const auto on_owner = nodes_.world(0).Begin();
   const auto on_follower = nodes_.world(1).Begin();
@@ -134,6 +161,9 @@ TEST_F(CurrentAnswersTest, ACommittedIdIsNeverDenied) {
   }
   ASSERT_OK(At(0).RunBackgroundWork());
   EXPECT_EQ(told, Outcome::kUnknown);
+  ASSERT_OK_AND_ASSIGN(const auto begun, At(2).Begin(by_id.begin));
+  ASSERT_OK(Stage(*begun, 2));
+  EXPECT_EQ(begun->Commit().outcome, Outcome::kUnknown);
 
   ASSERT_OK(nodes_.FollowAll());
   nodes_.engine().CutOff(Node(2).text());

@@ -143,12 +143,17 @@ class ClusterFormatLevelTest : public ::testing::Test {
     for (size_t i = 0; i < nodes_.size(); ++i) levels.push_back(LevelInFile(nodes_.world(i)));
     return levels;
   }
+  auto RowsButTheBarrier() {
+    auto rows = nodes_.engine().rows();
+    rows.erase(nodes_.replica(0).log()->keys().barrier());
+    return rows;
+  }
 
   Replicas nodes_{3};
 };
 
 TEST_F(ClusterFormatLevelTest, WaitsForEveryMember) {
-  const auto rows = nodes_.engine().rows();
+  const auto rows = RowsButTheBarrier();
   ActAsReleased(2);
   const absl::Status old = CreateAtPath(nodes_.world(0), ".a");
   EXPECT_THAT(old, StatusIs(absl::StatusCode::kFailedPrecondition));
@@ -160,7 +165,7 @@ TEST_F(ClusterFormatLevelTest, WaitsForEveryMember) {
   ASSERT_THAT(nodes_.Open(2), IsOk());
   EXPECT_THAT(CreateAtPath(nodes_.world(1), ".a"), StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_THAT(Levels(), Each(1U));
-  EXPECT_EQ(nodes_.engine().rows(), rows);
+  EXPECT_EQ(RowsButTheBarrier(), rows);
 
   ASSERT_THAT(CreateAtPath(nodes_.world(0), ".a"), IsOk());
   nodes_.Crash(0);
