@@ -75,6 +75,7 @@ class Writer {
     REPOTXN_RETURN_IF_ERROR(Prepare());
     if (request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(WriteCommitGraph());
     REPOTXN_RETURN_IF_ERROR(WritePackIndex());
+    if (request_.keeps_old_indexes && !request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(WantLayersOf(request_.live));
     REPOTXN_RETURN_IF_ERROR(Compare());
     return std::move(result_);
   }
@@ -182,7 +183,11 @@ class Writer {
       REPOTXN_ASSIGN_OR_RETURN(written, Run(arguments, input));
     }
     if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
-    REPOTXN_ASSIGN_OR_RETURN(const auto now, SoundLayers(request_.snapshot));
+    return WantLayersOf(request_.snapshot);
+  }
+
+  absl::Status WantLayersOf(const StorePath& repository) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto now, SoundLayers(repository));
     // None: there is no commit. Or its base is a layer that a pool has got meanwhile, and may lose again.
     if (!now) return absl::OkStatus();
     for (const std::string& hash : *now) wanted_.insert(LayerPath(hash));
@@ -191,8 +196,9 @@ class Writer {
     return absl::OkStatus();
   }
 
-  // Whether the multi-pack-index of the repository may stay; it is wanted then.
-  absl::StatusOr<bool> KeepPackIndex() {
+  // Whether the multi-pack-index of the repository may stay; it is wanted then. `for_bitmap`: however few packs it covers.
+  absl::StatusOr<bool> KeepPackIndex(bool for_bitmap = false) {
+    const bool has_bitmap = request_.has_bitmap || for_bitmap;
     const StorePath path = request_.live / kMultiPackIndex;
     REPOTXN_ASSIGN_OR_RETURN(const auto checksum, SoundChecksum(fs_, path, request_.format));
     if (!checksum) return false;
@@ -201,15 +207,15 @@ class Writer {
     std::vector<std::string> packs = request_.packs;
     std::sort(packs.begin(), packs.end());
     if (!names.ok()) return false;
-    if (*names != packs) {
+    if (!std::includes(packs.begin(), packs.end(), names->begin(), names->end())) return false;
+    if (*names != packs && !for_bitmap) {
       if (!request_.is_incremental) return false;
       if (PacksOfCurrentIndex(fs_, request_.live, packs, request_.format).empty()) return false;
     }
     const std::string bitmap = BesidePackIndex(*checksum, PathKind::kPackBitmap);
-    if (request_.has_bitmap) {
+    if (has_bitmap) {
       REPOTXN_ASSIGN_OR_RETURN(const auto sound, SoundChecksum(fs_, request_.live / bitmap, request_.format));
       if (!sound) return false;
-      wanted_.insert(bitmap);
       const std::string reverse = BesidePackIndex(*checksum, PathKind::kReverseIndex);
       REPOTXN_ASSIGN_OR_RETURN(const bool has_reverse, storage::Exists(fs_, request_.live / reverse));
       if (has_reverse) {
@@ -217,10 +223,11 @@ class Writer {
         if (!is_sound) return false;
         wanted_.insert(reverse);
       }
+      wanted_.insert(bitmap);
     }
     wanted_.insert(std::string(kMultiPackIndex));
     result_.has_multi_pack_index = true;
-    result_.has_bitmap = request_.has_bitmap;
+    result_.has_bitmap = has_bitmap;
     return true;
   }
 
@@ -230,6 +237,10 @@ class Writer {
 
   absl::Status WritePackIndex() {
     if (request_.packs.empty()) return absl::OkStatus();
+    if (request_.keeps_old_indexes && !request_.has_bitmap) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool keeps_old, KeepPackIndex(/*for_bitmap=*/true));
+      if (keeps_old) return absl::OkStatus();
+    }
     if (request_.packs.size() == 1) {
       REPOTXN_ASSIGN_OR_RETURN(const bool has_bitmap, HasBitmapOfItsOwn(request_.packs[0]));
       result_.has_bitmap = has_bitmap;
@@ -252,9 +263,10 @@ class Writer {
       if (written.exit_code == 0) return NotePackIndex();
       // A killed child says nothing, and leaves its lock.
       if (written.was_killed()) return Failed(written, "cannot write the multi-pack-index");
-      // Tips reach objects that lie loose: there can be no bitmap until they are packed.
+      // Tips reach objects that lie loose or in a pool: there can be no new bitmap until they are packed here.
       REPOTXN_RETURN_IF_ERROR(RemoveWrittenPackIndex());
-      if (request_.packs.size() == 1) return absl::OkStatus();
+      REPOTXN_ASSIGN_OR_RETURN(const bool keeps_old, request_.keeps_old_indexes ? KeepPackIndex(/*for_bitmap=*/true) : false);
+      if (keeps_old || request_.packs.size() == 1) return absl::OkStatus();
     }
     REPOTXN_ASSIGN_OR_RETURN(const GitResult written, Run(std::move(arguments), ""));
     if (written.exit_code != 0) return Failed(written, "cannot write the multi-pack-index");

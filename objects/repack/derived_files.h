@@ -60,6 +60,8 @@ struct DerivedFilesRequest {
   bool is_incremental = false;
   // The bitmap also covers the commits outside cruft packs that no tip reaches.
   bool has_bitmap_of_all_commits = false;
+  // Where no new bitmap or commit-graph can be written, the old one stays if it is sound.
+  bool keeps_old_indexes = false;
 };
 
 struct DerivedChange {

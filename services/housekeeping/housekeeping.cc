@@ -385,8 +385,13 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
   if (!row || row->is_removed()) return RepositoryNotFound(id);
-  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*root_->file_system(), state_->condemned(), id,
-                                                                    row->format, rules_.loose_refs_max));
+  absl::Time indexed_at = absl::InfinitePast();
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (const auto known = histories_.find(id); known != histories_.end()) indexed_at = known->second.indexed_at;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
+                                                                         row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
@@ -411,7 +416,6 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   sizes.has_lent = record.has_lent;
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
   sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
-  sizes.indexed_at = std::max(sizes.indexed_at, record.indexed_at);
   // A new pool has packs that were indexed while its founder had them.
   if (sizes.indexed_at == absl::InfinitePast() && locks::IsNetworkPool(id, row->path)) sizes.packs_rewritten_since_indexes = true;
   return sizes;

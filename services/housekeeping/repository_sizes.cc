@@ -89,6 +89,11 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
 absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const CondemnedFiles& condemned,
                                                   const RepositoryId& id, ObjectFormat format,
                                                   int64_t loose_refs_max) {
+  return MeasureRepositorySince(fs, condemned, id, format, loose_refs_max, absl::InfinitePast());
+}
+
+absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
+                                                       ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at) {
   const StorePath directory = layout::RepositoryDirectory(id);
   const StorePath object_directory = directory / "objects";
   RepositorySizes sizes;
@@ -112,6 +117,7 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
     REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, file.pack, has_times, &added, &sizes));
   }
   REPOTXN_ASSIGN_OR_RETURN(sizes.indexed_at, IndexedAt(fs, directory));
+  sizes.indexed_at = std::max(sizes.indexed_at, indexed_at);
   for (const absl::Time time : added) {
     if (time <= sizes.indexed_at) continue;
     ++sizes.packs_since_indexes;

@@ -17,6 +17,9 @@ namespace repotxn::txn {
 // come or go meanwhile may be counted or not. Errors: those of the file system; kNotFound no such directory.
 absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const CondemnedFiles& condemned,
                                                   const RepositoryId& id, ObjectFormat format, int64_t loose_refs_max);
+// The same if the indexes were last considered at `indexed_at`, which leaves no trace on the disk when the old ones stay.
+absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
+                                                       ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at);
 
 // Whether old unreachable objects are no reason for a repack at `now`: the last one had to leave them, and the ref history, which
 // keeps objects since `kept_since`, may still name them. That ends after one grace period, when other objects may have expired.

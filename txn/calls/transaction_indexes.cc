@@ -127,11 +127,8 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   const auto shallow = transaction.ReadFile(id, "shallow");
   if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
   const bool may_be_whole = !repository->alternates && (!shallow.ok() || shallow->content.empty());
-  if (is_member && !needs_no_pool && may_be_whole && request.is_incremental) {
-    // A ref has moved into the pool. The old bitmap stays valid, and only a repack can make a new one possible.
-    REPOTXN_ASSIGN_OR_RETURN(const DerivedIndexes old, IndexesAfter(*committed.file_system(), *repository));
-    if (old.has_bitmap && old.has_multi_pack_index) return old;
-  }
+  // Once its refs lead into the pool, only a repack can make a new bitmap possible. The old one stays valid.
+  request.keeps_old_indexes = is_member && may_be_whole;
   const bool is_whole = alternates.empty() && may_be_whole;
   // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
   // through the link.
