@@ -154,12 +154,11 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
   auto prepared = wal::PrepareEntry(manifest);
-  // A record may fill a quarter of a segment. A caller can be told to send less, but the store's
-  // own work would fail for ever.
+  // A record may fill a quarter of a segment. Nobody can make a prune, a fork or a purge smaller.
   constexpr int64_t kRecordHeadersBytesMax = 1024;
   const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
   if (absl::IsResourceExhausted(prepared.status()) ||
-      (commit->is_of_store && prepared.ok() && std::ssize(prepared->body) > room &&
+      (prepared.ok() && std::ssize(prepared->body) > room &&
        !REPOTXN_PLANT("rest.purge_too_large"))) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
     REPOTXN_RETURN_IF_ERROR(wal::CheckManifestLimits(wal::EncodedManifestBytes(manifest),
