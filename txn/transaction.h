@@ -218,7 +218,8 @@ class Transaction {
   absl::Status LinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // First copies into `member` every object of the pool that an object of the member names, directly or not, whatever it
   // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
-  // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers.
+  // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers. An object
+  // that it has only looked up stays readable until the commit, and is stored only if a ref or an object names it by then.
   // kNotFound: no such link. kDataLoss: an object that is named exists nowhere.
   absl::Status UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // Repositories that `id` borrows from directly, in order; and that borrow from it directly.
@@ -239,7 +240,7 @@ class Transaction {
   absl::StatusOr<RepositoryId> CreatePool(const RepositoryId& member, const RepositoryPath& path);
   // Makes the repository a member of a fork network, if it is none, and returns the id of the network's pool. It joins the
   // network that it borrows from indirectly, or else founds one whose pool gets all objects that it can see. Afterwards it
-  // borrows from the pool alone, and has hard links to the packs of its former alternates. Reads those packs once. If it
+  // borrows from the pool alone, and has what it, its borrowers and their ref history use of its former alternates. If it
   // borrowed before, it conflicts with concurrent pushes to it and to its borrowers. It works on a read-only repository.
   //
   // kFailedPrecondition: it is a pool, the transaction created it, or it borrows and the transaction has changed it, one of
@@ -418,12 +419,15 @@ class Transaction {
   void Abort();
 
  private:
+  friend class RefHistory;
   friend class TransactionManager;
   Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
               ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
   template <typename Body>
   auto Call(Body body);  // Defined in txn/calls/call_runner.h.
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
+  // Like ObjectExists(), but an unlink copies the object too.
+  absl::Status KeepObjectIfPresent(const RepositoryId& id, const ObjectId& oid);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);

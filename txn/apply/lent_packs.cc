@@ -69,7 +69,7 @@ absl::Status LendPacksIfNeeded(CommittedState& committed, const PackLoan& loan) 
     const RepositoryFile live = SplitRepositoryFile(directory);
     return !live.name.empty() && committed.HasRemovedObjectsOnDisk(live.id);
   };
-  if (!loan.has_staged_unlink &&
+  if (!loan.has_staged_loss &&
       (committed.condemned().size() == 0 || absl::c_none_of(loan.directories, has_lost_objects)))
     return absl::OkStatus();
   storage::FileSystem& fs = *committed.file_system();

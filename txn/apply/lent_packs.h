@@ -28,13 +28,13 @@ struct PackLoan {
   // Packs that were removed up to here are hidden. The caller holds the files of this LSN until the
   // copy is gone, since an expunge must not report success while a link still has the object.
   wal::Lsn at;
-  // The alternates file of one of the directories names a pool that the copy must not see.
-  bool has_staged_unlink = false;
-  // The `.pack` files that such an unlink removes, which are hidden too.
+  // The transaction has staged an unlink or a prune, which the directories do not show yet.
+  bool has_staged_loss = false;
+  // The `.pack` files that it removes, which are hidden too.
   std::vector<storage::StorePath> left_packs = {};
 };
 
-// Leaves the copy alone if no lost object is on the disk and no unlink is staged. Errors are those
+// Leaves the copy alone if no lost object is on the disk and no loss is staged. Errors are those
 // of the file system.
 absl::Status LendPacksIfNeeded(CommittedState& committed, const PackLoan& loan);
 

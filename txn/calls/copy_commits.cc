@@ -124,6 +124,9 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
       REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing, FindMissingHistory(source, target, tips));
       if (!missing.revisions.empty() && !REPOTXN_PLANT("check.copy_commits"))
         REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
+      // A tip that the target only borrows must outlast an unlink too.
+      std::vector<ObjectId>& needed = parts.changes->repositories.at(to).needed_objects;
+      needed.insert(needed.end(), tips.begin(), tips.end());
       return missing.commits;
     });
   });

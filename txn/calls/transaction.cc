@@ -509,11 +509,17 @@ absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const Obj
     if (objects == nullptr) return false;
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
     if (!exists || changes_->access == Access::kReadOnly) return exists;
-    repository->needed_objects.push_back(oid);
+    repository->found_objects.push_back(oid);
     // Declares where it was looked for.
     REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
     return exists;
   });
+}
+
+absl::Status Transaction::KeepObjectIfPresent(const RepositoryId& id, const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
+  if (exists) changes_->repositories.at(id).needed_objects.push_back(oid);
+  return absl::OkStatus();
 }
 
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {

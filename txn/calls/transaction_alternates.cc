@@ -111,7 +111,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     if (original->live == nullptr) return CreatedInSameTransaction();
     REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, source));
     const std::shared_ptr<RepositoryState> live = original->live;
-    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
     REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, network.PoolOf(source));
     if (!pool) {
       const absl::Status plain = LinkGraph(*state_, changes_.get()).CheckNewBorrower(source);
@@ -168,7 +168,7 @@ absl::StatusOr<RepositoryId> Transaction::JoinBy(NetworkStaging* network, const 
 absl::StatusOr<RepositoryId> Transaction::JoinNetwork(const RepositoryId& id) {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, JoinBy(&network, id));
     network.Keep();
     return pool;
@@ -178,7 +178,7 @@ absl::StatusOr<RepositoryId> Transaction::JoinNetwork(const RepositoryId& id) {
 absl::StatusOr<int64_t> Transaction::SharePacks(const RepositoryId& id) {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<int64_t> {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
     REPOTXN_ASSIGN_OR_RETURN(const int64_t moved, network.Share(id));
     network.Keep();
     return moved;

@@ -18,6 +18,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/unlink_objects.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/usability.h"
@@ -172,6 +173,8 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* ch
                         absl::ResourceExhaustedError("too many committed changes are waiting to be "
                                                      "materialized, or kept for old snapshots"));
   }
+  if (absl::Status settled = SettleSpares(*state_, *validator_, *stager_, changes); !settled.ok())
+    return NotCommitted(changes->id, std::move(settled));
   if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
     return NotCommitted(changes->id, std::move(sealed));
   if (absl::Status room = root_->space()->CheckNotFull();

@@ -42,6 +42,7 @@
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
+#include "txn/staging/unlink_objects.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/committed_state.h"
@@ -375,6 +376,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
     }
     REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member));
+    REPOTXN_RETURN_IF_ERROR(StageUsedSpares(*state_, *validator_, *stager_, changes_.get()));
     CreateOptions create;
     create.format = live->format();
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));

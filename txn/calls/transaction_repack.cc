@@ -15,6 +15,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/repack.h"
+#include "objects/write/quarantine.h"
 #include "refs/ref_inspection.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
@@ -138,11 +139,13 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, AddPools());
     REPOTXN_ASSIGN_OR_RETURN(staged_, stager_.StageObjectsToWalk(changes_->id, live_, changes_->snapshot_lsn, staging_));
     request_.snapshot = staged_->directory();
+    if (repository_->unlink_copy != nullptr) REPOTXN_RETURN_IF_ERROR(AddCopyOfUnlink());
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
+    if (repository_->unlink_copy != nullptr) DropCopyOfUnlink(packed);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
     return result;
   }
@@ -159,6 +162,7 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
     REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
+    committed_packs_ = request_.packs;
     if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
     REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
     for (const std::string& name : request_.packs) {
@@ -215,6 +219,42 @@ class RepackStaging {
     return committed_.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles});
   }
 
+  // A repack reads one directory, and most objects of a former fork are in the pack that its unlink has staged.
+  absl::Status AddCopyOfUnlink() {
+    const StagedObjects& copy = *repository_->unlink_copy;
+    if (std::ranges::count(committed_packs_, copy.pack_name()) > 0) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(joined_, stager_.StageObjectsOf(changes_->id, live_, live_->format()));
+    for (std::vector<std::string>* const names : {&request_.packs, &request_.unsearched}) {
+      names->insert(std::ranges::upper_bound(*names, copy.pack_name()), copy.pack_name());
+    }
+    for (const std::string& name : request_.packs) {
+      const storage::StorePath from = name == copy.pack_name() ? copy.directory() : live_->directory();
+      for (const objects::PathKind kind : objects::kCruftPackFiles) {
+        const std::string file = objects::PackFilePath(name, kind);
+        const absl::Status linked = fs_.Link(from / file, joined_->directory() / file);
+        // Not every pack has every file, and the repack notices a missing one that matters.
+        if (!absl::IsNotFound(linked)) REPOTXN_RETURN_IF_ERROR(linked);
+      }
+    }
+    const storage::StorePath committed = std::exchange(request_.objects, joined_->directory() / "objects");
+    return objects::BorrowFrom(fs_, request_.snapshot, {committed, request_.objects});
+  }
+
+  // Call it once the new packs are staged.
+  void DropCopyOfUnlink(const objects::RepackedObjects& packed) {
+    const std::string name = repository_->unlink_copy->pack_name();
+    // The commit of a repack that removes objects is refused, and until then the staged refs may need the copy.
+    if (std::ranges::count(packed.kept_packs, name) > 0 || !packed.expired.empty()) return;
+    // A new pack may have the same name, and stands behind it.
+    repository_->packs.erase(std::ranges::find(repository_->packs, name, &wal::AddPack::name));
+    std::erase(repository_->more_objects, std::exchange(repository_->unlink_copy, nullptr));
+    if (name == packed.reachable_pack || name == packed.cruft_pack) return;
+    std::erase_if(repository_->operations, [key = OriginRemoval(*repository_, name).key](const wal::Operation& operation) {
+      const auto* const record = std::get_if<wal::PutKey>(&operation);
+      return record != nullptr && record->key == key;
+    });
+  }
+
   absl::Status DecideWhatExpires() {
     REPOTXN_ASSIGN_OR_RETURN(request_.is_chain_shallow, IsChainShallow(committed_, changes_, id_));
     if (request_.is_chain_shallow) {
@@ -259,7 +299,7 @@ class RepackStaging {
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed_, id_));
-      if (now != request_.packs) {
+      if (now != committed_packs_) {
         return LostToPackChange("packs of the repository changed concurrently", id_);
       }
     }
@@ -326,7 +366,7 @@ class RepackStaging {
     std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
     stays.insert(packed.reachable_pack);
     stays.insert(packed.cruft_pack);
-    for (const std::string& name : request_.packs) {
+    for (const std::string& name : committed_packs_) {
       if (stays.contains(name)) continue;
       repository_->operations.push_back(wal::RemovePack{id_, name});
       if (RecordedOrigin(committed_, *live_, name)) repository_->operations.push_back(OriginRemoval(*repository_, name));
@@ -365,6 +405,8 @@ class RepackStaging {
   const StagingOptions staging_{.keeps_replaced_packs = changes_->job == nullptr};
 
   objects::RepackRequest request_;
+  std::vector<std::string> committed_packs_;
+  std::shared_ptr<StagedObjects> joined_;  // Links to those and to the copy of an unlink.
   std::set<std::string> trusted_unknown_;  // Packs without a record whose deltas are reused.
   std::set<RepositoryId> borrowers_;
   RepositoryId network_;  // The pool from which objects may be copied.

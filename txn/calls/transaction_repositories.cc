@@ -9,6 +9,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/network_staging.h"
@@ -348,7 +349,7 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
       }
     }
     // Its pools may have been linked further while it was deleted.
-    NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+    NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
     if (facts.alternates.size() == 1) REPOTXN_RETURN_IF_ERROR(network.MakeRoomBelow(facts.alternates.front()));
     REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
     // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.

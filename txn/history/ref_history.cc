@@ -156,6 +156,30 @@ absl::StatusOr<RefValuesByName> ReadSelectedRefs(Transaction& transaction, const
   return current;
 }
 
+// The history lacks the transaction's own changes. A ref that it does not name had the value of the
+// snapshot at the point.
+absl::Status AddUndoOfStagedRefs(RepositoryState& live, wal::Lsn snapshot,
+                                 const RefRestoreOptions& options, const RefValuesByName& current,
+                                 RefValuesByName* wanted) {
+  RefValuesByName committed;
+  if (!options.ref) {
+    REPOTXN_ASSIGN_OR_RETURN(auto listed, live.ListRefs("", snapshot));
+    for (refs::NamedRef& ref : listed)
+      committed.emplace_hint(committed.end(), std::move(ref.name), std::move(ref.value));
+  }
+  const refs::RefName single = options.ref.value_or(refs::RefName::Head());
+  REPOTXN_ASSIGN_OR_RETURN(refs::RefValue of_single, live.ReadRef(single, snapshot));
+  if (!of_single.is_absent()) committed.emplace(single, std::move(of_single));
+  for (const auto& [name, value] : committed) {
+    if (const auto now = current.find(name); now == current.end() || !now->second.SameAs(value))
+      wanted->emplace(name, value.is_object() ? refs::RefValue::Object(value.oid()) : value);
+  }
+  for (const auto& ref : current) {
+    if (!committed.contains(ref.first)) wanted->emplace(ref.first, refs::RefValue::Absent());
+  }
+  return absl::OkStatus();
+}
+
 absl::Status CheckRestoredObjectsExist(Transaction& transaction, const RepositoryId& id,
                                        const std::vector<RefTransition>& changes) {
   absl::flat_hash_map<ObjectId, bool> exists;
@@ -231,8 +255,7 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
   const wal::Lsn snapshot = transaction.snapshot_lsn();
   const absl::Time present = state_->root().clock()->Now();
   REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, present));
-  const absl::StatusOr<RefValuesByName> read =
-      ValuesAtPoint(*table_, id, snapshot, options, present);
+  absl::StatusOr<RefValuesByName> read = ValuesAtPoint(*table_, id, snapshot, options, present);
   // A purge on demand removes the history under open transactions, and what is left of it would
   // say that nothing has changed.
   REPOTXN_ASSIGN_OR_RETURN(const auto at_snapshot, state_->RowOf(id, snapshot));
@@ -243,7 +266,11 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
     return LostToPurge("repository was purged after the snapshot of the transaction", id);
   }
   REPOTXN_RETURN_IF_ERROR(read.status());
-  const RefValuesByName& wanted = *read;
+  RefValuesByName& wanted = *read;
+  if (!at_snapshot)
+    return absl::FailedPreconditionError("the repository was not in the store at that point");
+  REPOTXN_RETURN_IF_ERROR(AddUndoOfStagedRefs(*state_->OpenState(id, *at_snapshot), snapshot,
+                                              options, current, &wanted));
   if (options.ref && current.empty() && wanted.empty())
     return absl::NotFoundError("the ref has not existed since that point");
 
@@ -289,7 +316,7 @@ absl::Status RefHistory::KeepObjects(Transaction& transaction, const RepositoryI
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
                            HistoryRoots(*table_, users, table_->ObjectsKeptSince()));
   for (const ObjectId& oid : roots)
-    REPOTXN_RETURN_IF_ERROR(transaction.ObjectExists(id, oid).status());
+    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectIfPresent(id, oid));
   return absl::OkStatus();
 }
 

@@ -43,14 +43,6 @@ absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
     return StageRenewal(committed, stager, changes, repository, {middle, tips.end()});
   }
   if (!packed.ok()) return SkipDamagedTip(*repository, packed.status());
-  // Packs are named by content, and one entry may name a pack only once.
-  for (const StagedObjects* other : repository->stagings()) {
-    if (other->pack_name() == packed->pack_name) return absl::OkStatus();
-  }
-  std::erase_if(repository->operations, [&packed](const wal::Operation& operation) {
-    const auto* const removal = std::get_if<wal::RemovePack>(&operation);
-    return removal != nullptr && removal->name == packed->pack_name;
-  });
   return StagePacked(*packed, std::move(staged), PackOrigin::kSmall, repository);
 }
 

@@ -6,11 +6,14 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
+#include "objects/format/object_hash.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_list.h"
+#include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -37,7 +40,8 @@ class ObjectLinker {
                                         : RemovedAtSnapshot(committed, *changes)) {}
 
   absl::Status Run() {
-    REPOTXN_ASSIGN_OR_RETURN(excepted_, ObjectDirectories(*changes_, request_.except));
+    REPOTXN_ASSIGN_OR_RETURN(excepted_, LastingDirectories(*changes_, request_.except));
+    if (request_.only != nullptr) unlinked_ = *request_.only;
     std::map<RepositoryId, std::vector<ObjectId>> loose;
     for (const RepositoryId& id : request_.from) {
       // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
@@ -45,16 +49,18 @@ class ObjectLinker {
       REPOTXN_ASSIGN_OR_RETURN(loose[id], objects::ListLooseObjects(fs_, own, to_->format()));
       std::vector directories = {own};
       if (request_.with_staged) {
-        REPOTXN_ASSIGN_OR_RETURN(directories, ObjectDirectories(*changes_, {id}));
+        REPOTXN_ASSIGN_OR_RETURN(directories, LastingDirectories(*changes_, {id}));
       }
       for (const storage::StorePath& directory : directories) {
         REPOTXN_RETURN_IF_ERROR(ChoosePacks(id, directory / "pack"));
+        sources_.push_back(directory);
       }
     }
     if (!chosen_.empty()) {
       REPOTXN_RETURN_IF_ERROR(ReplaceDirectory());
       REPOTXN_RETURN_IF_ERROR(Step([this] { return LinkPacks(); }));
     }
+    if (request_.only != nullptr) return CopyUnlinked();
     for (const auto& [id, objects] : loose) REPOTXN_RETURN_IF_ERROR(PackLoose(id, objects));
     return absl::OkStatus();
   }
@@ -101,6 +107,59 @@ class ObjectLinker {
     return is_held;
   }
 
+  // Whether the pack gives nothing beyond `only`. Its objects then need no copy.
+  absl::StatusOr<bool> TakeIfWanted(const storage::StorePath& packs, const std::string& name) {
+    if (request_.only == nullptr) return true;
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto index,
+        objects::PackIndex::Open(fs_,
+                                 packs / objects::PackFileName(name, objects::PathKind::kPackIndex),
+                                 to_->format()));
+    bool is_wanted = true;
+    REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
+      if (!is_wanted || request_.only->contains(oid)) return absl::OkStatus();
+      REPOTXN_ASSIGN_OR_RETURN(is_wanted, IsHeld(oid));
+      return absl::OkStatus();
+    }));
+    if (!is_wanted) return false;
+    REPOTXN_RETURN_IF_ERROR(index->ForEach([this](const ObjectId& oid, int64_t) {
+      unlinked_.erase(oid);
+      return absl::OkStatus();
+    }));
+    return true;
+  }
+
+  absl::Status CopyUnlinked() {
+    // Below this, deltas would not save a disk block, and starting Git would be most of the work.
+    constexpr int64_t kPlainCopyBytesMax = 8 << 10;
+    if (unlinked_.empty()) return absl::OkStatus();
+    std::vector<ObjectId> wanted(unlinked_.begin(), unlinked_.end());
+    absl::c_sort(wanted);
+    const auto lookup = LookupOver(&fs_, sources_, to_->format(), is_removed_);
+    objects::PendingObjects few;
+    for (const ObjectId& oid : wanted) {
+      auto object = lookup->ReadAtMost(oid, kPlainCopyBytesMax);
+      if (absl::IsOutOfRange(object.status()) || few.memory_bytes() > kPlainCopyBytesMax)
+        return PackWithGit(request_.borrower, wanted);
+      REPOTXN_RETURN_IF_ERROR(object.status());
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId hashed,
+                               objects::HashObject(to_->format(), object->type, object->content));
+      if (hashed != oid)
+        return absl::DataLossError(absl::StrCat("object ", oid.ToHex(), " is damaged"));
+      few.Add(oid, *std::move(object));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const objects::IndexedPack pack, few.ToPack(to_->format()));
+    // The commit may check the links of the pack, which end where the history is cut.
+    REPOTXN_ASSIGN_OR_RETURN(const FileState shallow,
+                             request_.borrower->ReadFile("shallow", changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(
+        auto staged, stager_.StageObjectsOf(changes_->id, nullptr, to_->format(),
+                                            {.shallow = shallow.content ? *shallow.content : ""}));
+    REPOTXN_RETURN_IF_ERROR(
+        staged->StageIndexedPack(pack.name, pack.pack, pack.index, pack.reverse_index));
+    return StagePacked({pack.name, pack.objects}, std::move(staged), PackOrigin::kJoined, to_);
+  }
+
   absl::Status ChoosePacks(const RepositoryId& id, const storage::StorePath& packs) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(packs));
@@ -108,6 +167,8 @@ class ObjectLinker {
       if (IsStaged(name)) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name));
       if (is_held) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, TakeIfWanted(packs, name));
+      if (!is_wanted) continue;
       const auto origin =
           row ? RecordedOrigin(committed_, *committed_.OpenState(id, *row), name) : std::nullopt;
       chosen_.try_emplace(name, packs, origin.value_or(PackOrigin::kUnknown));
@@ -162,18 +223,20 @@ class ObjectLinker {
     if (wanted.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
     if (!row) return LostToPurge("an alternate was purged concurrently", id);
-    REPOTXN_ASSIGN_OR_RETURN(
-        auto staged,
-        stager_.StageObjectsOf(changes_->id, committed_.OpenState(id, *row), row->format));
+    return PackWithGit(committed_.OpenState(id, *row), wanted);
+  }
+
+  absl::Status PackWithGit(const std::shared_ptr<RepositoryState>& from,
+                           const std::vector<ObjectId>& wanted) {
+    REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                             stager_.StageObjectsOf(changes_->id, from, to_->format()));
     objects::PackedObjects packed;
     REPOTXN_RETURN_IF_ERROR(Step([&]() -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(
           packed, objects::PackObjects(fs_, staged->directory(), wanted,
-                                       PackingOptions(committed_, row->format, changes_->limit)));
+                                       PackingOptions(committed_, to_->format(), changes_->limit)));
       return absl::OkStatus();
     }));
-    // One entry may name a pack only once.
-    if (IsStaged(packed.pack_name)) return absl::OkStatus();
     return StagePacked(packed, std::move(staged), PackOrigin::kJoined, to_);
   }
 
@@ -185,7 +248,8 @@ class ObjectLinker {
   const LinkedObjects& request_;
   StagedRepository* const to_;
   const objects::ObjectLookup::CondemnedPredicate is_removed_;
-  std::vector<storage::StorePath> excepted_;
+  std::vector<storage::StorePath> sources_, excepted_;
+  absl::flat_hash_set<ObjectId> unlinked_;    // Those of `only` that no chosen pack has.
   std::unique_ptr<objects::ObjectSet> held_;  // Those of `excepted_`, opened on demand.
   // Packs to link, with their directories.
   std::map<std::string, std::pair<storage::StorePath, PackOrigin>> chosen_;

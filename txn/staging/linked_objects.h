@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "txn/staging/object_stager.h"
@@ -24,6 +25,10 @@ struct LinkedObjects {
   bool with_staged = false;
   // Whether the snapshot may advance meanwhile (txn/staging/long_step.h).
   bool is_long_step = false;
+  // If set, no other objects are wanted, and these are copied out of packs that have others too.
+  const absl::flat_hash_set<ObjectId>* only = nullptr;
+  // With `only`: a repository that borrows from all of `from`, in whose name Git makes that copy.
+  std::shared_ptr<RepositoryState> borrower = nullptr;
 };
 
 // Stages the packs for `to`, and one more with the loose objects. Reads each pack once, and refuses

@@ -1,11 +1,14 @@
 #include "txn/staging/manifest_builder.h"
 
+#include <algorithm>
 #include <iterator>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "refs/ref_operations.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/delta_records.h"
 #include "txn/state/store_root.h"
@@ -59,6 +62,25 @@ absl::Status AppendFileOperations(const StagedRepository& repository, Transactio
   return absl::OkStatus();
 }
 
+// Packs are named by their content, so two calls may stage the same one, or one that another call removes. An entry names a
+// pack once, and the addition wins because its caller relies on the objects. `first` is where the repository's operations begin.
+void NameEachPackOnce(size_t first, std::vector<wal::Operation>* operations) {
+  if (REPOTXN_PLANT("check.unlink_added_pack")) return;
+  std::set<std::string> added;
+  const auto erase_if = [&](auto is_dropped) {
+    const auto begin = operations->begin() + static_cast<ptrdiff_t>(first);
+    operations->erase(std::remove_if(begin, operations->end(), is_dropped), operations->end());
+  };
+  erase_if([&added](const wal::Operation& operation) {
+    const auto* const pack = std::get_if<wal::AddPack>(&operation);
+    return pack != nullptr && !added.insert(pack->name).second;
+  });
+  erase_if([&added](const wal::Operation& operation) {
+    const auto* const removal = std::get_if<wal::RemovePack>(&operation);
+    return removal != nullptr && added.contains(removal->name);
+  });
+}
+
 }  // namespace
 
 bool ChangesNothing(const StagedChanges& changes) {
@@ -103,6 +125,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
   direct_options.packed_threshold = 0;
   std::vector<wal::Operation> of_refs;
   for (const auto& [id, repository] : changes.repositories) {
+    const size_t first = manifest.operations.size();
     if (repository.created) manifest.operations.push_back(*repository.created);
     manifest.operations.insert(manifest.operations.end(), repository.operations.begin(), repository.operations.end());
     REPOTXN_RETURN_IF_ERROR(AppendFileOperations(repository, payload, &manifest.operations));
@@ -113,6 +136,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
       }
     }
     manifest.operations.insert(manifest.operations.end(), repository.packs.begin(), repository.packs.end());
+    if (!repository.packs.empty() || repository.removes_packs()) NameEachPackOnce(first, &manifest.operations);
     if (!repository.removed_objects.empty()) {
       wal::ObjectsRemoved& removed = manifest.note.objects_removed.emplace_back();
       removed.id = id;

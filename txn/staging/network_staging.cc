@@ -20,6 +20,7 @@
 #include "txn/staging/long_step.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/used_objects.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/usability.h"
 
@@ -31,7 +32,7 @@ bool HasStagedUses(const StagedRepository* repository) {
   return repository != nullptr &&
          (repository->created || repository->alternates || repository->has_new_objects() ||
           !repository->packs.empty() || repository->refs.has_new_objects() ||
-          !repository->needed_objects.empty() || repository->has_operation<wal::SetPath>());
+          repository->has_seen_objects() || repository->has_operation<wal::SetPath>());
 }
 
 // The number of links in the longest chain from `id`.
@@ -146,6 +147,22 @@ absl::Status NetworkStaging::Link(const RepositoryId& user, const LinkedObjects&
                     StageLinkedObjects(committed_, validator_, stager_, changes_, request, to));
 }
 
+absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<RepositoryId>& users,
+                                      LinkedObjects request, StagedRepository* to) {
+  if (request.from.empty() || REPOTXN_PLANT("check.join_whole_packs"))
+    return Link(user, request, to);
+  REPOTXN_RETURN_IF_ERROR(
+      CheckDirectoriesAreWhole(committed_, *changes_, user, /*has_borrowers=*/true));
+  request.borrower = changes_->Find(user)->live;
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(committed_, *request.borrower, RepositoryUse::kReadObjects,
+                                      changes_->snapshot_lsn));
+  const auto used = FindUsedObjects(committed_, validator_, stager_, history_, changes_, users,
+                                    request, to->format());
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
+  request.only = &*used;
+  return Link(user, request, to);
+}
+
 absl::StatusOr<RepositoryId> NetworkStaging::Join(const RepositoryId& id, PoolCreator create_pool) {
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const member, Touch(committed_, changes_, id));
   REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(committed_, *changes_, id));
@@ -213,7 +230,10 @@ absl::Status NetworkStaging::Relink(const RepositoryId& member, const Repository
     return id == member || absl::c_linear_search(request.except, id);
   });
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const staged, Change(member));
-  REPOTXN_RETURN_IF_ERROR(Link(member, request, staged));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto users, LinkGraph(committed_, changes_).Borrowers(member, LinkGraph::Deleted::kInclude));
+  users.insert(member);
+  REPOTXN_RETURN_IF_ERROR(LinkUsed(member, users, request, staged));
   staged->has_unproved_links = true;
   return ReplaceLinks(staged, target);
 }
@@ -288,10 +308,18 @@ absl::Status NetworkStaging::HandOn(const RepositoryId& source, const Repository
                                     const RepositoryId& fork) {
   REPOTXN_ASSIGN_OR_RETURN(const bool feeds, FeedsPool(source, pool));
   LinkedObjects request{.from = {}, .except = {pool}};
-  REPOTXN_ASSIGN_OR_RETURN(request.from, CommittedChain(source));
-  std::erase(request.from, pool);
+  LinkedObjects of_former = request;
+  REPOTXN_ASSIGN_OR_RETURN(const auto before, CommittedChain(source));
+  REPOTXN_ASSIGN_OR_RETURN(const auto after, LinkGraph(committed_, changes_).Chain(source));
+  for (const RepositoryId& id : before) {
+    if (id != pool) (absl::c_linear_search(after, id) ? request : of_former).from.push_back(id);
+  }
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const to, Change(feeds ? pool : fork));
   const size_t packs_before = to->packs.size();
+  // This comes first, because the snapshot may advance.
+  if (!of_former.from.empty())
+    REPOTXN_RETURN_IF_ERROR(
+        LinkUsed(source, {request.from.begin(), request.from.end()}, of_former, to));
   REPOTXN_RETURN_IF_ERROR(Link(source, request, to));
   // Once the source has dropped a pack, the pool no longer keeps what that refers to.
   if (to->packs.size() > packs_before && !REPOTXN_PLANT("check.linked_packs"))

@@ -1,7 +1,7 @@
 // Stages the links and packs of fork networks (txn/fork_network.h). Private to txn/.
 //
 // Invariant: a pool has all that its objects refer to, and a member has, with the pool, all that
-// its objects refer to. So packs are only ever handed on as a complete set.
+// its objects refer to. So objects are only ever handed on with all that they reach.
 //
 // One object serves one call of a transaction, which must outlive it. Unless Keep() is called, the
 // destructor takes back all that it has staged. Not thread-safe.
@@ -12,11 +12,13 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "txn/history/history_table.h"
 #include "txn/staging/linked_objects.h"
 #include "txn/staging/staged_changes.h"
 
@@ -40,11 +42,13 @@ class NetworkStaging {
   using PoolCreator = absl::FunctionRef<absl::Status(const RepositoryId&, const RepositoryPath&)>;
 
   NetworkStaging(Transaction* transaction, CommittedState* committed,
-                 TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes)
+                 TransactionValidator* validator, ObjectStager* stager, const HistoryTable* history,
+                 StagedChanges* changes)
       : transaction_(*transaction),
         committed_(*committed),
         validator_(*validator),
         stager_(*stager),
+        history_(*history),
         changes_(changes) {}
   ~NetworkStaging();
   NetworkStaging(const NetworkStaging&) = delete;
@@ -79,10 +83,14 @@ class NetworkStaging {
   absl::StatusOr<std::optional<RepositoryId>> FindPool(const std::vector<RepositoryId>& ids);
   absl::StatusOr<std::vector<RepositoryId>> CommittedChain(const RepositoryId& id);
   absl::Status Link(const RepositoryId& user, const LinkedObjects& request, StagedRepository* to);
+  // Link() for alternates that `user` loses. Their packs may hold what they got after it was
+  // forked, so `to` gets only what `users` reach.
+  absl::Status LinkUsed(const RepositoryId& user, const std::set<RepositoryId>& users,
+                        LinkedObjects request, StagedRepository* to);
   absl::StatusOr<RepositoryId> Found(const RepositoryId& founder, PoolCreator create_pool);
   // Declares that `id` and its borrowers may use no more of its alternates than at the snapshot.
   absl::Status FreezeUses(const RepositoryId& id);
-  // Makes `target` the only alternate of `member`, and gives it the packs of the others.
+  // Makes `target` the only alternate of `member`, and gives it what it uses of the others.
   absl::Status Relink(const RepositoryId& member, const RepositoryId& target);
   absl::Status ReplaceLinks(StagedRepository* member, const RepositoryId& target);
   // Links those borrowers of `root` to it directly whose chains could not take one more link.
@@ -96,6 +104,7 @@ class NetworkStaging {
   CommittedState& committed_;
   TransactionValidator& validator_;
   ObjectStager& stager_;
+  const HistoryTable& history_;
   StagedChanges* const changes_;
   std::map<RepositoryId, Saved> saved_;
   std::optional<RepositoryId> founded_;

@@ -37,7 +37,7 @@ bool IsAdoptedBorrower(const StagedRepository& repository) {
 }
 
 bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObjects*>& stagings, bool has_tips) {
-  return IsAdoptedBorrower(repository) || !stagings.empty() || has_tips || !repository.needed_objects.empty() ||
+  return IsAdoptedBorrower(repository) || !stagings.empty() || has_tips || repository.has_seen_objects() ||
          !repository.given_up_objects.empty() || repository.has_unproved_links;
 }
 
@@ -245,7 +245,10 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   }
   std::vector<ObjectId> needed = tips;
   needed.insert(needed.end(), repository->needed_objects.begin(), repository->needed_objects.end());
+  needed.insert(needed.end(), repository->found_objects.begin(), repository->found_objects.end());
   for (const ObjectId& oid : needed) {
+    // A transaction that prunes sets no ref, so it has only looked at such an object.
+    if (changes_->removal != nullptr && changes_->removal->objects.contains(oid)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, exists(oid));
     if (!is_there) return lost(Gone(oid));
   }

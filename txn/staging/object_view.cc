@@ -26,13 +26,8 @@ absl::Status ObjectView::Open() {
 absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
   if (at_snapshot_ != nullptr) return at_snapshot_.get();
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain_));
-  auto lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
-  for (const storage::StorePath& directory : directories) {
-    lookup = objects::ObjectLookup::WithQuarantine(
-        std::move(lookup), state_->file_system(), directory,
-        {.is_condemned = RemovedInTransaction(*state_, *changes_)});
-  }
-  at_snapshot_ = std::make_unique<objects::CachedReader>(std::move(lookup));
+  at_snapshot_ = std::make_unique<objects::CachedReader>(LookupOver(
+      state_->file_system(), directories, format(), RemovedInTransaction(*state_, *changes_)));
   return at_snapshot_.get();
 }
 
@@ -70,8 +65,8 @@ absl::StatusOr<objects::ObjectContent> ObjectView::Read(const ObjectId& oid) {
 absl::StatusOr<objects::ObjectInfo> ObjectView::Require(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, Info(oid));
   if (changes_->access == Access::kReadOnly || oid == objects::EmptyTree(format())) return info;
-  std::vector<ObjectId>& needed = repository_->needed_objects;
-  if (needed.empty() || needed.back() != oid) needed.push_back(oid);
+  std::vector<ObjectId>& found = repository_->found_objects;
+  if (found.empty() || found.back() != oid) found.push_back(oid);
   return info;
 }
 

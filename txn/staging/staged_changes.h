@@ -70,16 +70,22 @@ struct StagedRepository {
   bool joins_network = false;
   // Objects that are nowhere once its packs are removed.
   std::vector<ObjectId> removed_objects;
-  // Objects that must be there still when it commits: those asked for; and, in what it borrows, those that it gives up.
+  // Objects that must be there still when it commits: those that it relies on; and, in what it borrows, those that it gives up.
   std::vector<ObjectId> needed_objects;
   std::vector<ObjectId> given_up_objects;
   // What it borrows from after this transaction; unset: unchanged.
   std::optional<std::vector<RepositoryId>> alternates;
   // Its packs are removed by a merge, so all their objects stay.
   bool merges_packs = false;
-  // Packs that an unlink removes with some of their objects. The rest of the transaction must not see them.
+  // Packs that an unlink removes with some of their objects.
   std::vector<std::string> left_packs;
   int64_t ref_updates = 0;  // Calls of UpdateRef().
+  // Objects that lookups have found. No other transaction may take them away, but this one's prune or unlink may.
+  std::vector<ObjectId> found_objects;
+  // The pack that an unlink has copied, which is among `more_objects`.
+  std::shared_ptr<StagedObjects> unlink_copy;
+  // What lookups had found and an unlink takes away. Later calls still see it, and only what they use is committed.
+  std::shared_ptr<StagedObjects> spare_objects;
 
   template <typename Operation>
   bool has_operation() const {
@@ -92,6 +98,7 @@ struct StagedRepository {
     const auto removes = [](const wal::Operation& operation) { return std::holds_alternative<wal::RemovePack>(operation); };
     return std::ranges::count_if(operations, removes) > std::ssize(left_packs);
   }
+  bool has_seen_objects() const { return !needed_objects.empty() || !found_objects.empty(); }
   // Whether it gets pushed or written objects, as opposed to repacked ones.
   bool has_new_objects() const { return objects != nullptr || pending_objects != nullptr || !written_packs.empty(); }
   // `objects`, `more_objects` and `written_packs`.

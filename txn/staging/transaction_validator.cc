@@ -83,7 +83,7 @@ absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* cha
   // If all that the transaction has seen still holds, it would get the same error after the winner.
   // Otherwise it may never have asked for the object then.
   const bool has_seen_objects = absl::c_any_of(changes->repositories, [](const auto& each) {
-    return !each.second.needed_objects.empty() || each.second.refs.has_new_objects();
+    return each.second.has_seen_objects() || each.second.refs.has_new_objects();
   });
   if ((has_seen_objects && !WasLostBeforeBegin(error, *changes, *pipeline_)) ||
       absl::IsAborted(Validate(*changes))) {

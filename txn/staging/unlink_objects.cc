@@ -33,17 +33,31 @@
 namespace repotxn::txn {
 namespace {
 
-// Adds the objects of `lost` that the staged refs, packs and lookups of `user` name.
+absl::Status AddThoseIn(const objects::ObjectSet& set, absl::Span<const ObjectId> ids,
+                        std::set<ObjectId>* held) {
+  for (const ObjectId& oid : ids) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_held, set.Holds(oid));
+    if (is_held) held->insert(oid);
+  }
+  return absl::OkStatus();
+}
+
+// Its borrowers reach a pool through the member, and lose the pool with it.
+absl::StatusOr<std::set<RepositoryId>> UsersOfMember(CommittedState& committed,
+                                                     StagedChanges* changes,
+                                                     const RepositoryId& member) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto users, LinkGraph(committed, changes).Borrowers(member, LinkGraph::Deleted::kInclude));
+  users.insert(member);
+  return users;
+}
+
+// Adds the objects of `lost` that the staged refs and packs of `user` name, or that it must keep.
 absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user,
                            const objects::ObjectSet& lost, std::set<ObjectId>* uses) {
   if (REPOTXN_PLANT("check.unlink_staged_uses")) return absl::OkStatus();
-  const auto add = [&](absl::Span<const ObjectId> ids) -> absl::Status {
-    for (const ObjectId& oid : ids) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, lost.Holds(oid));
-      if (is_lost) uses->insert(oid);
-    }
-    return absl::OkStatus();
-  };
+  const auto add = [&](absl::Span<const ObjectId> ids) { return AddThoseIn(lost, ids, uses); };
+  if (REPOTXN_PLANT("check.unlink_lookups")) REPOTXN_RETURN_IF_ERROR(add(user.found_objects));
   const std::vector<ObjectId> tips = user.refs.NewObjects();
   REPOTXN_RETURN_IF_ERROR(add(tips));
   REPOTXN_RETURN_IF_ERROR(add(user.needed_objects));
@@ -58,18 +72,17 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
   return absl::OkStatus();
 }
 
-// The objects, beyond those that its committed objects name, from which the copy starts.
+// The objects, beyond those that its committed objects name, from which the copy starts. `found`
+// gets those that were only looked up.
 absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
                                                   TransactionValidator& validator,
                                                   ObjectStager& stager, StagedChanges* changes,
                                                   const StagedRepository& member,
-                                                  const RepositoryId& pool) {
+                                                  const RepositoryId& pool,
+                                                  std::set<ObjectId>* found) {
   storage::FileSystem& fs = *committed.file_system();
   LinkGraph graph(committed, changes);
-  // Its borrowers reach the pool through it, and lose the pool too.
-  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users,
-                           graph.Borrowers(member.id, LinkGraph::Deleted::kInclude));
-  users.insert(member.id);
+  REPOTXN_ASSIGN_OR_RETURN(auto users, UsersOfMember(committed, changes, member.id));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, graph.Chain(pool));
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
   REPOTXN_ASSIGN_OR_RETURN(const auto lost,
@@ -79,8 +92,10 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   for (const RepositoryId& user : users) {
     // A ref or a pack that is committed after the snapshot may name more.
     if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &changes->reads);
-    if (const StagedRepository* const staged = changes->Find(user))
+    if (const StagedRepository* const staged = changes->Find(user)) {
       REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, *staged, *lost, &staged_uses));
+      REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost, staged->found_objects, found));
+    }
   }
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> roots,
                            AllTips(member.live.get(), changes->snapshot_lsn));
@@ -137,12 +152,9 @@ absl::StatusOr<objects::UnusedCopies> CopiesToLeave(
     if (!cut.empty() || member.files.contains("shallow")) return objects::UnusedCopies();
   }
   REPOTXN_ASSIGN_OR_RETURN(auto packs, ListPacksAt(committed, *member.live, changes->snapshot_lsn));
-  // An entry cannot both add and remove a pack.
+  // A pack that the transaction adds again stays.
   for (const StagedObjects* staging : member.stagings()) std::erase(packs, staging->pack_name());
-  REPOTXN_ASSIGN_OR_RETURN(
-      std::set<RepositoryId> users,
-      LinkGraph(committed, changes).Borrowers(member.id, LinkGraph::Deleted::kInclude));
-  users.insert(member.id);
+  REPOTXN_ASSIGN_OR_RETURN(const auto users, UsersOfMember(committed, changes, member.id));
   REPOTXN_ASSIGN_OR_RETURN(
       const std::vector<ObjectId> remembered,
       HistoryRoots(history, users, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
@@ -156,7 +168,109 @@ absl::StatusOr<objects::UnusedCopies> CopiesToLeave(
   });
 }
 
+// A directory in which Git reads all that the member sees, including staged packs and pools that no
+// alternates file names yet.
+absl::StatusOr<std::shared_ptr<StagedObjects>> StageForCopy(CommittedState& committed,
+                                                            ObjectStager& stager,
+                                                            StagedChanges* changes,
+                                                            const StagedRepository& member) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto staged, stager.StageObjectsToWalk(changes->id, member.live, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(member.id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
+  const storage::StorePath own = staged->directory() / "objects";
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*committed.file_system(), own / "info/alternates",
+                                             objects::FormatAlternates(own, directories)));
+  return staged;
+}
+
+// Packs what `tips` reach outside the directories `kept`, without a look at the member's own
+// objects.
+absl::StatusOr<objects::PackedObjects> PackReached(storage::FileSystem& fs,
+                                                   const StagedObjects& into,
+                                                   const std::set<ObjectId>& tips,
+                                                   std::vector<storage::StorePath> kept,
+                                                   const objects::ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto stored, objects::ObjectSet::Open(fs, kept, options.format, options.is_condemned));
+  objects::BorrowedObjects request{into.directory(),
+                                   into.directory() / "objects",
+                                   {},
+                                   {tips.begin(), tips.end()},
+                                   std::move(kept)};
+  std::set<ObjectId> held;
+  REPOTXN_RETURN_IF_ERROR(AddThoseIn(*stored, request.tips, &held));
+  return held == tips ? objects::PackedObjects()
+                      : objects::PackBorrowedObjects(fs, request, options);
+}
+
+objects::ObjectPackingOptions OptionsForCopy(CommittedState& committed,
+                                             const StagedChanges& changes, ObjectFormat format) {
+  auto options = PackingOptions(committed, format, changes.limit);
+  // A pack that an earlier call has given to the pool is no longer the member's own.
+  options.is_condemned = OrStagedRemoval(options.is_condemned, changes);
+  return options;
+}
+
+absl::StatusOr<std::unique_ptr<objects::ObjectSet>> OpenSpares(storage::FileSystem& fs,
+                                                               const StagedRepository& member) {
+  return objects::ObjectSet::Open(fs, {member.spare_objects->directory() / "objects"},
+                                  member.format());
+}
+
+absl::Status StageUsedSparesOf(CommittedState& committed, ObjectStager& stager,
+                               StagedChanges* changes, StagedRepository* member) {
+  storage::FileSystem& fs = *committed.file_system();
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
+  REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(fs, *member));
+  REPOTXN_ASSIGN_OR_RETURN(const auto users, UsersOfMember(committed, changes, member->id));
+  std::set<ObjectId> used;
+  for (const RepositoryId& user : users) {
+    if (const StagedRepository* const staged = changes->Find(user))
+      REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, *staged, *spares, &used));
+  }
+  if (used.empty()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member->id}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain,
+                           KeptChain(committed, changes, member->id, RepositoryId()));
+  REPOTXN_ASSIGN_OR_RETURN(auto kept, LastingDirectories(*changes, chain));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, StageForCopy(committed, stager, changes, *member));
+  REPOTXN_ASSIGN_OR_RETURN(const auto packed,
+                           PackReached(fs, *staged, used, std::move(kept),
+                                       OptionsForCopy(committed, *changes, member->format())));
+  return StagePacked(packed, std::move(staged), PackOrigin::kUnknown, member);
+}
+
 }  // namespace
+
+absl::Status StageUsedSpares(CommittedState& committed, TransactionValidator& validator,
+                             ObjectStager& stager, StagedChanges* changes) {
+  for (auto& [id, member] : changes->repositories) {
+    if (member.spare_objects == nullptr) continue;
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id,
+                                       StageUsedSparesOf(committed, stager, changes, &member)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status SettleSpares(CommittedState& committed, TransactionValidator& validator,
+                          ObjectStager& stager, StagedChanges* changes) {
+  REPOTXN_RETURN_IF_ERROR(StageUsedSpares(committed, validator, stager, changes));
+  for (auto& [id, member] : changes->repositories) {
+    if (member.spare_objects == nullptr) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(*committed.file_system(), member));
+    REPOTXN_ASSIGN_OR_RETURN(const auto users, UsersOfMember(committed, changes, id));
+    for (auto& [user, staged] : changes->repositories) {
+      if (!users.contains(user)) continue;
+      std::set<ObjectId> dropped;
+      REPOTXN_RETURN_IF_ERROR(AddThoseIn(*spares, staged.found_objects, &dropped));
+      std::erase_if(staged.found_objects,
+                    [&](const ObjectId& oid) { return dropped.contains(oid); });
+    }
+    member.spare_objects = nullptr;
+  }
+  return absl::OkStatus();
+}
 
 absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
                                   ObjectStager& stager, const HistoryTable& history,
@@ -165,23 +279,15 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
   objects::BorrowedObjects request;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips,
-                           UnlinkRoots(committed, validator, stager, changes, *member, pool));
+  std::set<ObjectId> found;
+  REPOTXN_ASSIGN_OR_RETURN(
+      request.tips, UnlinkRoots(committed, validator, stager, changes, *member, pool, &found));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> kept,
                            KeptChain(committed, changes, member->id, pool));
-  REPOTXN_ASSIGN_OR_RETURN(request.kept, ObjectDirectories(*changes, kept));
+  REPOTXN_ASSIGN_OR_RETURN(request.kept, LastingDirectories(*changes, kept));
   request.objects = member->live->directory() / "objects";
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto staged, stager.StageObjectsToWalk(changes->id, member->live, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, StageForCopy(committed, stager, changes, *member));
   request.snapshot = staged->directory();
-
-  // Git has to read staged packs, and pools that no alternates file on disk names yet.
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
-                           LinkGraph(committed, changes).Chain(member->id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
-  const storage::StorePath own = request.snapshot / "objects";
-  REPOTXN_RETURN_IF_ERROR(
-      storage::WriteFile(fs, own / "info/alternates", objects::FormatAlternates(own, directories)));
 
   // The copy keeps the stored deltas. Without a record, only a full repack searches it.
   const auto lent = DeltasOfChain(committed, pool, changes->snapshot_lsn);
@@ -193,7 +299,7 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
       const objects::UnusedCopies left,
       CopiesToLeave(committed, validator, history, changes, *member, pool, request));
   request.tips.insert(request.tips.end(), left.others.begin(), left.others.end());
-  auto options = PackingOptions(committed, member->format(), changes->limit);
+  auto options = OptionsForCopy(committed, *changes, member->format());
   options.is_condemned = [&, is_removed = options.is_condemned](const storage::StorePath& file) {
     return is_removed(file) ||
            (file.IsWithin(request.objects) &&
@@ -201,14 +307,24 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   };
   const auto copy = [&] { return objects::PackBorrowedObjects(fs, request, options); };
   REPOTXN_ASSIGN_OR_RETURN(const auto packed, validator.RunLongStep(changes, copy));
+  std::shared_ptr<StagedObjects> spares;
+  if (!found.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(spares, StageForCopy(committed, stager, changes, *member));
+    request.kept.push_back(request.snapshot / "objects");
+    const auto set_aside = [&] { return PackReached(fs, *spares, found, request.kept, options); };
+    REPOTXN_ASSIGN_OR_RETURN(const auto spared, validator.RunLongStep(changes, set_aside));
+    if (spared.pack_name.empty()) spares = nullptr;
+  }
   std::vector<std::string> removed(left.packs.begin(), left.packs.end());
   std::erase(removed, packed.pack_name);
   absl::Cleanup undo = [member, before = member->operations] { member->operations = before; };
   REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed, changes, removed, member));
-  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(
-      changes, [&] { return StagePacked(packed, std::move(staged), origin, member); }));
+  REPOTXN_RETURN_IF_ERROR(
+      validator.RunLongStep(changes, [&] { return StagePacked(packed, staged, origin, member); }));
   std::move(undo).Cancel();
   member->left_packs = std::move(removed);
+  if (!packed.pack_name.empty()) member->unlink_copy = std::move(staged);
+  member->spare_objects = std::move(spares);
   return absl::OkStatus();
 }
 

@@ -8,6 +8,7 @@
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_list.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/format/layout.h"
@@ -27,6 +28,7 @@ std::vector<StagedObjects*> StagingDirectories(const StagedRepository* repositor
   if (repository == nullptr) return {};
   std::vector<StagedObjects*> all = repository->stagings();
   if (repository->pooled_packs != nullptr) all.push_back(repository->pooled_packs.get());
+  if (repository->spare_objects != nullptr) all.push_back(repository->spare_objects.get());
   return all;
 }
 
@@ -50,35 +52,27 @@ bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
 
 using Condemned = objects::ObjectLookup::CondemnedPredicate;
 
-Condemned OrLeftByUnlink(Condemned is_condemned, const StagedChanges& changes) {
-  std::set<std::string> left;
-  for (const auto& [id, repository] : changes.repositories) {
-    for (const std::string& name : repository.left_packs)
-      left.insert((layout::RepositoryDirectory(id) / objects::kPackDirectory / name).text());
-  }
-  if (left.empty()) return is_condemned;
-  return [is_condemned = std::move(is_condemned),
-          left = std::move(left)](const storage::StorePath& file) {
-    return is_condemned(file) || left.contains(file.text().substr(0, file.text().rfind('.')));
-  };
+// Otherwise its directory and its alternates file show just the objects that it keeps.
+bool DiffersFromDisk(const StagedRepository* staged) {
+  return staged != nullptr &&
+         (staged->alternates || staged->created || !staged->removed_objects.empty());
 }
 
 // The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
-// it can serve only a part of the chain in which no link is staged.
+// it can serve only a part of the chain in which no link or prune is staged.
 absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges* changes,
                                         const std::vector<RepositoryId>& chain,
                                         ObjectFormat format) {
-  const auto has_staged_links = [changes](const RepositoryId& id) {
-    const StagedRepository* const staged = changes->Find(id);
-    return staged != nullptr && (staged->alternates || staged->created);
+  const auto differs = [changes](const RepositoryId& id) {
+    return DiffersFromDisk(changes->Find(id));
   };
   Lookup lookup;
   std::vector<RepositoryId> covered;
   for (const RepositoryId& id : chain) {
-    if (has_staged_links(id)) continue;
+    if (differs(id)) continue;
     REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part,
                              LinkGraph(committed, changes).Chain(id));
-    if (absl::c_any_of(part, has_staged_links)) continue;
+    if (absl::c_any_of(part, differs)) continue;
     const StagedRepository* const staged = changes->Find(id);
     REPOTXN_ASSIGN_OR_RETURN(const auto state, staged != nullptr
                                                    ? staged->live
@@ -92,7 +86,8 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
     lookup = objects::ObjectLookup::WithQuarantine(
         std::move(lookup), committed.file_system(), layout::RepositoryDirectory(id) / "objects",
         {.format = format,
-         .is_condemned = OrLeftByUnlink(PackingOptions(committed, format).is_condemned, *changes)});
+         .is_condemned =
+             OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes)});
   }
   return lookup;
 }
@@ -174,6 +169,16 @@ absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
   return directories;
 }
 
+absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
+    const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
+  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(changes, ids));
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.spare_objects != nullptr)
+      std::erase(directories, repository.spare_objects->directory() / "objects");
+  }
+  return directories;
+}
+
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
     CommittedState& committed, const StagedChanges& changes, const RepositoryId& id) {
   absl::Status failure;
@@ -193,7 +198,7 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
   }
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {repository.id}));
   // An ordinary push: nothing is staged elsewhere on the chain.
-  if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
+  if (changes->repositories.size() == 1 && !DiffersFromDisk(&repository)) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
     return WithPendingObjects(WithStagedPacks(std::move(live), &repository), &repository);
   }
@@ -205,6 +210,16 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
     lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
   for (const RepositoryId& id : chain)
     lookup = WithPendingObjects(std::move(lookup), changes->Find(id));
+  return lookup;
+}
+
+Lookup LookupOver(storage::FileSystem* fs, const std::vector<storage::StorePath>& directories,
+                  ObjectFormat format, const Condemned& is_condemned) {
+  Lookup lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format);
+  for (const storage::StorePath& directory : directories) {
+    lookup = objects::ObjectLookup::WithQuarantine(
+        std::move(lookup), fs, directory, {.format = format, .is_condemned = is_condemned});
+  }
   return lookup;
 }
 
@@ -242,8 +257,33 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
   };
 }
 
+std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes) {
+  std::vector<storage::StorePath> files;
+  if (REPOTXN_PLANT("check.unlink_after_removal")) return files;
+  for (const auto& [id, repository] : changes.repositories) {
+    for (const wal::Operation& operation : repository.operations) {
+      if (const auto* const removal = std::get_if<wal::RemovePack>(&operation))
+        files.push_back(layout::PackFile(id, removal->name, objects::PathKind::kPack));
+    }
+  }
+  return files;
+}
+
+Condemned OrStagedRemoval(Condemned is_condemned, const StagedChanges& changes) {
+  const auto stem = [](const storage::StorePath& file) {
+    return file.text().substr(0, file.text().rfind('.'));
+  };
+  std::set<std::string> removed;
+  for (const storage::StorePath& file : StagedPackRemovals(changes)) removed.insert(stem(file));
+  if (removed.empty()) return is_condemned;
+  return [stem, is_condemned = std::move(is_condemned),
+          removed = std::move(removed)](const storage::StorePath& file) {
+    return is_condemned(file) || removed.contains(stem(file));
+  };
+}
+
 Condemned RemovedInTransaction(CommittedState& committed, const StagedChanges& changes) {
-  return OrLeftByUnlink(RemovedAtSnapshot(committed, changes), changes);
+  return OrStagedRemoval(RemovedAtSnapshot(committed, changes), changes);
 }
 
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,

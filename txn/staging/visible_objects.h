@@ -29,6 +29,9 @@ absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes
 // there only once they are packed. Staged packs that were held in memory are written.
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids);
+// The same without StagedRepository::spare_objects, for work that relies on what will be stored.
+absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
+    const StagedChanges& changes, const std::vector<RepositoryId>& ids);
 
 // The object directories that `id` borrows from at the snapshot, without anything staged.
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
@@ -37,6 +40,11 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
 // A lookup over the repository and all that it borrows from. Null: only the empty tree exists.
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
     CommittedState& committed, StagedChanges* changes, const StagedRepository& repository);
+
+// A lookup over just these object directories. Their alternates files are not followed.
+std::shared_ptr<objects::ObjectLookup> LookupOver(
+    storage::FileSystem* fs, const std::vector<storage::StorePath>& directories,
+    ObjectFormat format, const objects::ObjectLookup::CondemnedPredicate& is_condemned);
 
 // An object that the staged pack refers to and `lookup` does not have, if there is one.
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
@@ -48,7 +56,13 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 // object of the snapshot.
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes);
-// Also hides the packs that a staged unlink leaves behind. It goes with ObjectDirectories().
+// The `.pack` files that the transaction removes. Whatever stays of their objects is in a staged
+// pack or in a pool.
+std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes);
+// Adds those packs to `is_condemned`.
+objects::ObjectLookup::CondemnedPredicate OrStagedRemoval(
+    objects::ObjectLookup::CondemnedPredicate is_condemned, const StagedChanges& changes);
+// Both of the above. It goes with ObjectDirectories().
 objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(CommittedState& committed,
                                                                const StagedChanges& changes);
 

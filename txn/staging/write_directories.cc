@@ -85,6 +85,13 @@ std::string MaintenanceAdvice(const std::vector<std::string>& arguments) {
   return "";
 }
 
+bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
+  return absl::c_any_of(ids, [&changes](const RepositoryId& id) {
+    const StagedRepository* const staged = changes.Find(id);
+    return staged != nullptr && (staged->has_operation<wal::UnlinkAlternate>() || !staged->removed_objects.empty());
+  });
+}
+
 }  // namespace
 
 absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
@@ -140,8 +147,10 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
   REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
   REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(*state, *changes, {part.id}));
+  // A command that only reads pays for the links only if its own transaction has taken objects away.
+  if (is_for_capture || HasStagedLoss(*changes, visible)) REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
   if (!is_for_capture) return made;
-  REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
   REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
   REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   return made;
@@ -170,19 +179,12 @@ absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
 
 absl::Status WriteDirectories::HideLostObjects(StagedChanges* changes, Part* part) {
   REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(*state_, *changes, {part->id}));
-  const bool has_staged_unlink = absl::c_any_of(ids, [changes](const RepositoryId& id) {
-    const StagedRepository* const staged = changes->Find(id);
-    return staged != nullptr && staged->has_operation<wal::UnlinkAlternate>();
-  });
-  if (has_staged_unlink) {
+  const bool has_staged_loss = HasStagedLoss(*changes, ids);
+  if (has_staged_loss) {
     REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(*state_, changes).Chain(part->id));
   }
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
-  PackLoan loan{part->path, part->format, std::move(directories), lsn_, has_staged_unlink};
-  for (const auto& [id, staged] : changes->repositories) {
-    for (const std::string& name : staged.left_packs) loan.left_packs.push_back(layout::PackFile(id, name, objects::PathKind::kPack));
-  }
-  return LendPacksIfNeeded(*state_, loan);
+  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_, has_staged_loss, StagedPackRemovals(*changes)});
 }
 
 absl::Status WriteDirectories::TakeFirstLook(Part* part) {

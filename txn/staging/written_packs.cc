@@ -29,10 +29,6 @@ absl::Status SealWrittenPack(StagedObjects& pack, StagedRepository* repository) 
     return absl::OkStatus();
   std::erase_if(repository->packs,
                 [&name](const wal::AddPack& other) { return other.name == name; });
-  std::erase_if(repository->operations, [&name](const wal::Operation& operation) {
-    const auto* const removal = std::get_if<wal::RemovePack>(&operation);
-    return removal != nullptr && removal->name == name;
-  });
   REPOTXN_RETURN_IF_ERROR(pack.Seal());
   const wal::AddPack added = pack.AddPackTo(repository->id);
   StagePack(added,

@@ -86,7 +86,7 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
   }
   // The unlink replaces the fork's first two packs, which a multi-pack index names. `rewrite` has
   // to join two more, which share commits with those and with the pool.
-  void UnlinkForkAnd(const std::function<void(Transaction&)>& rewrite) {
+  void UnlinkForkAnd(int packs_after, const std::function<void(Transaction&)>& rewrite) {
     const auto has_index = [this] {
       EXPECT_OK(world_.store().Checkpoint());
       return absl::StrContains(
@@ -106,7 +106,7 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
       EXPECT_TRUE(absl::IsFailedPrecondition(txn.RepackObjects(fork_, {}).status()));
       return absl::OkStatus();
     }));
-    EXPECT_EQ(world_.store().PlanHousekeeping(GitStore::Path("fork"))->sizes.packs, 2);
+    EXPECT_EQ(world_.store().PlanHousekeeping(GitStore::Path("fork"))->sizes.packs, packs_after);
     EXPECT_FALSE(has_index());
     EXPECT_FALSE(ForkHoldsSide());
     ExpectWhole();
@@ -247,20 +247,60 @@ TEST_P(OutgrownPoolTest, GitWritesAgainWhatAnUnlinkLeaves) {
 }
 
 TEST_P(OutgrownPoolTest, AMergeAfterAnUnlinkJoinsTheOtherPacks) {
-  UnlinkForkAnd([&](Transaction& txn) {
+  UnlinkForkAnd(2, [&](Transaction& txn) {
     ASSERT_OK_AND_ASSIGN(const PackMerge merge, txn.MergePacks(fork_, {.all = true}));
     EXPECT_EQ(merge.packs_merged, 2);
   });
 }
 
-TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesTheOtherPacks) {
-  UnlinkForkAnd([&](Transaction& txn) {
+TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesItsCopyToo) {
+  UnlinkForkAnd(1, [&](Transaction& txn) {
     ASSERT_OK_AND_ASSIGN(const Repack repack,
                          txn.RepackObjects(fork_, {.expire_before = absl::InfiniteFuture()}));
     EXPECT_EQ(repack.packs_after, 1);
     EXPECT_EQ(repack.borrowed, 0);
     EXPECT_EQ(repack.cruft, 0);
   });
+}
+
+TEST_P(OutgrownPoolTest, AReadingGitSeesAStagedUnlinkAndAStagedPrune) {
+  DeleteSide();
+  const auto git_sees = [&](Transaction& txn, const RepositoryId& id, const std::string& revision) {
+    return RunGit(txn, id, {"cat-file", "-e", Oid(revision).ToHex()}).value().exit_code == 0;
+  };
+  ASSERT_OK_AND_ASSIGN(const auto unlinking, world_.store().Begin({}));
+  EXPECT_TRUE(git_sees(*unlinking, fork_, "side"));
+  ASSERT_OK(unlinking->UnlinkAlternate(fork_, pool_));
+  ASSERT_OK_AND_ASSIGN(const auto pruning, world_.store().Begin({}));
+  ASSERT_OK(pruning->RepackObjects(pool_, {.expire_before = absl::InfiniteFuture()}));
+  for (Transaction* const txn : {unlinking.get(), pruning.get()}) {
+    EXPECT_FALSE(git_sees(*txn, fork_, "side"));
+    EXPECT_TRUE(git_sees(*txn, fork_, "main~421"));
+  }
+}
+
+// The store copies the short history itself, and leaves the long one to Git.
+TEST_P(OutgrownPoolTest, AConvertedForkGetsOnlyWhatItReachesOfAMixedPack) {
+  for (const std::string tip : {"main~458", "main~300"}) {
+    const std::string name = tip.substr(5);
+    const auto fork = [&](const RepositoryId& source, const std::string& path) {
+      const auto txn = world_.store().Begin({}).value();
+      const RepositoryId id = txn->ForkRepository(source, GitStore::Path(path), {}).value();
+      EXPECT_OK(txn->Commit().status);
+      return id;
+    };
+    const RepositoryId root = world_.Create("root" + name);
+    const RepositoryId middle = fork(root, "middle" + name);
+    ASSERT_OK(world_.Push("work", tip, "middle" + name, "refs/heads/main", "side"));
+    const RepositoryId leaf = fork(middle, "leaf" + name);
+    ASSERT_TRUE(Sees(leaf, "side"));
+    for (const RepositoryId& id : {root, leaf})
+      ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.JoinNetwork(id).status(); }));
+    EXPECT_FALSE(Sees(leaf, "side"));
+    world_.Close();
+    EXPECT_EQ(world_.Fsck(leaf), "");
+    world_.Open();
+  }
 }
 
 TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkKeepsTheCopiesOfALargeMember) {
@@ -297,6 +337,32 @@ TEST_P(OutgrownPoolTest, ARefIntoThePoolDoesNotCostTheBitmap) {
                                .value = refs::RefValue::Object(Oid("side"))});
   }));
   EXPECT_TRUE(Tend("r", {.tasks = {HousekeepingTask::kIndexes}}));
+  ExpectWhole();
+}
+
+TEST_P(OutgrownPoolTest, AKeptBitmapIsNotDueAndGoesOnlyIfItIsDamaged) {
+  DeleteSide();
+  EXPECT_TRUE(Tend("r"));
+  // As after a squash, only the pool has the tree of the new commit.
+  world_.git().Run(
+      "git -C work branch squash $(git -C work -c user.name=a -c user.email=a@example.org "
+      "commit-tree -m s -p main~20 side^{tree})");
+  ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const ObjectId squash,
+        txn.Objects(id_).value()->Write(objects::ObjectType::kCommit,
+                                        world_.git().Run("git -C work cat-file commit squash")));
+    return txn.UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/main"),
+                               .value = refs::RefValue::Object(squash)});
+  }));
+  const HousekeepingRun indexes = {.tasks = {HousekeepingTask::kIndexes}};
+  EXPECT_TRUE(Tend("r", indexes));
+  EXPECT_EQ(world_.store().PlanHousekeeping(GitStore::Path("r"))->sizes.packs_since_indexes, 0);
+  world_.Close();
+  world_.git().Run("cd " + GitStore::Directory(id_) +
+                   "/objects/pack; chmod u+w *.bitmap; truncate -s -1 *.bitmap");
+  world_.Open();
+  EXPECT_FALSE(Tend("r", indexes));
   ExpectWhole();
 }
 

@@ -1,0 +1,25 @@
+// Finds what repositories use of the alternates that they are about to lose. Private to txn/. Not
+// thread-safe.
+#ifndef REPOTXN_TXN_STAGING_USED_OBJECTS_H_
+#define REPOTXN_TXN_STAGING_USED_OBJECTS_H_
+
+#include <set>
+#include <vector>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/statusor.h"
+#include "txn/history/history_table.h"
+#include "txn/staging/linked_objects.h"
+
+namespace repotxn::txn {
+
+// The committed objects of `request.from` that `request.except` lack, and that the committed refs,
+// objects or ref history of `users` lead to. The snapshot may advance. kDataLoss: one is damaged.
+absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
+    CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+    const HistoryTable& history, StagedChanges* changes, const std::set<RepositoryId>& users,
+    const LinkedObjects& request, ObjectFormat format);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_USED_OBJECTS_H_
