@@ -126,7 +126,6 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
   // After a failed read the store leaves the packs to Git.
   if (absl::IsUnimplemented(result.status()) && faults_.is_disturbed())
     result = absl::UnavailableError("cannot run Git in memory");
-  has_written_ |= InfoOf(call->verb).kind == VerbKind::kWrite;
   return result;
 }
 
@@ -315,8 +314,6 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Shown(txn::IsReadOnly(txn, id), [](bool is_on) { return is_on ? "ok on" : "ok off"; });
     case kRestoreRef:
     case kRestoreRefs: {
-      // The history knows nothing of staged changes.
-      if (has_written_) return kSkipped;
       const uint64_t now = txn.snapshot_lsn().value();
       const uint64_t lsn = now - std::min<uint64_t>(now, std::stoul(a[1]));
       a.push_back(absl::StrCat(lsn));

@@ -48,7 +48,6 @@ class Client {
   std::vector<std::string> staged_arguments_;
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
   std::shared_ptr<bool> has_run_once_ = std::make_shared<bool>(false);
-  bool has_written_ = false;
   bool has_long_keys_ = false;
 };
 

@@ -19,6 +19,8 @@
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/search/borrower_races.h"
+#include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/core.h"
 #include "fuzz/scenario/search/enumeration.h"
 #include "fuzz/scenario/store/store_generator.h"
@@ -36,6 +38,7 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   compare SEED COUNT [--git] run them in both ref formats, and compare every result
   enumerate PART PARTS [DIR] check one of PARTS equal parts of the small races, and save them in DIR
   core PART PARTS [FILE...]  check such a part of the core races, and of those scenarios
+  pairs PART PARTS           check such a part of the pairs of calls in one transaction
   operations                 list the operations
 
 SEED and COUNT are numbers, and PART is from 1 to PARTS. FILE may be - for standard input.
@@ -205,16 +208,23 @@ int EnumerateCommand(const std::vector<ListedRace>& races, uint64_t part, uint64
   return 0;
 }
 
+bool Passes(const Scenario& scenario, absl::string_view source) {
+  abort_note = absl::StrCat(Format(scenario), "# from ", source, "\n");
+  const auto finding = RunScenario(scenario).finding;
+  if (finding) std::cout << abort_note << "# FINDING " << Format(*finding) << std::endl;
+  return !finding;
+}
+
 int CoreCommand(uint64_t part, uint64_t parts, absl::Span<const std::string> files) {
   (void)std::signal(SIGABRT, ReportAbort);
   for (uint64_t i = part - 1; i < files.size(); i += std::min(parts, files.size())) {
     const absl::StatusOr<Scenario> scenario = Load(files[i]);
     if (!scenario.ok()) return Fail(absl::StrCat(files[i], ": ", scenario.status().message()));
-    abort_note = absl::StrCat(Format(*scenario), "# from ", files[i], "\n");
-    if (const auto finding = RunScenario(*scenario).finding) {
-      std::cout << abort_note << "# FINDING " << Format(*finding) << std::endl;
-      return kExitFinding;
-    }
+    if (!Passes(*scenario, files[i])) return kExitFinding;
+  }
+  const std::vector<Scenario> of_borrowers = ListBorrowerRaces();
+  for (uint64_t i = part - 1; i < of_borrowers.size(); i += std::min(parts, of_borrowers.size())) {
+    if (!Passes(of_borrowers[i], "the races of borrowers")) return kExitFinding;
   }
   return EnumerateCommand(ListCoreRaces(), part, parts, "");
 }
@@ -241,11 +251,12 @@ int Main(std::vector<std::string> words) {
   } else if ((is("explore", 2) || is("compare", 2)) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
     return ExploreCommand(seed, count, options, words[0] == "compare");
-  } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3) ||
+  } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3) || is("pairs", 2) ||
                                  (words.size() > 2 && words[0] == "core")) &&
                                 absl::SimpleAtoi(words[1], &part) &&
                                 absl::SimpleAtoi(words[2], &count) && part >= 1 && part <= count) {
     if (words[0] == "core") return CoreCommand(part, count, absl::MakeSpan(words).subspan(3));
+    if (words[0] == "pairs") return EnumerateCommand(ListCallPairs(), part, count, "");
     return EnumerateCommand(ListSmallRaces(), part, count, words.size() > 3 ? words[3] : "");
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())

@@ -188,8 +188,9 @@ std::string ModelTransaction::Dispatch(const Context& c) {
         return later.begun.tick > c.call.begun.tick && AffectsObjectLookups(later);
       });
       const bool must_remain = was_found && c.check == ObjectCheck::kAtCommit && !may_be_added;
-      return Sees(c[0], c[1], was_found, must_remain ? ObjectCheck::kExact : c.check) ? "ok yes"
-                                                                                      : "ok no";
+      if (!Sees(c[0], c[1], was_found, must_remain ? ObjectCheck::kExact : c.check)) return "ok no";
+      found_.insert(c[0] + ":" + c[1]);
+      return "ok yes";
     }
     case kMerge:
     case kRepack:
@@ -248,15 +249,34 @@ std::string ModelTransaction::Dispatch(const Context& c) {
 void ModelTransaction::Commit() {
   if (!record_->request.empty()) view_.Put("request:" + record_->request, "used");
   for (const std::string& repository : written_to_) {
-    if (IsCreatedHere(repository)) continue;
+    const char* const log = IsCreatedHere(repository) ? ":first:" : ":logged:";
     const std::string refs = repository + ":ref:";
     for (const auto& [name, value] : view_.PeekUnder(refs)) {
       if (FindSample(value) != nullptr && value != view_.PeekBase(refs + name))
-        view_.Put(absl::StrCat(repository, ":logged:", value), "yes");
+        view_.Put(absl::StrCat(repository, log, value), "yes");
     }
   }
   for (const auto& [key, stamp] : pruned_) {
-    if (view_.PeekBase(key) == stamp) view_.Erase(key);
+    if (view_.PeekBase(key) == stamp && (stamp != kOptionalObject || writes_ == 1))
+      view_.Erase(key);
+  }
+  DropUnusedSpares();
+}
+
+void ModelTransaction::DropUnusedSpares() {
+  if (spares_.empty()) return;
+  RowView without = view_;
+  for (const auto& [object, members] : spares_) {
+    for (const std::string& member : members) {
+      const std::string key = absl::StrCat(member, ":object:", object);
+      if (view_.Peek(key) == kOptionalObject) without.Erase(key);
+    }
+  }
+  for (const auto& [object, members] : spares_) {
+    for (const std::string& member : members) {
+      if (!ReachedObjects(without, UsersOf(without, member)).contains(object))
+        view_.Erase(absl::StrCat(member, ":object:", object));
+    }
   }
 }
 
@@ -399,20 +419,32 @@ std::string ModelTransaction::Unlink(const Context& c) {
   std::vector<std::string> pools = PoolsOf(view_, member);
   if (std::erase(pools, pool) == 0) return "not-found";
   if (HasWritten(member + ":pools")) return "refused";
-  ReadUses(member);
+  const Names reached = ReachedObjects(view_, ReadUses(member));
   Rows seen;
-  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member)))
-    seen[object] = kOptionalObject;
+  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member))) {
+    if (reached.contains(object) || !unsettled_.empty()) seen[object] = kOptionalObject;
+  }
   // The copy is made from the packs of the snapshot, so it may have objects that were pruned since.
   seen.merge(Rows(c.Take(seen)));
   for (const auto& [object, state] : seen) {
     const std::string key = absl::StrCat(member, ":object:", object);
     if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
   }
+  for (const std::string& object : named_) {
+    const std::string key = absl::StrCat(member, ":object:", object);
+    const bool may_be_seen = c.check != ObjectCheck::kExact ||
+                             PossibleObjects(view_, ChainOf(view_, pool)).contains(object);
+    if (!may_be_seen || !view_.Peek(key).empty()) continue;
+    view_.Put(key, kOptionalObject);
+    spares_[object].insert(member);
+  }
   if (IsNetwork(pool)) {
     // The member leaves its unused copies of the pool's objects behind.
-    for (const std::string& object : PossibleObjects(view_, {pool}))
-      view_.Put(absl::StrCat(member, ":object:", object), kOptionalObject);
+    for (const std::string& object : PossibleObjects(view_, {pool})) {
+      const std::string key = absl::StrCat(member, ":object:", object);
+      if (!view_.Peek(key).empty() && !view_.writes().contains(key))
+        view_.Put(key, kOptionalObject);
+    }
     has_maintained_ = true;
   }
   view_.Put(member + ":rewritten", "unlinked");
@@ -441,6 +473,7 @@ std::string ModelTransaction::Fork(const Context& c) {
   for (const auto& [name, value] :
        c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"), prefixes))) {
     UseObject(c[0], value);
+    if (FindSample(value) != nullptr) view_.Put(c[1] + ":first:" + value, "yes");
     if (name != "HEAD" || IsSymbolic(value)) view_.Put(c[1] + ":ref:" + name, value);
   }
   return result;
@@ -466,6 +499,7 @@ Names ModelTransaction::UseObject(const std::string& repository, const std::stri
   Names chain = ChainOf(view_, repository);
   Names reached;
   AddReachable(object, &reached);
+  named_.insert(reached.begin(), reached.end());
   for (const std::string& each : chain) {
     for (const std::string& needed : reached) view_.Read(absl::StrCat(each, kRemovedRows, needed));
   }
@@ -500,6 +534,8 @@ bool ModelTransaction::Sees(const std::string& repository, const std::string& ob
   if (check != ObjectCheck::kExact || has_foreign_pack_) return observed;
   if (!absl::c_all_of(chain, [&](const std::string& each) { return IsSettled(each, object); }))
     return observed;
+  if (!has_repacked_ && unsettled_.empty() && found_.contains(repository + ":" + object))
+    return true;
   return (observed ? PossibleObjects(view_, chain) : RequiredObjects(view_, chain))
       .contains(object);
 }
@@ -611,11 +647,14 @@ void ModelTransaction::Repack(const Context& c) {
     const std::string key = c[0] + ":object:" + object;
     if ((may_remove && !logged.contains(object)) || !pools.empty()) view_.Put(key, kOptionalObject);
     if (may_remove && !kept.contains(object)) view_.Erase(absl::StrCat(c[0], kRemovedRows, object));
-    if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
+    if (c[1] == "prune" && !used.contains(object)) unused[key] = stamp;
   }
   if (c[1] == "prune") {
     pruned_ = c.Take(c.check == ObjectCheck::kExact && unsettled_.empty() && writes_ == 0 ? unused
                                                                                           : Rows());
+    // Such a row does not show whether a concurrent commit has added the object again.
+    if (c.check != ObjectCheck::kExact)
+      std::erase_if(pruned_, [](const auto& row) { return row.second == kOptionalObject; });
   } else {
     pruned_.clear();
     // The new pack holds the objects of the snapshot, so it may bring back ones pruned since.

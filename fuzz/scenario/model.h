@@ -4,8 +4,9 @@
 // rows of history.h it keeps stamps that record the last call to change something of a repository:
 // "pushed" (a pack was added), "rewritten" (one was removed or added again),
 // "merged", "pruned", "indexed" and "renewed" (a grace period may have started again).
-// The rows "logged:OBJECT" name the objects that a ref has been set to. A prune writes
-// "removed:OBJECT" for each object that it may remove, and whoever relies on that object reads it.
+// The rows "logged:OBJECT" name the objects that a ref has been set to, and "first:OBJECT" those
+// with which it was created. A prune writes "removed:OBJECT" for each object that it may remove,
+// and whoever relies on that object reads it.
 #ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
 #define REPOTXN_FUZZ_SCENARIO_MODEL_H_
 
@@ -99,6 +100,7 @@ class ModelTransaction {
 
   std::string Link(const std::string& member, const std::string& pool);
   std::string Unlink(const Context& c);
+  void DropUnusedSpares();
   std::string Fork(const Context& c);
   std::string Pool(const Context& c);
 
@@ -107,8 +109,11 @@ class ModelTransaction {
   std::optional<std::string> Join(const Context& c, const std::string& repository);
   void Relink(const Context& c, const std::string& member, const std::string& target);
   void MakeRoomBelow(const Context& c, const std::string& source);
-  // Gives `to` the committed objects of `from`. Only a new pool is sure to keep them.
-  void LinkObjects(const Context& c, const Names& from, const std::string& to);
+  // Gives `to` the committed objects of `from`. Only a new pool is sure to keep them. Of those
+  // repositories that are `former` alternates, it gets only what `users` or their ref history
+  // reach.
+  void LinkObjects(const Context& c, const Names& from, const std::string& to,
+                   const Names& former = {}, const Names& users = {});
   bool FeedsPool(const std::string& member, const std::string& pool);
   void GiveUpPacks(const Context& c, const std::string& member);
   void HandOn(const Context& c, const std::string& pool);
@@ -159,6 +164,10 @@ class ModelTransaction {
   Names joined_;
   std::map<std::string, Rows> snapshot_refs_;
   Rows pruned_;  // object rows that the commit erases unless they were written again
+  Names named_;  // The objects that any call has used.
+  Names found_;  // "REPOSITORY:OBJECT" for each lookup that has found its object.
+  // For each object that an unlink leaves readable only until the commit, the former members.
+  std::map<std::string, Names> spares_;
   std::string once_;
   int writes_ = 0;
   bool has_maintained_ = false;

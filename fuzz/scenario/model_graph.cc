@@ -86,6 +86,14 @@ Names PossibleObjects(const RowView& view, const Names& repositories) {
   return objects;
 }
 
+Names ReachedObjects(const RowView& view, const Names& repositories) {
+  Names objects = RequiredObjects(view, repositories);
+  objects.merge(RequiredObjects(RowView(&view.base()), repositories));
+  for (const std::string& object : PossibleObjects(view, repositories))
+    AddReachable(object, &objects);
+  return objects;
+}
+
 bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock) {
   if (IsNetwork(repository)) {
     return std::ranges::all_of(RowsUnder(rows, MemberRow(repository, "")), [&](const auto& member) {

@@ -34,6 +34,8 @@ int DepthAbove(RowView& view, const std::string& repository);
 // These record nothing. Objects that must, and that may, be readable through `repositories`:
 Names RequiredObjects(const RowView& view, const Names& repositories);
 Names PossibleObjects(const RowView& view, const Names& repositories);
+// What their refs, before or after the view's writes, and their possible objects lead to.
+Names ReachedObjects(const RowView& view, const Names& repositories);
 // Adds `object`, if it names one, and all that is reachable from it.
 void AddReachable(const std::string& object, Names* objects);
 

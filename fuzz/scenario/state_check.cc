@@ -58,6 +58,15 @@ std::optional<Finding> CheckObjects(const Rows& rows, const Observation& observa
             "lost object", observation.line,
             absl::StrCat(repository, " needs ", object, ", which is in no pack on its chain")};
     }
+    // A pruned pack can stay on the disk for a while, so lookups check those repositories.
+    if (rows.contains(repository + ":pruned")) continue;
+    const Names allowed = PossibleObjects(model, {repository});
+    for (const std::string& object : PossibleObjects(disk, {repository})) {
+      if (!allowed.contains(object))
+        return Finding{
+            "leaked object", observation.line,
+            absl::StrCat(repository, " has ", object, ", which it neither had nor reaches")};
+    }
   }
   return std::nullopt;
 }

@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 
+#include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/relation.h"
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
@@ -88,6 +89,27 @@ TEST_F(CoreRacesTest, WritesAtBothEdgesOfARangeOfKeys) {
   }
   for (const char* place : {">> out", "=> in", "<> in", "<= out"})
     EXPECT_TRUE(places.contains(place)) << place;
+}
+
+TEST_F(CoreRacesTest, PairsHaveEachCallBeforeEachCall) {
+  std::set<std::pair<Verb, Verb>> pairs;
+  for (const ListedRace& each : ListCallPairs()) pairs.insert(VerbsOf(each.race));
+  const auto calls = std::ranges::count_if(AllVerbs(), &VerbInfo::is_call);
+  EXPECT_EQ(std::ssize(pairs), calls * calls);
+}
+
+TEST_F(CoreRacesTest, PairsFailIfObjectsAreLostOrLeaked) {
+  const std::vector<ListedRace> pairs = ListCoreCallPairs();
+  for (const auto& rule : {std::pair("check.unlink_after_removal", Verb::kSharePacks),
+                           std::pair("check.unlink_added_pack", Verb::kUnlink),
+                           std::pair("check.unlink_lookups", Verb::kHasObject),
+                           std::pair("check.join_whole_packs", Verb::kJoinNetwork)}) {
+    const PlantedBug bug(rule.first);
+    const auto finds = [&](const ListedRace& each) {
+      return VerbsOf(each.race).first == rule.second && RunScenario(ScenarioOf(each.race)).finding;
+    };
+    EXPECT_TRUE(std::ranges::any_of(pairs, finds)) << rule.first;
+  }
 }
 
 // To save time, a rule's stored scenario tells which races to try first.

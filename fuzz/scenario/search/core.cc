@@ -1,6 +1,7 @@
 #include "fuzz/scenario/search/core.h"
 
 #include <algorithm>
+#include <iterator>
 #include <random>
 #include <set>
 #include <string>
@@ -10,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/relation.h"
 
 namespace repotxn::scenario {
@@ -25,6 +27,14 @@ constexpr RaceShape kReplayedPacking = {"restart", "SETUP; T1 CALL; RIVAL; T1 co
 // A published prune shows in the state. Until then, only its announcement stops a use.
 constexpr RaceShape kUnpublishedPrune = {"unpublished rival",
                                          "SETUP; T1 CALL; T2 RIVAL; T2 commit @publish; T1 commit"};
+
+// Each read has to merge packed refs, loose files and the overlay.
+constexpr RaceShape kMixedState = {"mixed state",
+                                   "SETUP; THIRD; pack-refs A; materialize; TWIN-RIVAL; "
+                                   "materialize; RIVAL; READS; THIRD; TWIN-RIVAL; READS"};
+// The first reads fill the caches, and T3 keeps the pruned packs on the disk.
+constexpr RaceShape kPrunedState = {
+    "after a prune", "SETUP; READS; T3 begin; RIVAL; READS; T3 abort; background; LOOKUPS"};
 
 // What a pair of moves can show. The first kinds are chosen first.
 enum class Meeting : uint8_t {
@@ -111,6 +121,20 @@ class CoreChooser {
     if (pair.central.empty()) return;
     if (pair.meeting == Meeting::kColliding) return ConsiderHiddenCollision(pair);
     pair.race.needs_git() ? ConsiderPrune(pair) : ConsiderShapes(pair);
+  }
+
+  void ConsiderStateAfter(const Fixture& fixture, const Move& write) {
+    if (!write.prediction.changes() || CentralAmong(SharedRowTypes(write, write), fixture).empty())
+      return;
+    const CorePair pair{
+        {&fixture, &write, &write, nullptr, races_.size()}, Meeting::kColliding, {}, {}};
+    if (write.modelled.verb == Verb::kRepack) {
+      if (write.modelled.arguments[1] == "prune" && IsNew("pruned", fixture.name))
+        Add(pair, kPrunedState);
+    } else if (!write.info().needs_git && !fixture.row_types.contains("removed") &&
+               IsNew("mixed", fixture.name, write.kind)) {
+      Add(pair, kMixedState);
+    }
   }
 
   std::vector<ListedRace> Finish() {
@@ -302,7 +326,14 @@ std::vector<ListedRace> ListCoreRaces() {
   OrderCorePairs(/*seed=*/1, &pairs);
   CoreChooser chooser;
   for (const CorePair& pair : pairs) chooser.Consider(pair);
-  return chooser.Finish();
+  for (size_t i = 0; i < FixtureCount(); ++i) {
+    for (const Move& write : FixtureAt(i).moves) chooser.ConsiderStateAfter(FixtureAt(i), write);
+  }
+  std::vector<ListedRace> core = chooser.Finish();
+  std::ranges::copy(ListCoreCallPairs(), std::back_inserter(core));
+  std::stable_partition(core.begin(), core.end(),
+                        [](const ListedRace& each) { return !each.race.needs_git(); });
+  return core;
 }
 
 }  // namespace repotxn::scenario

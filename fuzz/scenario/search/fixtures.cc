@@ -154,6 +154,51 @@ const std::vector<FixtureSpec>& FixtureSpecs() {
   return *specs;
 }
 
+// In each, B has refs that need its own packs, and sees objects that it does not reach.
+std::vector<FixtureSpec> PairFixtureSpecs() {
+  using enum Argument;
+  const auto spec = [](const char* name, const char* setup, WordList letters) {
+    return FixtureSpec{name,
+                       setup,
+                       std::move(letters),
+                       Subject::kObjects,
+                       {},
+                       {{kObject, {"c3", "c4"}},
+                        {kRefValue, {"c4", "-"}},
+                        {kRef, {"refs/heads/main"}},
+                        {kReader, {"ancestor"}},
+                        {kRepackKind, {"prune", "keep"}}}};
+  };
+  return {
+      spec("plain",
+           "create A a; push A c3 full; create B b; push B c2 full; set-ref B refs/heads/main c2; "
+           "push B c4 full",
+           {"B", "A"}),
+      spec("chain",
+           "create A a; push A c1 full; set-ref A refs/heads/main c1; fork A B b; push B c2 thin;"
+           "set-ref B refs/heads/main c2; fork B C c; push A c4 full; set-ref A refs/tags/v c4",
+           {"B", "A", "C"}),
+      // A is between B and the network, and has got c4 after the fork.
+      spec("half-converted",
+           "create D d; fork D A a; push A c1 full; set-ref A refs/heads/main c1; fork A B b; push "
+           "B c2 thin;"
+           "set-ref B refs/heads/main c2; push A c4 full; set-ref A refs/tags/v c4; merge A all; "
+           "join-network D",
+           {"B", "A", kNetworkLetter}),
+      // B also has an unused copy of the pool's c4.
+      spec("network",
+           "create A a; push A c1 full; push A c4 full; set-ref A refs/heads/main c1; fork-network "
+           "A B b;"
+           "set-sharing B on; push B c2 thin; set-ref B refs/heads/main c2; push B c4 full",
+           {"B", "A", kNetworkLetter}),
+      spec("last-member",
+           "create B b; push B c1 full; push B c4 full; set-sharing B on; join-network B; push B "
+           "c2 thin;"
+           "set-ref B refs/heads/main c2",
+           {"B", kNetworkLetter}),
+  };
+}
+
 // Values are many, and most have the same effect as another.
 bool IsValueIn(const FixtureSpec& spec, Argument argument) {
   return argument == Argument::kContent || argument == Argument::kLimit ||
@@ -191,7 +236,7 @@ Scenario AllStepsOf(const FixtureSpec& spec, Verb verb) {
 std::string EffectsIn(const RowView& view) {
   std::set<std::string> effects;
   for (const auto& [row, write] : view.writes()) {
-    if (RowType(row) == "logged") continue;
+    if (RowType(row) == "logged" || RowType(row) == "first") continue;
     const char* const how = !write.value ? "-" : view.PeekBase(row).empty() ? "+" : "=";
     const bool is_symbolic = write.value.value_or("").starts_with("refs/");
     effects.insert(absl::StrCat(how, RowType(row), is_symbolic ? "@" : ""));
@@ -230,15 +275,8 @@ void AddMoves(const FixtureSpec& spec, Verb verb, Fixture* fixture) {
   }
 }
 
-}  // namespace
-
-size_t FixtureCount() { return FixtureSpecs().size(); }
-
-const Fixture& FixtureAt(size_t index) {
-  static auto* const fixtures = new std::vector<Fixture>(FixtureCount());
-  Fixture& fixture = fixtures->at(index);
-  if (!fixture.name.empty()) return fixture;
-  const FixtureSpec& spec = FixtureSpecs()[index];
+// The moves point into the fixture, which must therefore stay where it is.
+void Populate(const FixtureSpec& spec, Fixture& fixture) {
   fixture.name = spec.name;
   fixture.row_types = spec.row_types;
   fixture.setup = Parse(absl::StrReplaceAll(spec.setup, {{";", "\n"}})).value();
@@ -251,7 +289,27 @@ const Fixture& FixtureAt(size_t index) {
     if (!spec.verbs.empty() && !spec.verbs.contains(info.verb)) continue;
     if (info.is_call() || info.kind == VerbKind::kStore) AddMoves(spec, info.verb, &fixture);
   }
+}
+
+}  // namespace
+
+size_t FixtureCount() { return FixtureSpecs().size(); }
+
+const Fixture& FixtureAt(size_t index) {
+  static auto* const fixtures = new std::vector<Fixture>(FixtureCount());
+  Fixture& fixture = fixtures->at(index);
+  if (fixture.name.empty()) Populate(FixtureSpecs()[index], fixture);
   return fixture;
+}
+
+const std::vector<Fixture>& PairFixtures() {
+  static const auto* const fixtures = [] {
+    const std::vector<FixtureSpec> specs = PairFixtureSpecs();
+    auto* const all = new std::vector<Fixture>(specs.size());
+    for (size_t i = 0; i < specs.size(); ++i) Populate(specs[i], (*all)[i]);
+    return all;
+  }();
+  return *fixtures;
 }
 
 std::string RowType(const std::string& row) {

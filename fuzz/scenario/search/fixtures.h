@@ -5,6 +5,7 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_SEARCH_FIXTURES_H_
 #define REPOTXN_FUZZ_SCENARIO_SEARCH_FIXTURES_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <set>
 #include <string>
@@ -27,6 +28,9 @@ struct Move {
   std::string effects;  // The types of row that it creates, changes or removes.
 
   const VerbInfo& info() const { return InfoOf(steps.back().verb); }
+  bool creates_repository() const {
+    return std::ranges::count(modelled.arguments, kFreshLetter) > 0;
+  }
   bool can_be_rival() const {
     // What restore-refs changes depends on the past, which a prediction lacks.
     return !info().is_call() || prediction.changes() || modelled.verb == Verb::kRestoreRefs ||
@@ -45,6 +49,9 @@ struct Fixture {
 size_t FixtureCount();
 // Built at the first use, which must be outside of a run. Not thread-safe.
 const Fixture& FixtureAt(size_t index);
+
+// Further stores, for two calls in one transaction. The same rules hold.
+const std::vector<Fixture>& PairFixtures();
 
 // "ref" for "A:ref:HEAD", and "path" for "path:a".
 std::string RowType(const std::string& row);

@@ -134,6 +134,12 @@ class RaceWriter {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
     } else if (word == "AGE") {
       AddAge();
+    } else if (word == "READS" || word == "LOOKUPS") {
+      AddReads(/*only_lookups=*/word == "LOOKUPS");
+    } else if (absl::ConsumePrefix(&word, "NEW-")) {
+      Move moved = *MoveFor(word);
+      for (Step& step : moved.steps) step.arguments.front() = kFirstNewLetter;
+      AddMove(moved, slot, pause);
     } else if (word == "CROWD") {
       AddCrowd();
     } else if (const Move* const move = MoveFor(word)) {
@@ -156,6 +162,17 @@ class RaceWriter {
     if (absl::ConsumePrefix(&word, "TWIN-")) return &DrawTwin(MoveFor(word));
     if (absl::ConsumePrefix(&word, "UNDO-")) return &FindUndo(MoveFor(word));
     return word == "ENABLE" ? &FindEnabler() : nullptr;
+  }
+
+  void AddReads(bool only_lookups) {
+    std::set<Verb> with_git;
+    for (const Move& move : race_.fixture->moves) {
+      const VerbInfo& info = move.info();
+      if (info.kind != VerbKind::kRead || (only_lookups && info.verb != Verb::kHasObject)) continue;
+      if (!info.needs_git || (race_.needs_git() && with_git.insert(info.verb).second))
+        steps_.emplace_back(move.steps.back()).slot = 2;
+    }
+    steps_.push_back({2, Verb::kAbort});
   }
 
   Move InNewFork(Move move) {
@@ -348,7 +365,8 @@ class RaceWriter {
   const SmallRace& race_;
   std::mt19937_64 random_;
   Scenario steps_;
-  char next_letter_ = 'P';
+  static constexpr char kFirstNewLetter = 'P';
+  char next_letter_ = kFirstNewLetter;
   bool has_write_ = false;
 };
 

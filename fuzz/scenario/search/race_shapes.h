@@ -15,7 +15,9 @@ struct RaceShape {
   // adds enough similar steps to widen their locks. FORKED- takes the step in a new fork instead.
   // TWIN- changes one argument, UNDO- takes the write back, and ENABLE is a write after which a
   // failing call succeeds. CROWD is many writes near the rival's, READ is a read that it
-  // invalidates, and AGE leaves deleted refs below several reftables or packings.
+  // invalidates, and AGE leaves deleted refs below several reftables or packings. NEW- takes the
+  // step in the repository that the first one has created. READS are all reads of the fixture, and
+  // LOOKUPS ask for each object everywhere.
   const char* steps;
   bool is_basic = false;  // The core runs every call in it.
 };

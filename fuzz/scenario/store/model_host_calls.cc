@@ -81,11 +81,7 @@ std::string ModelTransaction::CopyCommits(const Context& c) {
 }
 
 std::string ModelTransaction::CaptureEdit(const Context& c) {
-  if (c.call.verb == Verb::kCaptureObject) {
-    // Git still finds the packs that this transaction removes.
-    return has_maintained_ && c.call.result == "missing-object" ? c.call.result
-                                                                : AddMissingObjects(c, c[1]);
-  }
+  if (c.call.verb == Verb::kCaptureObject) return AddMissingObjects(c, c[1]);
   // What the directory showed is not declared as read.
   const bool is_unchanged = c.call.result == "ok unchanged";
   if (is_unchanged && (c.check != ObjectCheck::kExact || c.call.follows_fault))
@@ -117,6 +113,7 @@ std::string ModelTransaction::AddMissingObjects(const Context& c, const std::str
   for (const std::string& object : objects) {
     const std::string key = absl::StrCat(c[0], ":object:", object);
     if (view_.Peek(key).empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
+    spares_.erase(object);
     if (missing.contains(object)) view_.Put(key, c.Stamp());
   }
   view_.Put(c[0] + ":rewritten", c.Stamp());

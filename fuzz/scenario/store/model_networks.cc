@@ -65,7 +65,7 @@ void ModelTransaction::Relink(const Context& c, const std::string& member,
   former.erase(member);
   for (const std::string& kept : UseAllObjects(target)) former.erase(kept);
   if (!IsCreatedHere(target) && !former.empty()) {
-    LinkObjects(c, former, member);
+    LinkObjects(c, former, member, former, UsersOf(view_, member));
     view_.Put(member + ":rewritten", c.Stamp());
   }
   for (const std::string& pool : PoolsOf(view_, member)) view_.Erase(MemberRow(pool, member));
@@ -74,11 +74,20 @@ void ModelTransaction::Relink(const Context& c, const std::string& member,
   joined_.insert(member);
 }
 
-void ModelTransaction::LinkObjects(const Context& c, const Names& from, const std::string& to) {
+void ModelTransaction::LinkObjects(const Context& c, const Names& from, const std::string& to,
+                                   const Names& former, const Names& users) {
+  Names reached = ReachedObjects(view_, users);
+  for (const std::string& user : users) {
+    for (const char* log : {":first:", ":logged:"}) {
+      for (const auto& row : view_.PeekUnder(user + log)) AddReachable(row.first, &reached);
+    }
+  }
+  const bool is_bounded = c.check == ObjectCheck::kExact && unsettled_.empty();
   const auto [linked, is_first] = c.memo.linked.try_emplace(to);
   const bool keeps = IsNetwork(to) && IsCreatedHere(to);
   for (const std::string& each : is_first ? from : Names()) {
     for (const auto& [object, state] : RowsUnder(view_.base(), each + ":object:")) {
+      if (is_bounded && former.contains(each) && !reached.contains(object)) continue;
       std::string& row = linked->second.try_emplace(object, kOptionalObject).first->second;
       if (keeps && state != kOptionalObject) row = state;
     }
@@ -115,9 +124,10 @@ void ModelTransaction::HandOn(const Context& c, const std::string& pool) {
   from.erase(pool);
   view_.AddReadsOf(committed);
   for (const std::string& each : from) view_.ReadUnder(each + kRemovedRows);
-  UseAllObjects(c[0]);
+  Names former = from, kept;
+  for (const std::string& each : UseAllObjects(c[0])) kept.insert(former.extract(each));
   const bool feeds = FeedsPool(c[0], pool);
-  LinkObjects(c, from, feeds ? pool : c[1]);
+  LinkObjects(c, from, feeds ? pool : c[1], former, kept);
   if (feeds) view_.Put(pool + ":pushed", c.Stamp());
 }
 
