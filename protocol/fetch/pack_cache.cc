@@ -246,11 +246,11 @@ void PackCache::DropIf(Predicate predicate, Dropped* dropped) {
   }
 }
 
-bool PackCache::Evict(Dropped* dropped) {
+bool PackCache::Evict(Dropped* dropped, bool frees_file) {
   auto oldest = slots_.end();
   for (auto it = slots_.begin(); it != slots_.end(); ++it) {
     const Slot& slot = it->second;
-    if (slot.response != nullptr && !slot.response->readers.empty()) continue;
+    if (slot.response != nullptr ? !slot.response->readers.empty() : frees_file) continue;
     if (oldest == slots_.end() || slot.last_use < oldest->second.last_use) oldest = it;
   }
   if (oldest == slots_.end()) return false;
@@ -315,10 +315,13 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
   const auto it = slots_.find(key);
   if (it != slots_.end() && it->second.response != nullptr)
     return Join(it->second, true, std::move(source));
-  const bool is_full =
-      slots_.size() >= limits_.entries_max ||
-      (slots_.size() >= kOwnResponsesMin && responses_of_process >= limits_.files_of_process_max);
-  if (it != slots_.end() || !file.ok() || is_closed_ || (is_full && !Evict(&dropped))) {
+  // The note on a response that was too large has no file.
+  const auto has_file = [](const auto& each) { return each.second.response != nullptr; };
+  const bool lacks_file =
+      responses_of_process >= limits_.files_of_process_max &&
+      std::cmp_greater_equal(std::ranges::count_if(slots_, has_file), kOwnResponsesMin);
+  const bool is_full = lacks_file || slots_.size() >= limits_.entries_max;
+  if (it != slots_.end() || !file.ok() || is_closed_ || (is_full && !Evict(&dropped, lacks_file))) {
     ++misses_;
     return source;
   }

@@ -100,7 +100,7 @@ class PackCache {
   template <typename Predicate>
   void DropIf(Predicate predicate, Dropped* dropped) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Drops the least recently used response that has no reader. False if there is none.
-  bool Evict(Dropped* dropped) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool Evict(Dropped* dropped, bool frees_file = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Gives `response` no new readers. The caller holds a reference to it.
   void Withdraw(const Response& response, bool is_too_large) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   int64_t FreeBytesNeeded() const { return limits_.free_bytes_min + 4 * bytes_.load(); }

@@ -113,6 +113,16 @@ TEST_F(PackCacheTest, FollowersDoNotDependOnTheFirstReader) {
   }
 }
 
+TEST_F(PackCacheTest, NotesOnLargeResponsesMakeNoRoomForFiles) {
+  cache_.emplace(&clock_, PackCache::Limits{
+                              .bytes_max = 6'000, .free_bytes_min = 0, .files_of_process_max = 6});
+  for (int i = 0; i < 20; ++i)
+    EXPECT_EQ(Read(*Add({"r", "1", "large" + std::to_string(i)})), text_);
+  text_ = "small";
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(Read(*Add({"r", "1", std::to_string(i)})), text_);
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(Has({"r", "1", std::to_string(i)}), i >= 14) << i;
+}
+
 TEST_F(PackCacheTest, AStalledReaderOfALargeResponseDelaysNobody) {
   while (text_.size() < 8 << 20) text_ += text_;
   Open(1 << 20);
