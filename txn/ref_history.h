@@ -92,6 +92,9 @@ struct RefRestoreOptions {
   std::variant<wal::Lsn, absl::Time> at;
   // Unset: all refs and HEAD. A symbolic ref is restored itself, not the ref that it names.
   std::optional<refs::RefName> ref{};
+  // If set, a successful call stores whether HEAD stays as it is because its old value is no
+  // commit.
+  bool* has_skipped_head = nullptr;
 };
 
 class RefHistory {

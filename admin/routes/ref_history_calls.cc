@@ -125,9 +125,15 @@ absl::StatusOr<Reply> ListRefLog(const Matched& matched) {
 
 absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
-  REPOTXN_ASSIGN_OR_RETURN(const auto options, ReadRefRestore(matched.store, fields));
+  REPOTXN_ASSIGN_OR_RETURN(auto options, ReadRefRestore(matched.store, fields));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_dry_run, fields.BoolOr("dry_run", false));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  bool has_skipped_head = false;
+  options.has_skipped_head = &has_skipped_head;
+  const auto with_skipped = [&](Reply reply) {
+    if (has_skipped_head) reply.body["skipped"] = Json::array({"HEAD"});
+    return reply;
+  };
   RefTransitions changes;
   const auto stage = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
@@ -147,7 +153,8 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
     if (is_read_only && !changes.empty())
       return absl::PermissionDeniedError(
           absl::StrCat("repository ", matched.owner, " is read-only"));
-    return Reply{200, {{"dry_run", true}, {"changes", RefTransitionsToJson(changes)}}};
+    return with_skipped(
+        Reply{200, {{"dry_run", true}, {"changes", RefTransitionsToJson(changes)}}});
   }
   Reply reply = Commit(matched, stage);
   if (reply.body.value("outcome", "") != "committed") return reply;
@@ -158,7 +165,7 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
     changes = *std::move(committed);
   }
   reply.body["changes"] = RefTransitionsToJson(changes);
-  return reply;
+  return with_skipped(std::move(reply));
 }
 
 }  // namespace

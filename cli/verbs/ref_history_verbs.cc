@@ -158,8 +158,12 @@ Outcome RunRefsRestore(VerbContext& context) {
   }
   const size_t count = body["changes"].size();
   const std::string refs = absl::StrCat(count, count == 1 ? " ref" : " refs");
+  const bool skips_head = body.contains("skipped");
+  if (skips_head) context.out() << "HEAD is not restored, because its old value is not a commit.\n";
   if (count == 0) {
-    context.out() << "Nothing to restore: no ref differs from its value at that point.\n";
+    context.out() << (skips_head
+                          ? "The other refs have their values of that point.\n"
+                          : "Nothing to restore: no ref differs from its value at that point.\n");
   } else if (body.value("dry_run", false)) {
     context.out() << "Would restore " << refs << ". Nothing was changed.\n";
   } else {

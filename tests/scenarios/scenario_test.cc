@@ -295,6 +295,8 @@ TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
       "expire_now", "honors_prune_expire",
       // They change what is written, and neither a read nor a lock.
       "aggressive", "head_target", "with_copied_logs",
+      // It only reports.
+      "has_skipped_head",
       // They steer the Git process, and the tests of RunGit() cover them.
       "checkout", "environment", "input", "output_bytes_max", "settings", "timeout"};
   std::string driver, headers = TextOf("refs/ref_update.h");

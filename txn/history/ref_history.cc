@@ -299,6 +299,7 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
       keeps_head |= is_unusable;
     }
   }
+  if (options.has_skipped_head != nullptr) *options.has_skipped_head = keeps_head;
   if (keeps_head) {
     std::erase_if(changes, [](const RefTransition& change) { return change.name.IsHead(); });
     storage::LogWarning(absl::StrCat("HEAD of repository ", id.ToHex(),

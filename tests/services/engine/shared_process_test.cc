@@ -125,8 +125,11 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
     CommitAndBegin();
     EXPECT_EQ(store().Verify({}).value().findings.empty(), tag == "v1");
   }
+  bool has_skipped_head = false;
   ASSERT_OK_AND_ASSIGN(const auto restored,
-                       store().ref_history()->StageRestore(*t_, id_, {.at = unusable}));
+                       store().ref_history()->StageRestore(
+                           *t_, id_, {.at = unusable, .has_skipped_head = &has_skipped_head}));
+  EXPECT_TRUE(has_skipped_head);
   ASSERT_EQ(restored.size(), 1U);
   EXPECT_EQ(restored.front().name.text(), "refs/tags/tree");
 }
