@@ -172,8 +172,11 @@ void Committer::AwaitNoneUnderWay() {
 
 absl::Status Committer::RenewTime(PendingCommit* commit) {
   if (!set_time_) return absl::OkStatus();
-  // A manifest in a payload file has to be synced and sent again, which is itself a delay. The first round measures that,
-  // and the second allows for it. The third only takes back a time that has turned out to lie in the future.
+  // A manifest in a payload file has to be synced and sent again, which is itself a delay. The new time allows for as long as the
+  // last writing took. That is unknown at first if packs have travelled with it. The third round only takes back a time that has
+  // turned out to lie in the future.
+  std::optional<absl::Time> written_from;
+  if (commit->effects.packs.empty()) written_from = commit->effects.created_at;
   for (int round = 0; round < 3; ++round) {
     const absl::Time now = clock_->Now();
     const absl::Duration age = now - commit->effects.created_at;
@@ -185,12 +188,14 @@ absl::Status Committer::RenewTime(PendingCommit* commit) {
       return set;
     }
     const bool is_late = age > absl::ZeroDuration();
-    // An entry that nothing has overtaken is in order, so it is spared the cost.
-    if (is_late && (round == 2 || queue_->reserved_lsn() <= commit->snapshot_lsn)) break;
+    // A restore can place an entry unless a much later one has overtaken it.
+    const absl::Duration overtaken_by = absl::FromUnixNanos(newest_time_ns_.load(std::memory_order_relaxed)) - commit->effects.created_at;
+    if (is_late && (round == 2 || overtaken_by <= kEntryOvertakenMax)) break;
     // A change of owner waits for admitted commits, and must not wait for a transfer.
     Leave();
     REPOTXN_RETURN_IF_ERROR(commit->limit.Check());
-    REPOTXN_RETURN_IF_ERROR(set_time_(is_late && round == 1 ? now + age : now, commit));
+    REPOTXN_RETURN_IF_ERROR(set_time_(is_late ? now + (now - written_from.value_or(now)) : now, commit));
+    written_from = now;
     REPOTXN_RETURN_IF_ERROR(Admit(*commit));
   }
   return absl::OkStatus();
@@ -231,7 +236,12 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   }
   // This is no conflict yet: the caller looks at the objects again, and aborts only if that finds one.
   if (commit->are_looks_outdated()) return absl::AbortedError("objects were removed or referenced concurrently");
-  if (failed.part == nullptr) return absl::OkStatus();
+  if (failed.part == nullptr) {
+    const int64_t time = absl::ToUnixNanos(commit->effects.created_at);
+    // This is a hint, so a lost update does no harm.
+    if (time > newest_time_ns_.load(std::memory_order_relaxed)) newest_time_ns_.store(time, std::memory_order_relaxed);
+    return absl::OkStatus();
+  }
   ConflictLog::Entry conflict{clock_->Now(), failed.result, {}, commit->id, commit->actor, {}};
   if (failed.has_key()) commit->lost_on = conflict.written = conflict.key = failed.key();
   NoteConflict(&conflict);

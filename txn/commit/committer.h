@@ -168,6 +168,7 @@ class Committer {
   const DirectoryWork directory_work_;
   const PrepareSpace prepare_space_;
   const std::function<absl::Status(absl::Time, PendingCommit*)> set_time_;
+  std::atomic<int64_t> newest_time_ns_{0};  // The latest time of an entry that got its LSN here.
   storage::Clock* const clock_;
   Admission admission_;
   std::atomic<bool> is_draining_{false};

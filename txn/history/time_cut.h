@@ -15,6 +15,9 @@ namespace repotxn::txn {
 // An entry whose time is further than this from the clock gets a new one before it gets its LSN.
 // Only the writer can tell a delay from a clock that went back.
 inline constexpr absl::Duration kEntryTimeErrorMax = absl::Seconds(4);
+// That is costly for a large entry, which keeps its time unless an earlier entry is later by more
+// than this.
+inline constexpr absl::Duration kEntryOvertakenMax = absl::Seconds(9);
 
 class TimeCut {
  public:
@@ -46,6 +49,7 @@ class TimeCut {
   // Concurrent commits read the clock before they get their LSNs.
   static constexpr absl::Duration kDisorderMax = absl::Seconds(10);
   static_assert(absl::Seconds(5) > kEntryTimeErrorMax, "Two entries can err in opposite ways.");
+  static_assert(kDisorderMax > kEntryOvertakenMax);
 
   const absl::Time wanted_;
   wal::Lsn first_later_ = wal::Lsn::Max(), first_much_later_ = wal::Lsn::Max();

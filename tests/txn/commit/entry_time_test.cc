@@ -46,9 +46,13 @@ class EntryTimeTest : public ::testing::TestWithParam<bool> {
     EXPECT_FALSE(delayed.empty());
   }
   // How far the time of an overtaken commit is behind the clock when it ends.
-  absl::Duration ErrorAfter(const std::string& branch, std::deque<absl::Duration> delays) {
-    CommitSlowly(branch, std::move(delays), [&] {
+  absl::Duration ErrorAfter(const std::string& branch, const std::deque<absl::Duration>& delays) {
+    CommitSlowly(branch, delays, [&] {
+      // The hook cannot commit, so the rival gets the time of the end of the delay beforehand.
+      const absl::Time begun = world_.clock().Now();
+      world_.clock().SetWallClock(begun + delays.front());
       EXPECT_OK(world_.Set(id_, Branch(branch + "-rival"), World::At(3)).status);
+      world_.clock().SetWallClock(begun);
     });
     return world_.clock().Now() - NewestTime();
   }
@@ -61,14 +65,17 @@ class EntryTimeTest : public ::testing::TestWithParam<bool> {
 };
 
 TEST_P(EntryTimeTest, IsRenewedOnlyAboveTheLimit) {
-  EXPECT_EQ(ErrorAfter("a", {txn::kEntryTimeErrorMax}), txn::kEntryTimeErrorMax);
-  EXPECT_EQ(ErrorAfter("b", {txn::kEntryTimeErrorMax + absl::Milliseconds(1)}), absl::Seconds(0));
+  const absl::Duration limit = GetParam() ? txn::kEntryOvertakenMax : txn::kEntryTimeErrorMax;
+  EXPECT_EQ(ErrorAfter("a", {limit}), limit);
+  EXPECT_EQ(ErrorAfter("b", {limit + absl::Milliseconds(1)}), absl::Seconds(0));
 }
 
 TEST_P(EntryTimeTest, AllowsForItsOwnTransferAndNeverStaysInTheFuture) {
   const absl::Duration slow = absl::Seconds(24);
+  const absl::Time begun = world_.clock().Now();
   EXPECT_EQ(ErrorAfter("steady", {slow, slow, slow}), absl::Seconds(0));
-  EXPECT_EQ(ErrorAfter("faster", {slow, slow}), absl::Seconds(0));
+  EXPECT_EQ(world_.clock().Now() - begun, (GetParam() ? 2 : 1) * slow);
+  EXPECT_EQ(ErrorAfter("faster", {slow}), absl::Seconds(0));
 }
 
 TEST_P(EntryTimeTest, ALargeManifestIsWrittenAgainOnlyIfItWasOvertaken) {
