@@ -372,7 +372,8 @@ absl::Status Store::Impl::RunBackgroundWork() {
   note(&failure, checkpointer_->EnsureSpareSegment());
   note(&failure, pipeline_->SealIfIdle());
   note(&failure, checkpointer_
-                     ->MaterializeTo(maintenance_->ref_packer.PackCrowdedRepositories(),
+                     ->MaterializeTo(maintenance_->ref_packer.PackCrowdedRepositories(
+                                         applier_->snapshots()->TakeCostly()),
                                      Materializer::Try::kWhatIsWorthIt)
                      .status());
   note(&cleanup_failure, UnlinkCondemned(*state_, *applier_));

@@ -72,12 +72,16 @@ absl::Status RefPacker::PackIfCrowded(RepositoryState* repository) {
   return PackLooseRefs(repository, repository->LooseRefsTolerated(loose_max)).status();
 }
 
-wal::Lsn RefPacker::PackCrowdedRepositories() {
+wal::Lsn RefPacker::PackCrowdedRepositories(const absl::flat_hash_set<RepositoryId>& read) {
   const wal::Lsn judged = state_->committed_lsn();
   const int64_t before = ref_packings_.load();
   // Without a log that takes entries, or while closing, files are written as they are.
   if (pipeline_->refusal().ok() && !pipeline_->committer()->is_draining()) {
-    for (const auto& repository : state_->repositories()->Dirty()) {
+    auto candidates = state_->repositories()->Dirty();
+    for (const RepositoryId& id : read) {
+      if (auto open = state_->FindState(id)) candidates.push_back(std::move(open));
+    }
+    for (const auto& repository : candidates) {
       // Its fault has been logged, and it takes no commits.
       if (!CheckUsable(*state_, *repository, RepositoryUse::kWriteDirectory, judged).ok()) continue;
       // One that cannot be packed must not stand in the way of the others.

@@ -5,6 +5,7 @@
 
 #include <atomic>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/state/committed_state.h"
@@ -20,8 +21,9 @@ class RefPacker {
   // Packs the loose refs if there are more than `loose_max`, and returns their number. kAborted if
   // the repository was moved or deleted meanwhile.
   absl::StatusOr<int64_t> PackLooseRefs(RepositoryState* repository, int loose_max);
-  // Packs each changed repository that has too many. Returns the LSN to materialize up to.
-  wal::Lsn PackCrowdedRepositories();
+  // Packs each changed repository, and each of `read`, that has too many. Returns the LSN to
+  // materialize up to.
+  wal::Lsn PackCrowdedRepositories(const absl::flat_hash_set<RepositoryId>& read = {});
   void AddTo(StoreMetrics* metrics) const;
 
  private:

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
 #include "objects/format/git_path.h"
@@ -25,7 +26,7 @@ namespace {
 constexpr size_t kKeptMax = 256;
 
 absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
-                      const storage::StorePath& to) {
+                      const storage::StorePath& to, int64_t* refs) {
   storage::TreeWalk walk(fs, from);
   while (walk.Next()) {
     if (IsLeftOutOfSnapshots(walk.relative())) {
@@ -38,6 +39,7 @@ absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
       const absl::Status made = fs.MakeDirectory(target);
       if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
     } else if (walk.kind() == storage::FileKind::kRegular) {
+      *refs += absl::StartsWith(walk.relative(), "refs/") ? 1 : 0;
       absl::Status linked = fs.Link(source, target);
       if (absl::IsAlreadyExists(linked)) {
         REPOTXN_RETURN_IF_ERROR(fs.Remove(target));
@@ -120,7 +122,19 @@ absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
   REPOTXN_RETURN_IF_ERROR(materialized);
   REPOTXN_RETURN_IF_ERROR(RequireGitFor(repository->disk_refs()->backend().format()));
   // The disk equals `target` until the latch is released.
-  return LinkTree(*fs_, repository->directory(), directory);
+  int64_t refs = 0;
+  REPOTXN_RETURN_IF_ERROR(LinkTree(*fs_, repository->directory(), directory, &refs));
+  repository->NoteRefsLinked(refs);
+  if (repository->HaveLinksCostARewrite()) {
+    const storage::MutexLock lock(&costly_mutex_);
+    costly_.insert(repository->id());
+  }
+  return absl::OkStatus();
+}
+
+absl::flat_hash_set<RepositoryId> SnapshotMaker::TakeCostly() {
+  const storage::MutexLock lock(&costly_mutex_);
+  return std::exchange(costly_, {});
 }
 
 storage::StorePath SnapshotMaker::NewPath() {

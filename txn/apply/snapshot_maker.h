@@ -67,6 +67,9 @@ class SnapshotMaker {
   // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one has links to the files that were
   // overwritten since.
   void DropUnused(int idle_rounds_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The repositories whose loose refs have made snapshots costly since the last call (PackCounts::HaveLinksCostARewrite()).
+  absl::flat_hash_set<RepositoryId> TakeCostly() ABSL_LOCKS_EXCLUDED(costly_mutex_);
+
   // Stops sharing the snapshots made so far: files of the repository have been repaired.
   void Invalidate(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -97,6 +100,8 @@ class SnapshotMaker {
   absl::flat_hash_set<RepositoryId> building_ ABSL_GUARDED_BY(mutex_);
   storage::CondVar built_;
   std::atomic<uint64_t> invalidations_{0};
+  storage::Mutex costly_mutex_{storage::MutexRank::kLeaf};
+  absl::flat_hash_set<RepositoryId> costly_ ABSL_GUARDED_BY(costly_mutex_);
 };
 
 }  // namespace repotxn::txn

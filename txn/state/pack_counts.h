@@ -24,7 +24,14 @@ class PackCounts {
   // How many loose refs the background may leave for a later packing. A packing rewrites all of
   // packed-refs, so the number grows with that file. It is `loose_max` until the refs are loaded.
   int LooseRefsTolerated(int loose_max) const {
-    return std::max(loose_max, RefsWorthARewrite(loose_max));
+    return HaveLinksCostARewrite() ? loose_max : std::max(loose_max, RefsWorthARewrite(loose_max));
+  }
+  // Each snapshot directory links all loose refs. Once that has cost as much as a packing, they are
+  // no longer tolerated.
+  void NoteRefsLinked(int64_t count) { refs_linked_.fetch_add(count, std::memory_order_relaxed); }
+  bool HaveLinksCostARewrite() const {
+    const int64_t mib = packed_bytes_.load(std::memory_order_relaxed) >> 20;
+    return mib > 0 && refs_linked_.load(std::memory_order_relaxed) >= mib * kLinksPerMib;
   }
 
   // Whether refs are being packed here, and more than `loose_max` changed refs await the next
@@ -35,7 +42,10 @@ class PackCounts {
            dirty_refs_.load(std::memory_order_relaxed) >
                std::max(loose_max, 2 * RefsWorthARewrite(loose_max));
   }
-  void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
+  void NoteRefsPacked() {
+    were_refs_packed_.store(true, std::memory_order_relaxed);
+    refs_linked_.store(0, std::memory_order_relaxed);
+  }
 
  protected:
   PackCounts(int added, bool were_counted)
@@ -50,6 +60,8 @@ class PackCounts {
  private:
   // Each ref then costs 64 KiB of a rewrite. More of them would slow down snapshot directories.
   static constexpr int kLooseRefsPerMibMax = 16;
+  // Making and removing a link takes about as long as rewriting 4 KiB.
+  static constexpr int kLinksPerMib = 256;
 
   int RefsWorthARewrite(int loose_max) const {
     const int per_mib = std::min(loose_max, kLooseRefsPerMibMax);
@@ -61,6 +73,7 @@ class PackCounts {
   std::atomic<bool> were_refs_packed_{false};
   std::atomic<int64_t> dirty_refs_{0};
   std::atomic<int64_t> packed_bytes_{0};
+  std::atomic<int64_t> refs_linked_{0};
 };
 
 }  // namespace repotxn::txn
