@@ -19,7 +19,8 @@ class StoredObjects : public RepositoryObjects {
  public:
   static absl::StatusOr<StoredObjects*> Of(Transaction& transaction, const RepositoryId& id);
 
-  // The objects of the repository and its pools. Reads through it are not declared.
+  // The objects of the repository and its pools. Reads through it are not declared. It holds their
+  // files.
   virtual absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() = 0;
 
   // An opaque value that changes with the path, refs, files, objects and links of the repository
@@ -27,6 +28,10 @@ class StoredObjects : public RepositoryObjects {
   // since the transaction's snapshot.
   virtual absl::StatusOr<std::string> Version() = 0;
 };
+
+// Ends a read-only transaction as soon as its next ReadBlobStream() or RunGit() streams. A slow
+// client then keeps nothing of other repositories, not even what an expunge removes there.
+absl::Status EndWithNextStream(Transaction& transaction, const RepositoryId& id);
 
 }  // namespace repotxn::txn
 

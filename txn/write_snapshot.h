@@ -8,9 +8,10 @@
 //
 // For a single command, RunGit() in txn/git_operations.h does all of this in one call.
 //
-// The directory looks like the repository at lsn(), with what the transaction had staged when it was opened. Every file is a
-// private copy and may be written in place. objects/ is new and borrows the live and the staged objects through its
-// alternates file, so what a child writes there is the quarantine.
+// The directory looks like the repository at lsn(), with what the transaction had staged when it was opened. Every file outside
+// objects/ is a private copy and may be written in place. objects/ is new and borrows the live and the staged objects through its
+// alternates file, so what a child writes there is the quarantine. After a prune or an unlink it has hard links to the live packs
+// and loose objects instead, as a local clone does. You must not write to those, or change their mode or owner.
 // Hooks do not run unless Command()'s hooks_path says so.
 // A maintenance command, such as `repack`, logs a warning that names the call to use instead.
 //

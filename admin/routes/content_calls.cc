@@ -60,6 +60,7 @@ absl::StatusOr<Json> SendRawFile(const Call& call, const ShownContent& shown,
   REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry entry, shown.git().FindPath(root, path));
   if (entry.mode == EntryMode::kDirectory || entry.mode == EntryMode::kSubmodule)
     return objects::InvalidInput("path", path, "a file, not a directory or submodule");
+  REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));
   REPOTXN_RETURN_IF_ERROR(
       txn::ReadBlobStream(shown.transaction(), shown.id(), entry.oid, call.output));
   return Json{{"id", entry.oid.ToHex()}};
@@ -261,6 +262,7 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
     REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, "", kIndexedLimits));
   }
   REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, path, kArchiveLimits));
+  REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));
   // The request's deadline limits it. The settings choose Git's own gzip, and stream large files.
   const txn::GitOptions options = {
       .output = call.output,

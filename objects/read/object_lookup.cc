@@ -47,7 +47,7 @@ ObjectLookup::ObjectLookup(storage::FileSystem* fs, StorePath objects, Options o
 
 ObjectLookup::~ObjectLookup() {
   const DirectoryList directories = Directories();
-  if (directories.empty()) return;
+  if (directories.empty() || options_.leaves_packs_open) return;
   for (const auto& listed : directories.front()->packs) open_packs_->Drop(listed->stem);
 }
 
@@ -338,6 +338,7 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
   // A handle outlives its name; only what still has one counts.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_its_names, pack->HasItsNames());
   if (!has_its_names) {
+    *is_in_condemned = true;  // Its objects may be in a pack that is not listed yet.
     open_packs_->Drop(listed.stem);  // whoever opens it again notes the names anew
     REPOTXN_RETURN_IF_ERROR(fs_->Stat(listed.file).status());
   }
@@ -367,6 +368,8 @@ absl::StatusOr<std::shared_ptr<const Pack>> ObjectLookup::UsePack(const Director
   REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const Pack> pack,
                            Pack::Open(*fs_, directory.path / "pack", listed.name, options_.format));
   open_packs_->Keep(listed.stem, pack);
+  // If it was deleted just now, nobody else would close it.
+  if (options_.leaves_packs_open && !pack->HasItsNames().value_or(false)) open_packs_->Drop(listed.stem);
   return pack;
 }
 

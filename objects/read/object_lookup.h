@@ -78,6 +78,8 @@ class ObjectLookup {
     int64_t content_bytes_max = kContentBytesMax;
     // Unset: nothing is condemned.
     CondemnedPredicate is_condemned = nullptr;
+    // For a short-lived lookup on a directory whose owner closes the shared packs.
+    bool leaves_packs_open = false;
   };
 
   // A commit, tree or blob behind any number of annotated tags.

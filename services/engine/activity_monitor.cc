@@ -77,13 +77,6 @@ absl::Duration LatencyPercentile(const storage::TimeCounts& counts, double fract
   return std::max(lower, counts.total / std::max<int64_t>(counts.buckets.back(), 1));
 }
 
-bool IsHoldOf(const SnapshotRegistry::Use& use, const HoldTerms& hold) {
-  if (hold.repository)
-    return use.snapshot_lsn == hold.since && absl::c_linear_search(use.streamed, *hold.repository);
-  if (!use.files_lsn) return false;
-  return hold.since == (hold.strength == HoldStrength::kFiles ? *use.files_lsn : use.snapshot_lsn);
-}
-
 }  // namespace
 
 ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
@@ -350,8 +343,7 @@ std::string ActivityMonitor::DescribeOldTransaction() {
     const auto uses = state_->registry()->Uses();
     for (const OpenTransaction& open : OpenTransactions()) {
       const auto use = uses.find(open.id);
-      if (open.age < kBurdensomeAgeMin || use == uses.end() || !IsHoldOf(use->second, hold))
-        continue;
+      if (open.age < kBurdensomeAgeMin || use == uses.end() || !use->second.Has(hold)) continue;
       return absl::StrCat("transaction ", open.id.ToHex(), " has been open for ",
                           absl::ToInt64Seconds(open.age), " s and keeps ", kept);
     }

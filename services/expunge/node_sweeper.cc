@@ -43,8 +43,16 @@ absl::StatusOr<std::set<std::string>> ListBackupDirectories(const std::string& p
   return found;
 }
 
-std::string WhyReplacedPackStays(const std::optional<HoldTerms>& holder) {
+std::string WhyReplacedPackStays(const SnapshotRegistry& registry,
+                                 const std::optional<HoldTerms>& holder) {
   if (!holder) return "its replaced packs are not deleted yet";
+  if (holder->owner == HoldOwner::kSnapshot || holder->owner == HoldOwner::kTransaction) {
+    for (const auto& [id, use] : registry.Uses()) {
+      if (use.Has(*holder))
+        return absl::StrCat("an older transaction is still open; `txn abort ", id.ToHex(),
+                            "` ends it");
+    }
+  }
   if (holder->owner == HoldOwner::kSnapshot) return "an older transaction is still open";
   const bool is_reader = holder->owner == HoldOwner::kReader;
   return absl::StrCat("an older ",
@@ -290,7 +298,8 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
           {Kind::kFile, file.text(), "this pack has no index, so it cannot be searched"});
     } else if (removed != wal::Lsn::Zero()) {
       const auto holder = state.registry()->HolderOf(state.DeletionOfPack(*id, removed));
-      answer->holders.push_back({Kind::kReader, row->path, WhyReplacedPackStays(holder)});
+      answer->holders.push_back(
+          {Kind::kReader, row->path, WhyReplacedPackStays(*state.registry(), holder)});
     } else if (row->is_removed()) {
       answer->holders.push_back(
           {Kind::kRepository, row->path, DeletedForkHolder(*id, *row).detail});

@@ -125,10 +125,12 @@ absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, co
                             const ByteSink& sink) {
   if (!sink) return absl::InvalidArgumentError("invalid sink: expected a function");
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call(id, [&](const ActiveCall&) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
-      return FindBlob(view, blob);
-    }));
+  // This is a call of its own, so that a blob in memory holds no files while the sink takes it.
+  REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
+    return FindBlob(view, blob);
+  }));
+  return parts.Call(id, [&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
     return found.content->empty() ? absl::OkStatus() : AwaitSink(parts, sink, *found.content);
   });

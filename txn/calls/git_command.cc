@@ -41,6 +41,7 @@ class CommandRun {
     REPOTXN_ASSIGN_OR_RETURN(objects::InputSource input, SaveInput());
     REPOTXN_RETURN_IF_ERROR(MakeView());
     view_->WarnOfMaintenance(arguments);
+    const FileHold listed = view_->HoldListedPacks(arguments);
     objects::GitCommand command = Command(std::move(arguments));
     if (options_.checkout.empty()) {
       command.environment.emplace_back("GIT_INDEX_FILE", absolute_aside_ + "/index");

@@ -171,12 +171,7 @@ absl::StatusOr<ObjectId> ObjectScratch::Write(objects::ObjectType type,
 std::shared_ptr<objects::ObjectLookup> ObjectScratch::Lookup() const {
   std::vector<storage::StorePath> directories = staging_->context().options.borrowed;
   directories.push_back(directory() / "objects");
-  std::shared_ptr<objects::ObjectLookup> lookup;
-  for (const storage::StorePath& each : directories) {
-    lookup = objects::ObjectLookup::WithQuarantine(std::move(lookup), parts_.state->file_system(),
-                                                   each, {.format = staging_->format()});
-  }
-  return lookup;
+  return LookupOver(*parts_.state, directories, staging_->format(), nullptr);
 }
 
 }  // namespace repotxn::txn

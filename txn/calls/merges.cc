@@ -12,6 +12,7 @@
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/calls/tree_merger.h"
 #include "txn/git_operations.h"
@@ -36,8 +37,12 @@ absl::StatusOr<std::vector<ObjectId>> FindMergeBases(const ObjectScratch& scratc
 // The state of one call of Merge() or Rebase().
 class MergeCall {
  public:
-  MergeCall(storage::FileSystem* fs, ObjectView* view, ObjectScratch scratch)
-      : view_(view), scratch_(std::move(scratch)), batch_(view), trees_(fs, &scratch_, &batch_) {}
+  MergeCall(const TransactionParts* parts, ObjectView* view, ObjectScratch scratch)
+      : parts_(*parts),
+        view_(view),
+        scratch_(std::move(scratch)),
+        batch_(view),
+        trees_(parts->state->file_system(), &scratch_, &batch_) {}
 
   absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
@@ -163,7 +168,7 @@ class MergeCall {
 
   absl::StatusOr<ObjectId> Write(const objects::Commit& commit, const CommitEditor& edit) {
     objects::Commit edited = commit;
-    if (edit) REPOTXN_RETURN_IF_ERROR(edit(edited));
+    if (edit) REPOTXN_RETURN_IF_ERROR(AwaitCallback(parts_, [&] { return edit(edited); }));
     if (edited.tree != commit.tree || edited.parents != commit.parents)
       return absl::InvalidArgumentError("edit_commit must not change the tree or the parents");
     REPOTXN_ASSIGN_OR_RETURN(const std::string text,
@@ -171,6 +176,7 @@ class MergeCall {
     return batch_.Add(objects::ObjectType::kCommit, text);
   }
 
+  const TransactionParts& parts_;
   ObjectView* const view_;
   const ObjectScratch scratch_;
   objects::ObjectBatch batch_;
@@ -185,10 +191,8 @@ absl::StatusOr<MergeResult> RunMergeCall(
   return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
     REPOTXN_ASSIGN_OR_RETURN(ObjectScratch scratch,
                              ObjectScratch::Make(parts, id, /*reads_history=*/true));
-    MergeCall call(parts.state->file_system(), &view, std::move(scratch));
+    MergeCall call(&parts, &view, std::move(scratch));
     REPOTXN_ASSIGN_OR_RETURN(MergeResult result, body(call));
-    if (parts.changes->has_ended)
-      return absl::FailedPreconditionError("a callback has ended the transaction");
     if (result.outcome == MergeOutcome::kMerged && !only_checks)
       parts.Keep(id, std::move(call.batch()));
     return result;

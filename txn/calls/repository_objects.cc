@@ -181,7 +181,13 @@ class TransactionObjects final : public StoredObjects {
                                    parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
           REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
           REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*parts_.state, *parts_.changes, {id_}));
-          return live->Objects();
+          // It is used after this call.
+          const auto held =
+              std::make_shared<std::pair<FileHold, std::shared_ptr<objects::ObjectLookup>>>();
+          REPOTXN_ASSIGN_OR_RETURN(held->first,
+                                   parts_.state->Hold({id_}, {.strength = HoldStrength::kFiles}));
+          REPOTXN_ASSIGN_OR_RETURN(held->second, live->Objects());
+          return std::shared_ptr<objects::ObjectLookup>(held, held->second.get());
         });
   }
 

@@ -1,24 +1,24 @@
 #include "txn/calls/stream_wait.h"
 
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/child_limits.h"
+#include "txn/stored_objects.h"
 
 namespace repotxn::txn {
 namespace {
 
 template <typename Wait>
 auto WaitAtRest(const TransactionParts& parts, bool needs_snapshot, Wait wait) -> decltype(wait()) {
-  TransactionLife& life = *parts.changes->life;
-  life.EnterWait(needs_snapshot);
-  // A host's callback may throw.
-  absl::Cleanup leave = [&] { life.LeaveWait(needs_snapshot); };
+  std::optional<HostWait> waiting(std::in_place, parts.outcomes, parts.changes, needs_snapshot);
   auto result = wait();
-  std::move(leave).Invoke();
-  if (needs_snapshot) REPOTXN_RETURN_IF_ERROR(life.CheckNotEnded());
+  waiting.reset();
+  if (needs_snapshot) REPOTXN_RETURN_IF_ERROR(parts.changes->life->CheckNotEnded());
   return result;
 }
 
@@ -27,6 +27,21 @@ auto WaitAtRest(const TransactionParts& parts, bool needs_snapshot, Wait wait) -
 absl::StatusOr<size_t> AwaitSource(const TransactionParts& parts, const ByteSource& source,
                                    absl::Span<char> out) {
   return WaitAtRest(parts, /*needs_snapshot=*/true, [&] { return ReadFromSource(source, out); });
+}
+
+absl::Status AwaitCallback(const TransactionParts& parts,
+                           absl::FunctionRef<absl::Status()> callback) {
+  REPOTXN_RETURN_IF_ERROR(WaitAtRest(parts, /*needs_snapshot=*/true, callback));
+  return parts.changes->has_ended
+             ? absl::FailedPreconditionError("a callback has ended the transaction")
+             : absl::OkStatus();
+}
+
+absl::Status EndWithNextStream(Transaction& transaction, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  REPOTXN_DCHECK(parts.changes->access == Access::kReadOnly);
+  parts.changes->ends_with_stream = true;
+  return absl::OkStatus();
 }
 
 absl::Status AwaitSink(const TransactionParts& parts, const ByteSink& sink,
@@ -43,7 +58,7 @@ absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const
       SnapshotRegistry::GitWait{parts.changes->life.get(), parts.changes->record, ids});
   parts.state->registry()->AddGitWait(wait);
   const absl::Cleanup remove = [&] { parts.state->registry()->RemoveGitWait(wait); };
-  // The transaction already keeps these from being evicted.
+  // The call's own hold ends with the transaction, which Git may outlast.
   const FileHold files(
       parts.state->registry(), std::move(ids),
       {HoldOwner::kTransaction, HoldStrength::kFiles, parts.changes->snapshot_lsn});

@@ -1,6 +1,6 @@
-// The parts of a call whose pace is set outside the store: by a host's source or sink, or by a Git
-// command that it has chosen. Meanwhile the transaction does not keep the merged packs of other
-// repositories, and can be ended at once (txn/state/transaction_life.h).
+// The parts of a call whose pace is set outside the store: by a host's callback, or by a Git
+// command that it has chosen. Meanwhile the transaction can be ended at once
+// (txn/state/transaction_life.h).
 //
 // Each must be used directly inside TransactionParts::Call(). Private to txn/. Not thread-safe.
 #ifndef REPOTXN_TXN_CALLS_STREAM_WAIT_H_
@@ -15,6 +15,10 @@ namespace repotxn::txn {
 // ReadFromSource(). Fails with the reason if the transaction was ended meanwhile.
 absl::StatusOr<size_t> AwaitSource(const TransactionParts& parts, const ByteSource& source,
                                    absl::Span<char> out);
+
+// The same for any other callback.
+absl::Status AwaitCallback(const TransactionParts& parts,
+                           absl::FunctionRef<absl::Status()> callback);
 
 // Gives `bytes` to `sink`. The call must not read its snapshot afterwards.
 absl::Status AwaitSink(const TransactionParts& parts, const ByteSink& sink,

@@ -304,8 +304,6 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     if (update.value.is_object() && update.value.oid().format() != repository->format()) {
       return absl::InvalidArgumentError("object id does not match the repository's object format");
     }
-    ++repository->ref_updates;
-    NarrowIfBulkUpdate(*state_, *changes_);
     ObjectId old_tip;
     const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
       auto value = ReadSnapshotRef(changes_.get(), *repository, name);
@@ -571,7 +569,10 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
     const std::string key(step.data(), step.size());
     auto it = results.find(key);
     // The action may have steps of its own, so nothing is held over it.
-    if (it == results.end()) it = results.insert_or_assign(key, action()).first;
+    if (it == results.end()) {
+      const HostWait wait(outcomes_, changes_.get(), /*needs_snapshot=*/true);
+      it = results.insert_or_assign(key, action()).first;
+    }
     *result = it->second;
     return absl::OkStatus();
   });

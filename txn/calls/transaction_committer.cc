@@ -165,7 +165,6 @@ CommitResult TransactionCommitter::CommitNothing(const StagedChanges& changes) {
 std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* changes,
                                                                PendingCommit* commit,
                                                                Cleanup* cleanup) {
-  NarrowIfBulkUpdate(*state_, *changes);
   commit->begun_at = root_->clock()->Monotonic();
   commit->actor = changes->record->actor();
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {

@@ -178,8 +178,13 @@ CommitResult OutcomeTable::OutcomeOfRequest(absl::string_view request_id, absl::
 }
 
 void OutcomeTable::LeaveCall(TransactionLife* life) {
-  if (!life->LeaveCall(root_->clock()->Monotonic())) return;
-  if (state_->registry()->Close(life) && !life->is_attempt()) live_.GiveUp(life->id());
+  if (life->LeaveCall(root_->clock()->Monotonic())) Release(life);
+}
+
+void OutcomeTable::Release(TransactionLife* life) {
+  if (!state_->registry()->Close(life) || life->is_attempt()) return;
+  live_.KeepListed(life->id(), state_->registry()->RecordOfGitWait(life->id()));
+  live_.GiveUp(life->id());
 }
 
 }  // namespace repotxn::txn

@@ -51,6 +51,8 @@ class OutcomeTable {
   // Ends a call on a transaction. If the store aborted the transaction during the call, releases
   // its snapshot and id.
   void LeaveCall(TransactionLife* life);
+  // Releases those of a transaction that has just ended in a call.
+  void Release(TransactionLife* life);
 
   // See Store::OutcomeOf() and Store::OutcomeOfRequest().
   CommitResult OutcomeOf(const TransactionId& id, absl::FunctionRef<bool()> is_follower,

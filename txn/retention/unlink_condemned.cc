@@ -25,6 +25,8 @@ absl::StatusOr<bool> UnlinkFilesOf(CommittedState& committed, RepositoryState& s
     ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
   // Added again meanwhile; and perhaps removed once more, for which others are still there.
   if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return false;
+  // A hold on all packs of the directory may have begun since the caller has looked. Its owner then waits for the latch.
+  if (committed.registry()->HolderOf(committed.DeletionOf(pack))) return false;
   committed.condemned().NoteUnlinking(pack);
   for (const objects::PathKind kind : kUnlinkOrder) {
     const absl::Status removed = committed.file_system()->Remove(layout::PackFile(pack.id, pack.name, kind));
@@ -86,7 +88,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   committed.condemned().ForgetChangesUpTo(committed.registry()->OldestReader());
   if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->ReleaseMergedPacks(DecideRedundancy(committed))));
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->RaiseHorizon(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
   });
@@ -110,7 +112,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
 void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, RepositoryState& repository, wal::Lsn logged) {
   if (applier.materializer()->has_failed_sync()) return;
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->ReleaseMergedPacks(DecideRedundancy(committed))));
+      committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->RaiseHorizon(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     // The refs on the disk may still name what a prune has removed.
     return pack.id != repository.id() || !pack.has_files || pack.redundant_since >= pack.lsn ||

@@ -135,7 +135,7 @@ class ObjectLinker {
     if (unlinked_.empty()) return absl::OkStatus();
     std::vector<ObjectId> wanted(unlinked_.begin(), unlinked_.end());
     absl::c_sort(wanted);
-    const auto lookup = LookupOver(&fs_, sources_, to_->format(), is_removed_);
+    const auto lookup = LookupOver(committed_, sources_, to_->format(), is_removed_);
     objects::PendingObjects few;
     for (const ObjectId& oid : wanted) {
       auto object = lookup->ReadAtMost(oid, kPlainCopyBytesMax);

@@ -15,7 +15,7 @@ void MovableSnapshot::Advance() {
   const ScopedSnapshot newest(registry_);
   if (conflict_.ok()) conflict_ = validate_(lsn_);
   if (!conflict_.ok()) life_->Fail(conflict_);
-  if (keeps_files_) registry_->KeepFiles(life_);
+  keeps_files_ ? life_->WidenHolds(lsn_) : life_->AdvanceHolds(newest.lsn());
   registry_->Move(life_, newest);
   lsn_ = newest.lsn();
 }

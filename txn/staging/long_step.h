@@ -4,7 +4,7 @@
 // Such a step needs the pack files of its snapshot, but no old versions. When versions or conflict
 // history pile up, the background work does for the transaction what Extend() does: it validates
 // the footprint and moves the snapshot to the newest LSN. The packs stay on disk until the
-// transaction ends. Pushes, forks and links since the first snapshot are found at commit without
+// call ends. Pushes, forks and links since the first snapshot are found at commit without
 // the history (txn/staging/object_looks.h).
 //
 // A job of housekeeping (txn/commit/pack_jobs.h) reads only packs whose removal aborts it. It

@@ -26,8 +26,8 @@ absl::Status ObjectView::Open() {
 absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
   if (at_snapshot_ != nullptr) return at_snapshot_.get();
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain_));
-  at_snapshot_ = std::make_unique<objects::CachedReader>(LookupOver(
-      state_->file_system(), directories, format(), RemovedInTransaction(*state_, *changes_)));
+  at_snapshot_ = std::make_unique<objects::CachedReader>(
+      LookupOver(*state_, directories, format(), RemovedInTransaction(*state_, *changes_)));
   return at_snapshot_.get();
 }
 

@@ -79,7 +79,7 @@ struct StagedRepository {
   bool merges_packs = false;
   // Packs that an unlink removes with some of their objects.
   std::vector<std::string> left_packs;
-  int64_t ref_updates = 0;  // Calls of UpdateRef().
+  int64_t ref_updates = 0;  // Unused. It stays for programs that name it.
   // Objects that lookups have found. No other transaction may take them away, but this one's prune or unlink may.
   std::vector<ObjectId> found_objects;
   // The pack that an unlink has copied, which is among `more_objects`.
@@ -159,6 +159,8 @@ struct StagedChanges {
   bool fences_request = false;
   // The host chose the id, so it may have used it on another node too.
   bool is_id_given = false;
+  // See EndWithNextStream().
+  bool ends_with_stream = false;
 
   // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
   bool is_incremental = false;

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
@@ -57,6 +58,20 @@ ActiveCall::ActiveCall(OutcomeTable* outcomes, StagedChanges* changes)
 ActiveCall::~ActiveCall() {
   --changes_->nested_calls;
   if (entered_.ok()) outcomes_->LeaveCall(changes_->life.get());
+}
+
+HostWait::HostWait(OutcomeTable* outcomes, StagedChanges* changes, bool needs_snapshot)
+    : changes_(changes), needs_snapshot_(needs_snapshot), nested_calls_(std::exchange(changes->nested_calls, 0)) {
+  REPOTXN_DCHECK(nested_calls_ == 1);
+  TransactionLife* const life = changes->life.get();
+  life->EnterWait(needs_snapshot);
+  const bool is_last = changes->ends_with_stream && !needs_snapshot;
+  if (life->EndIfFailed() || (is_last && life->End(absl::FailedPreconditionError("transaction has ended")))) outcomes->Release(life);
+}
+
+HostWait::~HostWait() {
+  changes_->life->LeaveWait(needs_snapshot_);
+  changes_->nested_calls = nested_calls_;
 }
 
 absl::Status ActiveCall::CheckWritable() const {

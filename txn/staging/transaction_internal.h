@@ -43,6 +43,21 @@ class ActiveCall {
   mutable bool is_deciding_ = false;
 };
 
+// The host's code runs, or sets the pace, directly inside a call. The transaction can be ended meanwhile, so the call must check
+// for that before it reads its snapshot again. Unless it `needs_snapshot`, its Git processes go on.
+class HostWait {
+ public:
+  HostWait(OutcomeTable* outcomes, StagedChanges* changes, bool needs_snapshot);
+  ~HostWait();
+  HostWait(const HostWait&) = delete;
+  HostWait& operator=(const HostWait&) = delete;
+
+ private:
+  StagedChanges* const changes_;
+  const bool needs_snapshot_;
+  const int nested_calls_;
+};
+
 // Declares that the repository was found live or deleted (`has_row`), or not at all. The read conflicts with its creation,
 // deletion, return and move.
 void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row);

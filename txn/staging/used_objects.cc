@@ -64,7 +64,7 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
   REPOTXN_ASSIGN_OR_RETURN(const auto offered,
                            objects::ObjectSet::Open(fs, sources, format, is_removed));
   directories.insert(directories.end(), sources.begin(), sources.end());
-  const auto lookup = LookupOver(&fs, directories, format, is_removed);
+  const auto lookup = LookupOver(committed, directories, format, is_removed);
   REPOTXN_RETURN_IF_ERROR(AddParentsOfCuts(committed, changes, request.except, *lookup, &open));
 
   absl::flat_hash_set<ObjectId> used;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/container/inlined_vector.h"
 #include "objects/error_detail.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
@@ -86,10 +87,39 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
     lookup = objects::ObjectLookup::WithQuarantine(
         std::move(lookup), committed.file_system(), layout::RepositoryDirectory(id) / "objects",
         {.format = format,
-         .is_condemned =
-             OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes)});
+         .open_packs = committed.repositories()->open_packs(),
+         .is_condemned = OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes),
+         .leaves_packs_open = true});
   }
   return lookup;
+}
+
+using VisibleIds = absl::InlinedVector<RepositoryId, 4>;
+
+absl::StatusOr<VisibleIds> ListVisible(CommittedState& committed, const StagedChanges& changes,
+                                       absl::Span<const RepositoryId> ids) {
+  VisibleIds visible;
+  const auto add = [&visible](absl::Span<const RepositoryId> more) {
+    for (const RepositoryId& id : more) {
+      if (!absl::c_linear_search(visible, id)) visible.push_back(id);
+    }
+  };
+  add(ids);
+  for (size_t next = 0; next < visible.size();) {
+    const RepositoryId id = visible[next++];
+    const StagedRepository* const staged = changes.Find(id);
+    if (staged != nullptr && staged->alternates) add(*staged->alternates);
+    // Lookups and Git follow the alternates files, which may be newer than the snapshot.
+    for (const wal::Lsn at : {changes.snapshot_lsn, committed.committed_lsn()}) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto pools,
+                               staged != nullptr && staged->live != nullptr
+                                   ? committed.AlternatesOf(staged->live.get(), at)
+                                   : committed.AlternatesOf(id, at));
+      add(pools);
+      if (committed.rows()->repositories_changed() <= at) break;
+    }
+  }
+  return visible;
 }
 
 }  // namespace
@@ -97,34 +127,9 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
 absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& committed,
                                                            const StagedChanges& changes,
                                                            absl::Span<const RepositoryId> ids) {
-  std::set<RepositoryId> seen;
-  std::vector<RepositoryId> left(ids.begin(), ids.end());
-  while (!left.empty()) {
-    const RepositoryId id = left.back();
-    left.pop_back();
-    if (!seen.insert(id).second) continue;
-    // Lookups and Git follow the alternates files, which may be newer than the snapshot.
-    for (const wal::Lsn at : {changes.snapshot_lsn, committed.committed_lsn()}) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto pools, committed.AlternatesOf(id, at));
-      left.insert(left.end(), pools.begin(), pools.end());
-    }
-    if (const StagedRepository* const staged = changes.Find(id); staged && staged->alternates)
-      left.insert(left.end(), staged->alternates->begin(), staged->alternates->end());
-  }
-  return std::vector(seen.begin(), seen.end());
-}
-
-void NarrowIfBulkUpdate(CommittedState& committed, const StagedChanges& changes) {
-  // Fewer take a few milliseconds, in which no packs pile up.
-  constexpr int64_t kBulkUpdatesMin = 1000;
-  if (changes.repositories.size() != 1) return;
-  const auto& [id, repository] = *changes.repositories.begin();
-  // Operations on the whole repository, and removals of objects, look at other repositories too.
-  if (repository.ref_updates < kBulkUpdatesMin || !repository.operations.empty() ||
-      changes.removal != nullptr || committed.registry()->Narrow(changes.life.get()))
-    return;
-  if (auto ids = WithVisiblePools(committed, changes, {id}); ids.ok())
-    committed.registry()->Narrow(changes.life.get(), *std::move(ids));
+  REPOTXN_ASSIGN_OR_RETURN(VisibleIds visible, ListVisible(committed, changes, ids));
+  absl::c_sort(visible);
+  return std::vector(visible.begin(), visible.end());
 }
 
 std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
@@ -141,10 +146,13 @@ std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges&
 
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
                          absl::Span<const RepositoryId> ids) {
+  REPOTXN_ASSIGN_OR_RETURN(const VisibleIds visible, ListVisible(committed, changes, ids));
+  committed.registry()->HoldForCall(changes.life.get(), visible, changes.snapshot_lsn);
   if (committed.gate() == nullptr) return absl::OkStatus();
   if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
   std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
-  REPOTXN_ASSIGN_OR_RETURN(auto wanted, WithVisiblePools(committed, changes, ids));
+  std::vector wanted(visible.begin(), visible.end());
+  absl::c_sort(wanted);
   std::erase_if(wanted, [&holds](const RepositoryId& id) { return holds.contains(id); });
   if (wanted.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(
@@ -160,6 +168,7 @@ absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& id : ids) {
+    REPOTXN_DCHECK(!IsOnDisk(changes, id) || changes.life->Holds(id));
     if (IsOnDisk(changes, id)) directories.push_back(layout::RepositoryDirectory(id) / "objects");
     for (const StagedObjects* staging : StagingDirectories(changes.Find(id))) {
       REPOTXN_RETURN_IF_ERROR(staging->WritePack());
@@ -184,6 +193,7 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
   absl::Status failure;
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& each : committed.ChainOf(id, changes.snapshot_lsn, &failure)) {
+    REPOTXN_DCHECK(changes.life->Holds(each));
     if (each != id) directories.push_back(layout::RepositoryDirectory(each) / "objects");
   }
   REPOTXN_RETURN_IF_ERROR(failure);
@@ -213,12 +223,18 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
   return lookup;
 }
 
-Lookup LookupOver(storage::FileSystem* fs, const std::vector<storage::StorePath>& directories,
+Lookup LookupOver(CommittedState& committed, const std::vector<storage::StorePath>& directories,
                   ObjectFormat format, const Condemned& is_condemned) {
   Lookup lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format);
   for (const storage::StorePath& directory : directories) {
+    // Nothing would close the packs of a temporary directory among those of the store.
+    const bool is_live = !SplitRepositoryFile(directory).name.empty();
     lookup = objects::ObjectLookup::WithQuarantine(
-        std::move(lookup), fs, directory, {.format = format, .is_condemned = is_condemned});
+        std::move(lookup), committed.file_system(), directory,
+        {.format = format,
+         .open_packs = is_live ? committed.repositories()->open_packs() : nullptr,
+         .is_condemned = is_condemned,
+         .leaves_packs_open = is_live});
   }
   return lookup;
 }
@@ -252,8 +268,10 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes) {
   return [condemned = &committed.condemned(), at = changes.snapshot_lsn,
-          merged = changes.life->merged_lsn()](const storage::StorePath& file) {
-    return condemned->IsGoneFor(file, at, merged);
+          life = changes.life.get()](const storage::StorePath& file) {
+    REPOTXN_DCHECK(SplitRepositoryFile(file).name.empty() ||
+                   life->Holds(SplitRepositoryFile(file).id));
+    return condemned->IsGoneFor(file, at, life->merged_lsn());
   };
 }
 

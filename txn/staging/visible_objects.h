@@ -21,7 +21,8 @@ absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& commi
                                                            const StagedChanges& changes,
                                                            absl::Span<const RepositoryId> ids);
 
-// Keeps the packs of those on the disk until the transaction ends.
+// Holds the files of those until the call under way ends. A call must do so before it opens or
+// lists packs. With a bucket, their current packs also stay on the disk until the transaction ends.
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
                          absl::Span<const RepositoryId> ids);
 
@@ -43,7 +44,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
 
 // A lookup over just these object directories. Their alternates files are not followed.
 std::shared_ptr<objects::ObjectLookup> LookupOver(
-    storage::FileSystem* fs, const std::vector<storage::StorePath>& directories,
+    CommittedState& committed, const std::vector<storage::StorePath>& directories,
     ObjectFormat format, const objects::ObjectLookup::CondemnedPredicate& is_condemned);
 
 // An object that the staged pack refers to and `lookup` does not have, if there is one.
@@ -90,10 +91,6 @@ absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, Staged
 // Declares no read, and leaves out what cannot be read.
 std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
                                  const RepositoryId& id);
-
-// Lets a transaction that updates very many refs of its only repository give up the merged packs of
-// unrelated ones. For UpdateRef() and the commit, which read no others.
-void NarrowIfBulkUpdate(CommittedState& committed, const StagedChanges& changes);
 
 }  // namespace repotxn::txn
 

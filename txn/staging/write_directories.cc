@@ -183,6 +183,7 @@ absl::Status WriteDirectories::HideLostObjects(StagedChanges* changes, Part* par
   if (has_staged_loss) {
     REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(*state_, changes).Chain(part->id));
   }
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes, ids));
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
   return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_, has_staged_loss, StagedPackRemovals(*changes)});
 }
@@ -278,6 +279,19 @@ void WriteDirectories::WarnOfMaintenance(const std::vector<std::string>& argumen
   storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), ": ", advice_));
 }
 
+FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& arguments) const {
+  static constexpr absl::string_view kWords[] = {"fsck", "fsck-objects", "--batch-all-objects", "pack-redundant"};
+  if (absl::c_find_first_of(arguments, kWords) == arguments.end()) return FileHold();
+  FileHold hold(state_->registry(), hold_.repositories(), {HoldOwner::kTransaction, HoldStrength::kFiles, wal::Lsn::Zero()});
+  for (const RepositoryId& id : hold.repositories()) {
+    // This waits for a deletion that has already begun.
+    if (const auto live = state_->FindState(id)) {
+      const storage::MutexLock latch(live->latch());
+    }
+  }
+  return hold;
+}
+
 absl::Status WriteDirectories::WithAdvice(const absl::Status& status, absl::string_view fallback) const {
   const absl::string_view advice = advice_.empty() ? fallback : absl::string_view(advice_);
   if (status.ok() || advice.empty()) return status;
@@ -298,6 +312,7 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   }
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
   WarnOfMaintenance(command.arguments);
+  const FileHold listed = HoldListedPacks(command.arguments);
   // A transaction is not idle while its child works.
   state_->registry()->EnterChild(changes_->id);
   const auto leave = absl::MakeCleanup([this] {

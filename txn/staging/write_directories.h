@@ -75,6 +75,9 @@ class WriteDirectories final : public WriteSnapshot {
 
   // Logs a warning if the embedder's command is one of Git's for maintenance, unless it repeats the last such command.
   void WarnOfMaintenance(const std::vector<std::string>& arguments);
+  // Git gets over a pack that goes while it runs, unless the command visits each pack that it has listed. For such a command this
+  // keeps the replaced packs too. Doing so for all would keep a busy repository from ever deleting one.
+  FileHold HoldListedPacks(const std::vector<std::string>& arguments) const;
   // Adds the last such warning to an error, or else `fallback`. Other results stay as they are.
   absl::Status WithAdvice(const absl::Status& status, absl::string_view fallback = "") const;
 
@@ -91,7 +94,7 @@ class WriteDirectories final : public WriteSnapshot {
 
   const Part& PartOf(const RepositoryId& id) const;
   absl::Status AddPart(const StagedRepository& repository);
-  // The transaction holds the whole store, but its snapshot may move on or end before the directories do.
+  // The directories outlast the call that makes them.
   absl::Status HoldParts();
   // Steps 1 to 5.
   absl::Status LinkAtOneLsn(StagedChanges* changes);

@@ -91,6 +91,7 @@ absl::StatusOr<std::vector<storage::StorePath>> PackForGit(CommittedState& commi
       REPOTXN_RETURN_IF_ERROR(PackPendingObjects(stager, changes->id, &repository));
     }
   }
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {id}));
   return ObjectDirectories(*changes, chain);
 }
 

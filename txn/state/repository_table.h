@@ -73,6 +73,8 @@ class RepositoryTable {
   };
   Trimmed Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  const std::shared_ptr<objects::OpenPacks>& open_packs() const { return open_packs_; }
+
  private:
   struct Open {
     std::shared_ptr<RepositoryState> state;

@@ -72,23 +72,13 @@ std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<Reposito
 wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(!life->is_registered_);
-  life->registered_lsn_ = Take(&readers_);
+  life->registered_lsn_ = wal::Lsn(committed_->load(std::memory_order_acquire));
   life->is_registered_ = true;
   if (spare_.empty()) spare_.emplace_back();
   life->place_ = spare_.begin();
   *life->place_ = life;
   open_.splice(open_.end(), spare_, life->place_);
   return life->registered_lsn_;
-}
-
-void SnapshotRegistry::Count(const TransactionLife& life) {
-  Add(std::max(life.registered_lsn_, life.merged_lsn()), &readers_);
-  if (life.registered_lsn_ < life.merged_lsn()) Add(life.registered_lsn_, &object_readers_);
-}
-
-void SnapshotRegistry::Uncount(const TransactionLife& life, wal::Lsn merged) {
-  Drop(std::max(life.registered_lsn_, merged), &readers_);
-  if (life.registered_lsn_ < merged) Drop(life.registered_lsn_, &object_readers_);
 }
 
 void SnapshotRegistry::AddGitWait(std::shared_ptr<GitWait> wait) {
@@ -109,39 +99,16 @@ std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const Trans
   return nullptr;
 }
 
-bool SnapshotRegistry::Narrow(TransactionLife* life, std::vector<RepositoryId> ids) {
+wal::Lsn SnapshotRegistry::RaiseHorizon(wal::Lsn newest) {
   const storage::MutexLock lock(&mutex_);
-  if (life->is_registered_ && life->narrowed_to_.empty()) {
-    for (const RepositoryId& id : ids) Add(life->registered_lsn_, &holds_[{id, HoldOwner::kTransaction, HoldStrength::kFiles}]);
-    life->narrowed_to_ = std::move(ids);
-  }
-  if (life->narrowed_to_.empty()) return false;
-  life->NarrowUntilNextCall();
-  return true;
-}
-
-void SnapshotRegistry::DropNarrowHolds(TransactionLife* life) {
-  for (const RepositoryId& id : life->narrowed_to_) DropHold({id, HoldOwner::kTransaction, HoldStrength::kFiles}, life->registered_lsn_);
-  life->narrowed_to_.clear();
-}
-
-wal::Lsn SnapshotRegistry::ReleaseMergedPacks(wal::Lsn newest) {
-  const storage::MutexLock lock(&mutex_);
-  for (TransactionLife* life : open_) {
-    const wal::Lsn before = life->merged_lsn();
-    if (before >= newest || !life->SetMergedLsn(newest)) continue;
-    Count(*life);
-    Uncount(*life, before);
-  }
-  return OldestOfAllFiles();
+  horizon_.store(std::max(horizon_.load(), newest.value()));
+  return std::min(newest, OldestOfAllFiles());
 }
 
 void SnapshotRegistry::Unlink(TransactionLife* life) {
   spare_.splice(spare_.begin(), open_, life->place_);
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
-  Uncount(*life, life->merged_lsn());
-  DropNarrowHolds(life);
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
 }
 
@@ -162,10 +129,7 @@ void SnapshotRegistry::Move(TransactionLife* life, wal::Lsn entered) {
 void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(life->is_registered_ && life->registered_lsn_ <= entered);
-  Uncount(*life, life->merged_lsn());
-  DropNarrowHolds(life);
   life->registered_lsn_ = entered;
-  Count(*life);
   // Others may have come meanwhile with a newer one: back from the end, past a few.
   auto place = open_.end();
   while (place != open_.begin() && (*std::prev(place))->registered_lsn_ > entered) --place;
@@ -260,8 +224,9 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
   absl::flat_hash_map<TransactionId, Use> uses;
   const storage::MutexLock lock(&mutex_);
   for (const TransactionLife* life : open_) {
-    uses[life->id()] = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince(),
-                        std::max(life->registered_lsn_, life->merged_lsn()), life->narrowed_to_};
+    Use& use = uses[life->id()];
+    use = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince(), life->registered_lsn_};
+    for (const auto& hold : life->call_holds()) use.streamed.push_back(hold.id);
   }
   for (const auto& wait : git_waits_) {
     Use& use = uses[wait->life->id()];
@@ -271,8 +236,13 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
   return uses;
 }
 
+bool SnapshotRegistry::Use::Has(const HoldTerms& hold) const {
+  if (!hold.repository) return files_lsn == hold.since;
+  return snapshot_lsn <= hold.since && std::ranges::count(streamed, *hold.repository) > 0;
+}
+
 wal::Lsn SnapshotRegistry::OldestReaderLocked() const {
-  return object_readers_.empty() ? OldestOfAllFiles() : std::min(OldestOfAllFiles(), object_readers_.front().first);
+  return open_.empty() ? OldestOfAllFiles() : std::min(OldestOfAllFiles(), open_.front()->registered_lsn_);
 }
 
 wal::Lsn SnapshotRegistry::OldestOfAllFiles() const {
@@ -284,22 +254,39 @@ wal::Lsn SnapshotRegistry::OldestReader() const {
   return OldestReaderLocked();
 }
 
+std::vector<HoldTerms> SnapshotRegistry::HoldsOfSnapshots(const RepositoryId* only) const {
+  std::vector<HoldTerms> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestOfAllFiles()}};
+  if (!open_.empty()) holds.push_back({HoldOwner::kSnapshot, HoldStrength::kObjects, open_.front()->registered_lsn_});
+  std::map<RepositoryId, wal::Lsn> oldest;
+  for (const TransactionLife* life : open_) {
+    for (const auto& hold : life->call_holds()) {
+      if (only != nullptr && hold.id != *only) continue;
+      wal::Lsn& since = oldest.try_emplace(hold.id, hold.since).first->second;
+      since = std::min(since, hold.since);
+    }
+  }
+  for (const auto& [id, since] : oldest) holds.push_back({HoldOwner::kTransaction, HoldStrength::kFiles, since, id});
+  return holds;
+}
+
 std::vector<HoldTerms> SnapshotRegistry::Holds() const {
   const storage::MutexLock lock(&mutex_);
-  std::vector<HoldTerms> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestOfAllFiles()}};
-  if (!object_readers_.empty()) holds.push_back({HoldOwner::kSnapshot, HoldStrength::kObjects, object_readers_.front().first});
+  std::vector<HoldTerms> holds = HoldsOfSnapshots(nullptr);
   for (const auto& [key, counts] : holds_) {
     const auto& [id, owner, strength] = key;
     holds.push_back({owner, strength, counts.front().first, id});
   }
+  // A call and its directory may hold the same.
+  const auto key = [](const HoldTerms& hold) { return HoldKey(hold.repository, hold.owner, hold.strength); };
+  std::sort(holds.begin() + 1, holds.end(), [&](const auto& a, const auto& b) { return std::pair(key(a), a.since) < std::pair(key(b), b.since); });
+  holds.erase(std::unique(holds.begin(), holds.end(), [&](const auto& a, const auto& b) { return key(a) == key(b); }), holds.end());
   return holds;
 }
 
 std::optional<HoldTerms> SnapshotRegistry::HolderOf(const FileRemoval& removal) const {
   if (REPOTXN_PLANT("rest.hold_whole_store")) return FindHolder(removal, {HoldTerms{.since = OldestInUse()}});
   const storage::MutexLock lock(&mutex_);
-  absl::InlinedVector<HoldTerms, 8> holds = {{HoldOwner::kSnapshot, HoldStrength::kFiles, OldestOfAllFiles()}};
-  if (!object_readers_.empty()) holds.push_back({HoldOwner::kSnapshot, HoldStrength::kObjects, object_readers_.front().first});
+  std::vector<HoldTerms> holds = HoldsOfSnapshots(&removal.repository);
   // Commits need the mutex, so the holds of other repositories are not visited.
   for (const auto& scope : {std::optional<RepositoryId>(), std::optional(removal.repository)}) {
     for (auto held = holds_.lower_bound({scope, HoldOwner{}, HoldStrength{}}); held != holds_.end(); ++held) {

@@ -63,15 +63,12 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   bool Close(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives the transaction the LSN of `snapshot` in place of its own.
   void Move(TransactionLife* life, const ScopedSnapshot& snapshot);
-  // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
-  void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
-
-  // Promises that the call under way reads no packs but those of `ids`, which are held from now on. It lasts until the next call.
-  // Without `ids` it repeats the last promise, and returns false if there was none at this snapshot.
-  bool Narrow(TransactionLife* life, std::vector<RepositoryId> ids = {}) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Lets each transaction that is narrowed or waits for a stream give up the packs that were replaced up to `newest` without a loss
-  // of objects. Returns an LSN after which snapshots keep every replaced pack.
-  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A transaction holds only objects. This adds the files of `ids` until its call under way ends, apart from those that
+  // TransactionLife::merged_lsn() then gives up. It takes no shared mutex, because nearly every call needs it.
+  void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids, wal::Lsn snapshot) const { life->Hold(ids, snapshot, horizon_); }
+  // Tells later calls that the packs which were replaced up to `newest` may go. Call it before HolderOf() allows that. Returns the
+  // LSN up to which any pack may go.
+  wal::Lsn RaiseHorizon(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // A call that waits for Git may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
   struct GitWait {
@@ -109,9 +106,12 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   struct Use {
     wal::Lsn snapshot_lsn;
     std::optional<absl::Duration> idle_since;  // Unset while a call or a Git child works for it.
-    // It keeps all packs that are replaced after this. Unset if only its wait for Git is left.
+    // It keeps the objects of this LSN. Unset if only its wait for Git is left.
     std::optional<wal::Lsn> files_lsn = std::nullopt;
-    std::vector<RepositoryId> streamed = {};
+    std::vector<RepositoryId> streamed = {};  // Its calls hold their files.
+
+    // Whether a hold of a snapshot or a transaction can be this one's.
+    bool Has(const HoldTerms& hold) const;
   };
   // Of each open transaction.
   absl::flat_hash_map<TransactionId, Use> Uses() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -129,6 +129,9 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void LeaveDirectory(wal::Lsn lsn) { Release({}, {HoldOwner::kProgram, HoldStrength::kFiles, lsn}); }
   std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held = Held::kFiles);
   void Move(TransactionLife* life, wal::Lsn entered);
+  void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool Narrow(TransactionLife* /*life*/, const std::vector<RepositoryId>& /*ids*/ = {}) { return true; }
+  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) { return RaiseHorizon(newest); }
   wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const;
 
  private:
@@ -148,20 +151,17 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   static void Add(wal::Lsn lsn, Counts* counts);
   wal::Lsn Take(Counts* counts) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   static void Drop(wal::Lsn lsn, Counts* counts);
-  // Add and drop what the transaction's snapshot holds.
-  void Count(const TransactionLife& life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Uncount(const TransactionLife& life, wal::Lsn merged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Those of the snapshots and transactions, on `only` or on all repositories.
+  std::vector<HoldTerms> HoldsOfSnapshots(const RepositoryId* only) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestOfAllFiles() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void DropNarrowHolds(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestReaderLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::atomic<uint64_t>* const committed_;
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
-  // The snapshots are apart, because every commit takes one. A transaction that has given up merged packs stands here with
-  // its merged_lsn(), and in object_readers_ with its snapshot.
+  // The short snapshots outside of transactions. They are apart from holds_, because they are frequent.
   Counts readers_ ABSL_GUARDED_BY(mutex_);
-  Counts object_readers_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<uint64_t> horizon_{0};  // It rises under the mutex.
   std::vector<std::shared_ptr<GitWait>> git_waits_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1

@@ -10,9 +10,8 @@ absl::Status TransactionLife::EnterCall() {
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return end_;  // I1
   if (has_failed_) return asked_;
-  is_narrowed_ = false;
+  if (calls_ == waits_) is_exempt_ = false;
   if (calls_++ > 0) return absl::OkStatus();
-  is_exempt_ = false;
   scope_outside_call_ = storage::ChildScope::MakeCurrent(&children_);
   return absl::OkStatus();
 }
@@ -21,10 +20,13 @@ bool TransactionLife::LeaveCall(absl::Duration now) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(calls_ > waits_);
   used_at_ = std::max(used_at_, now);
-  if (--calls_ > 0) return false;
-  [[maybe_unused]] const storage::ChildScope* const inside = storage::ChildScope::MakeCurrent(scope_outside_call_);
-  REPOTXN_DCHECK(inside == &children_);
-  if (!end_.ok()) children_.End(end_);
+  if (--calls_ > waits_) return false;
+  while (!holds_.empty() && holds_.back().waits >= waits_) holds_.pop_back();
+  if (calls_ == 0) {
+    [[maybe_unused]] const storage::ChildScope* const inside = storage::ChildScope::MakeCurrent(scope_outside_call_);
+    REPOTXN_DCHECK(inside == &children_);
+    if (!end_.ok()) children_.End(end_);
+  }
   if (!end_.ok() || asked_.ok()) return false;
   EndFor(asked_);
   return true;
@@ -34,13 +36,12 @@ void TransactionLife::EnterWait(bool needs_snapshot) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(waits_ < calls_);
   ++waits_;
-  if (calls_ == 1) is_first_call_waiting_ = true;
   if (needs_snapshot) ++waits_needing_snapshot_;
 }
 
 void TransactionLife::LeaveWait(bool needs_snapshot) {
   const storage::MutexLock lock(&mutex_);
-  if (--waits_ == 0) is_first_call_waiting_ = false;
+  --waits_;
   if (needs_snapshot) --waits_needing_snapshot_;
   REPOTXN_DCHECK(0 <= waits_needing_snapshot_ && waits_needing_snapshot_ <= waits_);
 }
@@ -50,17 +51,38 @@ absl::Status TransactionLife::CheckNotEnded() const {
   return end_;
 }
 
-bool TransactionLife::SetMergedLsn(wal::Lsn lsn) {
+bool TransactionLife::EndIfFailed() {
   const storage::MutexLock lock(&mutex_);
-  if (!is_narrowed_ && (calls_ == 0 || waits_ < calls_)) return false;
-  merged_lsn_.store(lsn.value());
+  if (!has_failed_ || !end_.ok() || calls_ > waits_) return false;
+  EndFor(asked_);
   return true;
 }
 
-void TransactionLife::NarrowUntilNextCall() {
+void TransactionLife::Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& horizon) {
   const storage::MutexLock lock(&mutex_);
-  // An outer call may be using any repository.
-  is_narrowed_ = calls_ == 1;
+  REPOTXN_DCHECK(calls_ > waits_);
+  // Whoever deletes a pack first raises the horizon, and then looks at the holds under this mutex. So one sees the other.
+  merged_lsn_.store(horizon.load(), std::memory_order_relaxed);
+  for (const RepositoryId& id : ids) {
+    if (std::ranges::count(holds_, id, &CallHold::id) == 0) holds_.push_back({id, std::max(snapshot, merged_lsn()), waits_});
+  }
+}
+
+TransactionLife::CallHolds TransactionLife::call_holds() const {
+  const storage::MutexLock lock(&mutex_);
+  return holds_;
+}
+
+bool TransactionLife::Holds(const RepositoryId& id) const { return std::ranges::count(call_holds(), id, &CallHold::id) > 0; }
+
+void TransactionLife::WidenHolds(wal::Lsn lsn) {
+  const storage::MutexLock lock(&mutex_);
+  for (CallHold& hold : holds_) hold.since = std::min(hold.since, lsn);
+}
+
+void TransactionLife::AdvanceHolds(wal::Lsn lsn) {
+  const storage::MutexLock lock(&mutex_);
+  for (CallHold& hold : holds_) hold.since = std::max(hold.since, lsn);
 }
 
 void TransactionLife::EndFor(const absl::Status& why) {
@@ -74,8 +96,6 @@ bool TransactionLife::End(const absl::Status& why) {
   if (!end_.ok()) return false;
   if (calls_ > waits_) {
     if (asked_.ok() && !is_exempt_) asked_ = why;  // I2
-    // The stream runs in a callback of another call, which needs the snapshot until it returns.
-    if (waits_ > 0 && !is_first_call_waiting_ && !asked_.ok()) children_.End(asked_);
     return false;
   }
   EndFor(why);

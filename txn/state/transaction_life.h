@@ -5,8 +5,8 @@
 // on to its end, over the snapshot that it reads, and the transaction ends with it. So what a call returned is right,
 // and every later call, Commit included, gets the reason.
 //
-// A call that waits for a stream reads nothing meanwhile, and may wait for ever. So its transaction counts as being at rest: it
-// ends at once, and need not keep the packs that are merged.
+// A call that waits for the host reads nothing meanwhile, and may wait for ever. So its transaction counts as being at rest, and
+// ends at once.
 //
 // Git children that are started during a call belong to children(), which the end of the transaction kills.
 //
@@ -27,8 +27,10 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "storage/os/child_group.h"
@@ -61,8 +63,15 @@ class TransactionLife {
   void LeaveWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // The reason if it has ended, after which its snapshot must not be read.
   absl::Status CheckNotEnded() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // The packs that were replaced up to this LSN without a loss of objects may be gone. It changes only during a wait,
-  // and while the transaction is narrowed (SnapshotRegistry::Narrow()).
+  // After EnterWait(): ends a transaction that was aborted just before, and then returns true as LeaveCall() does.
+  [[nodiscard]] bool EndIfFailed() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Whether a call under way holds the files of `id` (SnapshotRegistry::HoldForCall()).
+  bool Holds(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Makes those holds keep at least, or at most, what was replaced after `lsn`.
+  void WidenHolds(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  void AdvanceHolds(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The packs that were replaced up to this LSN without a loss of objects may be gone. It rises when a call takes a hold.
   wal::Lsn merged_lsn() const { return wal::Lsn(merged_lsn_.load()); }
 
   // Ends the transaction for `why` (not OK). True: it has ended now, and its snapshot may be let go. False: it had ended
@@ -87,9 +96,15 @@ class TransactionLife {
   friend class SnapshotRegistry;
 
   void EndFor(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // False, and nothing is done, unless it is narrowed, or calls are under way and all of them wait.
-  bool SetMergedLsn(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
-  void NarrowUntilNextCall() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  struct CallHold {
+    RepositoryId id;
+    wal::Lsn since;
+    int waits = 0;  // Tells the calls of a callback from the call that waits for it.
+  };
+  using CallHolds = absl::InlinedVector<CallHold, 2>;
+  void Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& horizon) ABSL_LOCKS_EXCLUDED(mutex_);
+  CallHolds call_holds() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::shared_ptr<const void> store_;
   const TransactionId id_;
@@ -106,8 +121,7 @@ class TransactionLife {
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;        // nested
   int waits_ ABSL_GUARDED_BY(mutex_) = 0;        // at most one for each call
   int waits_needing_snapshot_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool is_first_call_waiting_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_narrowed_ ABSL_GUARDED_BY(mutex_) = false;
+  CallHolds holds_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> merged_lsn_{0};
   storage::ChildScope* scope_outside_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
@@ -116,7 +130,6 @@ class TransactionLife {
   bool is_registered_ = false;
   wal::Lsn registered_lsn_;
   std::optional<wal::Lsn> files_lsn_;
-  std::vector<RepositoryId> narrowed_to_;  // Their files are held since registered_lsn_.
   std::list<TransactionLife*>::iterator place_;
 };
 

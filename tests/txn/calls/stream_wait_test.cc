@@ -1,69 +1,21 @@
 // A transaction that waits for a stream does not burden other repositories, nor their writers.
+#include <filesystem>
 #include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "gmock/gmock.h"
-#include "tests/txn/git_store.h"
+#include "tests/txn/slow_peer_world.h"
 #include "txn/activity.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/git_operations.h"
+#include "txn/stored_objects.h"
 
 namespace repotxn::testing {
 namespace {
 
 enum class StreamKind : uint8_t { kSmallBlob, kLargeBlob, kCommand, kStaging, kInput, kUpload };
-
-class SlowPeerWorld {
- protected:
-  using Code = absl::StatusCode;
-
-  SlowPeerWorld() {
-    txn::StoreOptions options = GitStore::Options();
-    options.old_versions_bytes_max = 1 << 20;
-    world_.Close();
-    disk_ = storage::OpenPosixFileSystem(world_.git().path() + "/store").value();
-    world_.OpenOn(disk_.get(), &clock_, options);
-    own_ = world_.Create("own");
-    other_ = world_.Create("other");
-  }
-
-  txn::Store& store() { return world_.store(); }
-  ObjectId Write(const RepositoryId& id, const std::string& content) {
-    ObjectId blob;
-    EXPECT_OK(world_.Do([&](txn::Transaction& t) {
-      blob = t.Objects(id).value()->WriteBlob(content).value();
-      return t.UpdateRef(id, {.name = Ref("refs/tags/t"), .value = refs::RefValue::Object(blob)});
-    }));
-    return blob;
-  }
-  void Merge(const RepositoryId& id) {
-    EXPECT_OK(world_.Do([&](auto& t) { return t.MergePacks(id, {.all = true}).status(); }));
-  }
-  void Prune(const RepositoryId& id) {
-    const txn::RepackOptions all{.expire_before = absl::InfiniteFuture()};
-    EXPECT_OK(world_.Do([&](auto& t) { return t.RepackObjects(id, all).status(); }));
-  }
-  // Each keeps 64 KiB for an older snapshot.
-  void Overwrite(int times) {
-    for (int i = 0; i < times; ++i) {
-      const std::string value = absl::StrCat(i, std::string(64 << 10, 'v'));
-      EXPECT_OK(world_.Do([&](auto& t) { return t.PutKey(txn::KeySpace::OfStore(), "k", value); }));
-      EXPECT_OK(store().RunBackgroundWork());
-    }
-  }
-  int PacksOf(const RepositoryId& id) {
-    EXPECT_OK(store().RunBackgroundWork());
-    return std::stoi(
-        world_.git().Line("find " + GitStore::Directory(id) + " -name '*.pack' | wc -l"));
-  }
-
-  ScriptedClock clock_;
-  std::unique_ptr<storage::FileSystem> disk_;
-  GitStore world_{ObjectFormat::kSha256};
-  RepositoryId own_, other_;
-  std::unique_ptr<txn::Transaction> t_;
-};
 
 class StreamWaitTest : public ::testing::TestWithParam<StreamKind>, protected SlowPeerWorld {
  protected:
@@ -205,15 +157,10 @@ TEST_P(StreamWaitTest, GivesWayAtTheMemoryLimit) {
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }
 
-TEST_P(StreamWaitTest, InsideAnotherCallItKeepsTheSnapshotButLosesGit) {
-  absl::Status status;
-  const auto stream = [&] {
-    status = Stream([&] { Overwrite(20); });
-    EXPECT_EQ(store().Metrics().transactions_ended_too_old, 0);
-    return absl::OkStatus();
-  };
-  EXPECT_OK(t_->RunOnce("stream", stream));
-  EXPECT_EQ(status.ok(), GetParam() == kSmallBlob || GetParam() == kUpload) << status;
+TEST_P(StreamWaitTest, GivesWayInsideAnotherCallbackToo) {
+  const auto stream = [&] { return Stream([&] { Overwrite(20); }); };
+  EXPECT_EQ(t_->RunOnce("stream", stream).ok(), GetParam() == kSmallBlob);
+  EXPECT_EQ(store().Metrics().transactions_ended_too_old, 1);
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }
 
@@ -255,6 +202,7 @@ TEST_F(OldTransactionTest, KeepsWhatTheNextMergeDeletesAheadOfTheBackground) {
   const std::string first =
       world_.git().Line("find " + GitStore::Directory(other_) + " -name '*.pack'");
   t_ = store().Begin({}).value();
+  ASSERT_OK(t_->OpenWriteSnapshot({other_}, {}));
   Write(other_, "1");
   Merge(other_);
   merge("2");
@@ -273,60 +221,93 @@ TEST_F(OldTransactionTest, KeepsWhatTheNextMergeDeletesAheadOfTheBackground) {
               IsOkAndHolds("0"));
 }
 
-TEST_F(OldTransactionTest, FromAThousandRefsOnItKeepsOnlyThePacksOfItsRepository) {
-  const auto tip = refs::RefValue::Object(Write(own_, "seen"));
-  Write(other_, "seen");
-  t_ = store().Begin({}).value();
-  const auto update = [&](int n) {
-    return t_->UpdateRef(own_, {.name = Ref(absl::StrCat("refs/tags/", n)), .value = tip});
-  };
-  for (int n = 1; n < 1000; ++n) ASSERT_OK(update(n));
-  for (const RepositoryId& id : {own_, other_}) {
-    Write(id, "newer");
-    Merge(id);
-    EXPECT_EQ(PacksOf(id), 3);
-  }
-  ASSERT_OK(update(1000));
-  EXPECT_EQ(PacksOf(own_), 3);
-  EXPECT_EQ(PacksOf(other_), 1);
-
-  Prune(other_);
-  EXPECT_EQ(PacksOf(other_), 2);
-  EXPECT_EQ(txn::RunGit(*t_, other_, {"cat-file", "blob", "t"}).value().output, "seen");
-  // A forgotten transaction holds nothing once its lease has ended.
-  clock_.Advance(absl::Hours(1));
-  EXPECT_OK(store().RunBackgroundWork());
-  EXPECT_EQ(PacksOf(own_), 1);
-}
-
 TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
+  const auto idle = store().Begin({}).value();
   t_ = store().Begin({}).value();
   clock_.Advance(absl::Seconds(5));
-  for (int i = 0; i < 98; ++i) Write(other_, absl::StrCat(i));
-  Merge(other_);
-  EXPECT_FALSE(IsNamed());
-  Write(other_, "last");
-  Merge(other_);
-  EXPECT_TRUE(IsNamed());
-}
-
-TEST_F(OldTransactionTest, AStreamIsNotBlamedForAnIdleOne) {
-  const ObjectId blob = Write(own_, "streamed");
-  t_ = store().Begin({}).value();
-  Write(other_, "between");
-  const auto streaming = store().Begin({}).value();
-  clock_.Advance(absl::Seconds(5));
-  const auto merge = [&](int packs) {
-    for (int i = 0; i < packs; ++i) Write(other_, absl::StrCat(packs, " ", i));
+  const auto sink = [&](absl::string_view) {
+    for (int i = 0; i < 98; ++i) Write(other_, absl::StrCat(i));
     Merge(other_);
-    return store().RunBackgroundWork();
-  };
-  EXPECT_OK(txn::ReadBlobStream(*streaming, own_, blob, [&](absl::string_view) {
-    EXPECT_OK(txn::ReadBlobStream(*t_, own_, blob, [&](absl::string_view) { return merge(1); }));
-    EXPECT_OK(merge(100));
+    EXPECT_FALSE(IsNamed());
+    Write(other_, "last");
+    Merge(other_);
     EXPECT_TRUE(IsNamed());
     return absl::OkStatus();
+  };
+  EXPECT_OK(txn::RunGit(*t_, other_, {"version"}, {.output = sink}));
+}
+
+TEST_F(OldTransactionTest, ADownloadKeepsNothingOfAnotherRepository) {
+  const ObjectId blob = Write(own_, std::string((4 << 20) + 1, 'x'));
+  Write(other_, "secret");
+  t_ = store().Begin({.access = txn::Access::kReadOnly}).value();
+  Write(other_, "newer");
+  Prune(other_);
+  EXPECT_EQ(PacksOf(other_), 2);
+  ASSERT_OK(txn::EndWithNextStream(*t_, own_));
+  int packs = 0;
+  EXPECT_OK(txn::ReadBlobStream(*t_, own_, blob, [&](absl::string_view) {
+    if (packs == 0) packs = PacksOf(other_);
+    return absl::OkStatus();
   }));
+  EXPECT_EQ(packs, 1);
+}
+
+TEST_F(OldTransactionTest, OnlyACommandThatVisitsAllPacksKeepsThoseReplacedBeforeIt) {
+  for (const char* content : {"dangling", "tagged"}) Write(own_, content);
+  Merge(own_);
+  t_ = store().Begin({}).value();
+  int packs = 0;
+  const auto count = [&](absl::string_view) {
+    packs = PacksOf(own_);
+    return absl::OkStatus();
+  };
+  EXPECT_OK(txn::RunGit(*t_, own_, {"fsck"}, {.output = count}));
+  EXPECT_EQ(packs, 3);
+  EXPECT_OK(txn::RunGit(*t_, own_, {"show-ref"}, {.output = count}));
+  EXPECT_EQ(packs, 1);
+}
+
+TEST_F(OldTransactionTest, LooseRefsArePackedOnceSnapshotsHaveCostAsMuch) {
+  const auto tip = refs::RefValue::Object(Write(own_, "x"));
+  const auto create = [&](const std::string& prefix, int count) {
+    EXPECT_OK(world_.Do([&](txn::Transaction& t) -> absl::Status {
+      for (int i = 0; i < count; ++i)
+        REPOTXN_RETURN_IF_ERROR(
+            t.UpdateRef(own_, {.name = Ref(absl::StrCat("refs/tags/", prefix, i)), .value = tip}));
+      return absl::OkStatus();
+    }));
+  };
+  // A little over 2 MiB of packed refs tolerate 32 loose ones, and are worth 512 links.
+  create(std::string(240, 'n'), 7000);
+  ASSERT_OK(store().RunHousekeeping(Path("own"), {.tasks = {txn::HousekeepingTask::kPackRefs}}));
+  ASSERT_OK(store().Checkpoint());
+  for (int i = 0; i < 32; ++i) create(absl::StrCat("loose", i), 1);
+  const int64_t before = store().Metrics().ref_packings;
+  for (int calls = 1; calls <= 20; ++calls) {
+    ASSERT_OK(txn::RunGit(*store().Begin({}).value(), own_, {"version"}));
+    ASSERT_OK(store().RunBackgroundWork());
+    EXPECT_EQ(store().Metrics().ref_packings - before, calls < 16 ? 0 : 1) << calls;
+  }
+}
+
+TEST_F(OldTransactionTest, AMissOpensNoPackAgain) {
+  for (int i = 0; i < 30; ++i) Write(own_, absl::StrCat(i));
+  t_ = store().Begin({}).value();
+  const ObjectId absent = Write(other_, "absent");
+  const auto descriptors = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {});
+  };
+  ASSERT_THAT(t_->ObjectExists(own_, absent), IsOkAndHolds(false));
+  const auto before = descriptors();
+  const auto miss = [&](txn::ObjectView& view) {
+    auto info = view.Info(absent);
+    EXPECT_EQ(descriptors(), before);
+    return info;
+  };
+  EXPECT_THAT(txn::TransactionParts::Of(*t_, own_)->WithView(own_, miss),
+              StatusIs(Code::kNotFound));
+  EXPECT_EQ(descriptors(), before);
 }
 
 TEST_F(OldTransactionTest, IsNamedForItsMemoryOnceItIsOld) {

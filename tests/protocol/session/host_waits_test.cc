@@ -1,0 +1,220 @@
+// Wherever a transaction waits for the host, it burdens neither other repositories nor their
+// writers.
+#include <fcntl.h>
+
+#include <functional>
+#include <map>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "protocol/server.h"
+#include "storage/os/descriptor.h"
+#include "tests/txn/slow_peer_world.h"
+#include "txn/activity.h"
+#include "txn/git_operations.h"
+
+namespace repotxn::testing {
+namespace {
+
+class HostWaitsTest : public ::testing::TestWithParam<std::string>, protected SlowPeerWorld {
+ protected:
+  HostWaitsTest() {
+    world_.git().Run(
+        "git init -q -b main --object-format=sha256 work && cd work\n"
+        "commit() { echo $1 >$1; git add $1; git commit -qm $1; git tag $1; }\n"
+        "commit base; commit ours; git checkout -q base; commit theirs; commit pushed");
+    for (const std::string name : {"ours", "theirs"})
+      EXPECT_OK(world_.Push("work", name, "own", "refs/heads/" + name));
+    Write(other_, "seen");
+  }
+
+  ObjectId Oid(const std::string& name) {
+    return world_.git().Oid("git -C work rev-parse " + name);
+  }
+  absl::Status Wait() {
+    if (meanwhile_) std::exchange(meanwhile_, nullptr)();
+    return absl::OkStatus();
+  }
+  absl::Status ReadOther(txn::Transaction& t) {
+    REPOTXN_ASSIGN_OR_RETURN(auto* const git, t.Objects(other_));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId blob, git->Resolve("t"));
+    EXPECT_THAT(git->ReadBlob(blob), IsOkAndHolds("seen"));
+    return absl::OkStatus();
+  }
+
+  // Runs `meanwhile` at the place that the parameter names, and returns the result of the work
+  // around it.
+  absl::Status WaitWith(std::function<void()> meanwhile) {
+    meanwhile_ = std::move(meanwhile);
+    absl::Status status =
+        GetParam().starts_with("push ") ? WaitInPush(GetParam().substr(5)) : WaitInCall();
+    EXPECT_EQ(meanwhile_, nullptr);
+    return status;
+  }
+
+  absl::Status WaitInCall() {
+    t_ = store().Begin({}).value();
+    txn::Transaction& t = *t_;
+    // An earlier call on the other repository must leave no hold behind.
+    REPOTXN_RETURN_IF_ERROR(ReadOther(t));
+    const auto wait = [this](const auto&...) { return Wait(); };
+    const auto source = [this](absl::Span<char>) -> absl::StatusOr<size_t> {
+      REPOTXN_RETURN_IF_ERROR(Wait());
+      return size_t{0};
+    };
+    const auto after = [this](const absl::Status& status) { return status.ok() ? Wait() : status; };
+    const objects::Identity me{"a", "a@example.org", 1};
+    const std::map<std::string, std::function<absl::Status()>> places = {
+        {"between calls", wait},
+        {"between pages", [&] { return after(t.ScanRefs(own_, "", "", 1).status()); }},
+        {"between updates",
+         [&] {
+           return after(t.UpdateRef(
+               own_, {.name = Ref("refs/tags/v"), .value = refs::RefValue::Object(Oid("ours"))}));
+         }},
+        {"write snapshot", [&] { return after(t.OpenWriteSnapshot({own_}, {}).status()); }},
+        {"RunOnce", [&] { return t.RunOnce("ask", [&] { return after(ReadOther(t)); }); }},
+        {"nested RunOnce",
+         [&] { return t.RunOnce("outer", [&] { return t.RunOnce("inner", wait); }); }},
+        {"blob sink", [&] { return txn::ReadBlobStream(t, own_, Oid("ours:ours"), wait); }},
+        {"blob source", [&] { return txn::WriteBlobStream(t, own_, source).status(); }},
+        {"Git input",
+         [&] { return txn::RunGit(t, own_, {"version"}, {.input = source}).status(); }},
+        {"Git output",
+         [&] { return txn::RunGit(t, own_, {"version"}, {.output = wait}).status(); }},
+        {"pack source",
+         [&] {
+           const auto pack = objects::TextSource(PushedPack());
+           return store()
+               .StageObjects(t.id(), Path("own"), world_.format())
+               .value()
+               ->IndexPack(
+                   [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+                     REPOTXN_RETURN_IF_ERROR(Wait());
+                     return pack(out);
+                   },
+                   {});
+         }},
+        {"merge",
+         [&] {
+           return txn::Merge(t, own_, Oid("ours"), Oid("theirs"),
+                             {.message = "m\n", .author = me, .edit_commit = wait})
+               .status();
+         }},
+        {"rebase",
+         [&] {
+           return txn::Rebase(t, own_, Oid("ours"), Oid("theirs"),
+                              {.committer = me, .edit_commit = wait})
+               .status();
+         }},
+    };
+    REPOTXN_RETURN_IF_ERROR(places.at(GetParam())());
+    return ReadOther(t);
+  }
+
+  std::string PushedPack() {
+    return world_.git().Run("echo theirs..pushed | git -C work pack-objects -q --revs --stdout");
+  }
+
+  absl::Status WaitInPush(const std::string& place) {
+    protocol::ServerOptions options;
+    const auto callback = [this](protocol::PendingPush& push) -> absl::Status {
+      if (!meanwhile_) return absl::OkStatus();
+      REPOTXN_RETURN_IF_ERROR(Wait());
+      return ReadOther(push.transaction());
+    };
+    std::jthread beside;
+    if (place == "authorize") {
+      options.authorize = [this](const protocol::Request&) { return Wait(); };
+    } else if (place == "policy" || place == "before_commit") {
+      (place == "policy" ? options.push.policy : options.push.before_commit) = callback;
+    } else {
+      PutWaitingHook(place);
+    }
+    const std::string command =
+        absl::StrCat(Oid("theirs").ToHex(), " ", Oid("pushed").ToHex(), " refs/heads/theirs",
+                     std::string(1, '\0'), "report-status object-format=sha256");
+    protocol::StringStream stream(
+        absl::StrCat(absl::StrFormat("%04x", command.size() + 4), command, "0000", PushedPack()));
+    if (has_hook_) {
+      beside = std::jthread([this] {
+        // The opening returns once the hook reads, and the closing lets it go on.
+        const storage::OwnedDescriptor gate(
+            open((world_.git().path() + "/gate").c_str(), O_WRONLY | O_CLOEXEC));
+        EXPECT_OK(Wait());
+      });
+    }
+    protocol::Server(&store(), options)
+        .ServeStateless({.service = protocol::Service::kReceivePack, .path = Path("own")}, stream);
+    return absl::StrContains(stream.output(), "ok refs/heads/theirs")
+               ? absl::OkStatus()
+               : absl::UnknownError(stream.output());
+  }
+
+  void PutWaitingHook(const std::string& name) {
+    has_hook_ = true;
+    world_.git().Run("mkfifo gate");
+    std::string script = absl::StrCat("#!/bin/sh\ncd '", world_.git().path(),
+                                      "'\nif mkdir waited 2>/dev/null; then cat gate; fi\n");
+    EXPECT_OK(world_.Do([&](txn::Transaction& t) -> absl::Status {
+      if (name == "proc-receive") {
+        script += "printf '000eversion=1\\n00000018ok refs/heads/theirs0000'; cat >/dev/null\n";
+        REPOTXN_RETURN_IF_ERROR(t.PutFile(
+            own_, "config",
+            {t.ReadFile(own_, "config")->content + "[receive]\nprocReceiveRefs = refs/heads\n"}));
+      }
+      return t.PutFile(own_, "hooks/" + name, {script, 0755});
+    }));
+  }
+
+  // These run before the transaction begins, or after it has committed.
+  static bool IsOutside() {
+    return GetParam() == "push authorize" || GetParam().starts_with("push post-");
+  }
+
+  std::function<void()> meanwhile_;
+  bool has_hook_ = false;
+};
+
+TEST_P(HostWaitsTest, ABystandersPacksAreMergedAwayAndTheSnapshotStaysReadable) {
+  EXPECT_OK(WaitWith([&] {
+    Write(other_, "newer");
+    Merge(other_);
+    EXPECT_EQ(PacksOf(other_), 1);
+  }));
+}
+
+TEST_P(HostWaitsTest, WritersGoOn) {
+  const absl::Status status = WaitWith([&] {
+    Overwrite(20);
+    EXPECT_LT(store().Metrics().overlay_bytes, 1 << 19);
+  });
+  // A push is retried.
+  EXPECT_EQ(status.code(), t_ == nullptr ? Code::kOk : Code::kAborted) << status;
+}
+
+TEST_P(HostWaitsTest, AnAbortFreesWhatItHolds) {
+  const absl::Status status = WaitWith([&] {
+    Write(other_, "newer");
+    Prune(other_);
+    for (const txn::OpenTransaction& open : store().activity()->OpenTransactions())
+      EXPECT_TRUE(IsOutside() || store().activity()->Abort(open.id, "").ok());
+    EXPECT_EQ(PacksOf(other_), 1);
+  });
+  EXPECT_EQ(status.ok(), IsOutside()) << status;
+}
+
+INSTANTIATE_TEST_SUITE_P(Places, HostWaitsTest,
+                         ::testing::Values("between calls", "between pages", "between updates",
+                                           "write snapshot", "RunOnce", "nested RunOnce",
+                                           "blob sink", "blob source", "Git input", "Git output",
+                                           "pack source", "merge", "rebase", "push authorize",
+                                           "push policy", "push before_commit", "push pre-receive",
+                                           "push update", "push proc-receive",
+                                           "push reference-transaction", "push post-receive",
+                                           "push post-update"));
+
+}  // namespace
+}  // namespace repotxn::testing
