@@ -1,10 +1,14 @@
 // CopyCommits(). An object in a repository has everything that it names, so a walk from the tips
 // can stop at the first commits that the target has. Git then packs what lies between.
+#include <iterator>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/pack_threads.h"
@@ -15,6 +19,7 @@
 #include "txn/calls/transaction_parts.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/written_packs.h"
 
@@ -114,7 +119,23 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
                                     const RepositoryId& to, const std::vector<ObjectId>& tips) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, to));
   REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(to));
-  return parts.WithView(from, [&](ObjectView& source) {
+  return parts.WithView(from, [&](ObjectView& source) -> absl::StatusOr<int64_t> {
+    // What an unlink leaves readable only until the commit is missing in the target.
+    REPOTXN_ASSIGN_OR_RETURN(const auto of_source,
+                             LinkGraph(*parts.state, parts.changes).Chain(from));
+    std::map<StagedRepository*, std::shared_ptr<StagedObjects>> hidden;
+    bool shares_spares = false;
+    for (auto& [id, staged] : parts.changes->repositories) {
+      if (staged.spare_objects == nullptr) continue;
+      if (absl::c_linear_search(of_source, id)) {
+        shares_spares = true;
+      } else {
+        hidden[&staged].swap(staged.spare_objects);
+      }
+    }
+    const absl::Cleanup show = [&hidden] {
+      for (auto& [staged, spares] : hidden) spares.swap(staged->spare_objects);
+    };
     return parts.WithView(to, [&](ObjectView& target) -> absl::StatusOr<int64_t> {
       if (source.format() != target.format()) {
         return absl::InvalidArgumentError(absl::StrCat(
@@ -124,9 +145,9 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
       REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing, FindMissingHistory(source, target, tips));
       if (!missing.revisions.empty() && !REPOTXN_PLANT("check.copy_commits"))
         REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
-      // A tip that the target only borrows must outlast an unlink too.
-      std::vector<ObjectId>& needed = parts.changes->repositories.at(to).needed_objects;
-      needed.insert(needed.end(), tips.begin(), tips.end());
+      // The source and the target may see the tips only among the same spare objects.
+      if (shares_spares)
+        absl::c_copy(tips, std::back_inserter(parts.changes->repositories.at(to).needed_objects));
       return missing.commits;
     });
   });

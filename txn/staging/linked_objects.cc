@@ -56,6 +56,7 @@ class ObjectLinker {
         sources_.push_back(directory);
       }
     }
+    if (!unlinked_.empty()) REPOTXN_RETURN_IF_ERROR(ChooseCopiesOfSiblings());
     if (!chosen_.empty()) {
       REPOTXN_RETURN_IF_ERROR(ReplaceDirectory());
       REPOTXN_RETURN_IF_ERROR(Step([this] { return LinkPacks(); }));
@@ -116,17 +117,29 @@ class ObjectLinker {
                                  packs / objects::PackFileName(name, objects::PathKind::kPackIndex),
                                  to_->format()));
     bool is_wanted = true;
+    std::vector<ObjectId> brought;
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
+      if (is_wanted && unlinked_.contains(oid)) brought.push_back(oid);
       if (!is_wanted || request_.only->contains(oid)) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(is_wanted, IsHeld(oid));
       return absl::OkStatus();
     }));
-    if (!is_wanted) return false;
-    REPOTXN_RETURN_IF_ERROR(index->ForEach([this](const ObjectId& oid, int64_t) {
-      unlinked_.erase(oid);
-      return absl::OkStatus();
-    }));
+    if (!is_wanted || brought.empty()) return false;
+    for (const ObjectId& oid : brought) unlinked_.erase(oid);
     return true;
+  }
+
+  absl::Status ChooseCopiesOfSiblings() {
+    for (const RepositoryId& id : stager_.recent_copies().HoldersOf(request_.from.front())) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+      // A sibling's trouble must not fail this repository.
+      if (unlinked_.empty() || id == to_->id || !row || row->is_removed() ||
+          !CheckDirectoriesAreWhole(committed_, *changes_, id).ok())
+        continue;
+      IgnoreBecause(ChoosePacks(id, layout::RepositoryDirectory(id) / objects::kPackDirectory),
+                    "the rest is copied");
+    }
+    return absl::OkStatus();
   }
 
   absl::Status CopyUnlinked() {
@@ -139,8 +152,10 @@ class ObjectLinker {
     objects::PendingObjects few;
     for (const ObjectId& oid : wanted) {
       auto object = lookup->ReadAtMost(oid, kPlainCopyBytesMax);
-      if (absl::IsOutOfRange(object.status()) || few.memory_bytes() > kPlainCopyBytesMax)
+      if (absl::IsOutOfRange(object.status()) || few.memory_bytes() > kPlainCopyBytesMax) {
+        stager_.recent_copies().Note(request_.from.front(), to_->id);
         return PackWithGit(request_.borrower, wanted);
+      }
       REPOTXN_RETURN_IF_ERROR(object.status());
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId hashed,
                                objects::HashObject(to_->format(), object->type, object->content));

@@ -9,6 +9,7 @@
 #include "objects/format/indexed_pack.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/commit/pack_jobs.h"
+#include "txn/staging/recent_copies.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
@@ -44,6 +45,7 @@ class ObjectStager {
       StagingOptions options = {});
   DiskSpace* space() { return root_->space(); }
   PackJobs* pack_jobs() { return &pack_jobs_; }
+  RecentCopies& recent_copies() { return recent_copies_; }
 
  private:
   absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id,
@@ -57,6 +59,7 @@ class ObjectStager {
   PayloadManager* const payloads_;
   SnapshotMaker* const snapshots_;
   PackJobs pack_jobs_;
+  RecentCopies recent_copies_;
 };
 
 }  // namespace repotxn::txn

@@ -72,6 +72,26 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
   return absl::OkStatus();
 }
 
+// The same for `member` or a borrower. A borrower's own objects must not reach the member.
+absl::Status AddStagedUsesThrough(CommittedState& committed, const StagedChanges& changes,
+                                  const RepositoryId& member, const StagedRepository& user,
+                                  const objects::ObjectSet& lost, std::set<ObjectId>* uses) {
+  storage::FileSystem& fs = *committed.file_system();
+  std::set<ObjectId> named;
+  REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, user, lost, user.id == member ? uses : &named));
+  if (named.empty()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, changes, {user.id}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, LastingDirectories(changes, {user.id}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto own,
+                           objects::ObjectSet::Open(fs, directories, user.format(),
+                                                    RemovedInTransaction(committed, changes)));
+  for (const ObjectId& oid : named) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));
+    if (!is_own) uses->insert(oid);
+  }
+  return absl::OkStatus();
+}
+
 // The objects, beyond those that its committed objects name, from which the copy starts. `found`
 // gets those that were only looked up.
 absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
@@ -93,7 +113,8 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
     // A ref or a pack that is committed after the snapshot may name more.
     if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &changes->reads);
     if (const StagedRepository* const staged = changes->Find(user)) {
-      REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, *staged, *lost, &staged_uses));
+      REPOTXN_RETURN_IF_ERROR(
+          AddStagedUsesThrough(committed, *changes, member.id, *staged, *lost, &staged_uses));
       REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost, staged->found_objects, found));
     }
   }
@@ -227,7 +248,8 @@ absl::Status StageUsedSparesOf(CommittedState& committed, ObjectStager& stager,
   std::set<ObjectId> used;
   for (const RepositoryId& user : users) {
     if (const StagedRepository* const staged = changes->Find(user))
-      REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, *staged, *spares, &used));
+      REPOTXN_RETURN_IF_ERROR(
+          AddStagedUsesThrough(committed, *changes, member->id, *staged, *spares, &used));
   }
   if (used.empty()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member->id}));

@@ -266,7 +266,9 @@ TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesItsCopyToo) {
 TEST_P(OutgrownPoolTest, AReadingGitSeesAStagedUnlinkAndAStagedPrune) {
   DeleteSide();
   const auto git_sees = [&](Transaction& txn, const RepositoryId& id, const std::string& revision) {
-    return RunGit(txn, id, {"cat-file", "-e", Oid(revision).ToHex()}).value().exit_code == 0;
+    return RunGit(txn, id, {"cat-file", "-e", Oid(revision).ToHex()}, {.allows_failure = true})
+               .value()
+               .exit_code == 0;
   };
   ASSERT_OK_AND_ASSIGN(const auto unlinking, world_.store().Begin({}));
   EXPECT_TRUE(git_sees(*unlinking, fork_, "side"));
@@ -294,11 +296,16 @@ TEST_P(OutgrownPoolTest, AConvertedForkGetsOnlyWhatItReachesOfAMixedPack) {
     ASSERT_OK(world_.Push("work", tip, "middle" + name, "refs/heads/main", "side"));
     const RepositoryId leaf = fork(middle, "leaf" + name);
     ASSERT_TRUE(Sees(leaf, "side"));
-    for (const RepositoryId& id : {root, leaf})
+    const RepositoryId twin = fork(middle, "twin" + name);
+    for (const RepositoryId& id : {root, leaf, twin})
       ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.JoinNetwork(id).status(); }));
     EXPECT_FALSE(Sees(leaf, "side"));
     world_.Close();
-    EXPECT_EQ(world_.Fsck(leaf), "");
+    EXPECT_EQ(world_.Fsck(leaf) + world_.Fsck(twin), "");
+    const auto inode = [&](const RepositoryId& id) {
+      return world_.git().Run("stat -c %i " + GitStore::Directory(id) + "/objects/pack/*.pack");
+    };
+    EXPECT_EQ(inode(leaf) == inode(twin), tip == "main~300");
     world_.Open();
   }
 }
