@@ -25,8 +25,8 @@ class RefDirectory {
   virtual storage::FileSystem& fs() = 0;
   virtual const storage::StorePath& path() const = 0;
 
-  // Both replace a file by rename and create missing parents. PutSynced() makes the content durable
-  // before the rename; the name is durable only after SyncDirectory().
+  // Both replace a file at once for its readers, and create missing parents. PutSynced() makes the
+  // content durable before the rename; the name is durable only after SyncDirectory().
   virtual absl::Status Put(absl::string_view name, absl::string_view content) = 0;
   virtual absl::Status PutSynced(absl::string_view name, absl::string_view content) = 0;
   // Removes a file, if it exists, and its empty parents below `kept`.

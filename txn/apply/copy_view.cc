@@ -171,6 +171,11 @@ absl::Status CopyViews::BeforeBatch(const RepositoryId& id, const RepositoryStat
   return BeforeRewrite(id);
 }
 
+bool CopyViews::HasOpenView() {
+  const storage::MutexLock lock(&mutex_);
+  return std::ranges::any_of(views_, [](const auto& each) { return !each.expired(); });
+}
+
 absl::Status CopyViews::BeforeRewrite(const RepositoryId& id) {
   std::vector<std::weak_ptr<CopyView>> views;
   {

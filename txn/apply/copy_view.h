@@ -88,6 +88,10 @@ class CopyViews {
   absl::Status BeforeBatch(const RepositoryId& id, const RepositoryState::Batch& batch);
   absl::Status BeforeRewrite(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // A view reads live files without the latch. If this is false under a latch, none reads before
+  // that is released.
+  bool HasOpenView() ABSL_LOCKS_EXCLUDED(mutex_);
+
   // Later views read evicted files from the bucket through `gate`.
   void set_gate(PackGate* gate) { gate_.store(gate); }
 

@@ -20,7 +20,7 @@
 
 namespace repotxn::txn {
 
-// For files that snapshots share by hard link and that are never written in place.
+// For files that snapshots share by hard link, and that Git never writes in place.
 inline constexpr uint32_t kRefFilePermissions = 0444;
 
 class DirectoryWriter {

@@ -1,5 +1,6 @@
 #include "txn/apply/live_ref_directory.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 
@@ -9,8 +10,20 @@ storage::StorePath LiveRefDirectory::PathOf(absl::string_view name) const {
   return name.empty() ? path() : path() / name;
 }
 
+bool LiveRefDirectory::TryOverwrite(const storage::StorePath& path, absl::string_view content) {
+  const auto info = fs().Stat(path);
+  if (!info.ok() || info->kind != storage::FileKind::kRegular || info->link_count != 1 ||
+      info->size != std::ssize(content) || info->mode != kRefFilePermissions)
+    return false;
+  const auto file = fs().OpenForWrite(path, storage::OpenMode::kExisting);
+  return file.ok() && (*file)->WriteAt(0, content).ok() && (*file)->Close().ok();
+}
+
 absl::Status LiveRefDirectory::Put(absl::string_view name, absl::string_view content) {
-  return writer_->ReplaceFile(path(), PathOf(name), content, kRefFilePermissions);
+  const storage::StorePath file = PathOf(name);
+  if (may_overwrite_ && absl::StartsWith(name, "refs/") && TryOverwrite(file, content))
+    return absl::OkStatus();
+  return writer_->ReplaceFile(path(), file, content, kRefFilePermissions);
 }
 
 absl::Status LiveRefDirectory::PutSynced(absl::string_view name, absl::string_view content) {

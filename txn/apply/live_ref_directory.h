@@ -20,6 +20,11 @@ class LiveRefDirectory final : public refs::RefDirectory {
                    const RepositoryState* repository)
       : writer_(writer), checksums_(checksums), repository_(repository) {}
 
+  // Lets Put() overwrite a loose ref's file, which costs far less than a new inode. Every reader
+  // must then either hold the latch, or have made a hard link under it. A torn write is repaired
+  // from the log, like a lost rename.
+  void AllowOverwrites() { may_overwrite_ = true; }
+
   storage::FileSystem& fs() override { return writer_->fs(); }
   const storage::StorePath& path() const override { return repository_->directory(); }
 
@@ -39,10 +44,12 @@ class LiveRefDirectory final : public refs::RefDirectory {
 
  private:
   storage::StorePath PathOf(absl::string_view name) const;
+  bool TryOverwrite(const storage::StorePath& path, absl::string_view content);
 
   DirectoryWriter* const writer_;
   FileChecksums* const checksums_;
   const RepositoryState* const repository_;
+  bool may_overwrite_ = false;
 };
 
 }  // namespace repotxn::txn

@@ -133,6 +133,8 @@ absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wa
   if (!batch.files.empty()) REPOTXN_RETURN_IF_ERROR(WriteFiles(*repository, batch, disk->backend()));
   // A conversion has written these too, but not where their entries place them.
   if (const std::vector<refs::RefWrite> writes = RefWritesOf(batch, converted); !writes.empty()) {
+    // After a failure or a crash, nothing is known about the blocks of the old file.
+    if (!batch.is_rewrite && directory.replayed() == LiveRefDirectory::Replayed::kNothing && !copy_views_.HasOpenView()) directory.AllowOverwrites();
     REPOTXN_ASSIGN_OR_RETURN(disk, disk->Write(directory, writes, batch.is_rewrite));
   }
   if (checksums_ != nullptr && disk != batch.disk) checksums_->ForgetReplayed(repository->id());

@@ -1,5 +1,5 @@
 // The copy that hooks see lies beside a tree of hard links to the same state. The store replaces
-// live files by rename, so that tree keeps the old values and costs no copy.
+// linked files by rename, so that tree keeps the old values and costs no copy.
 #include "txn/hook_directory.h"
 
 #include <map>

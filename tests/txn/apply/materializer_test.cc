@@ -2,6 +2,7 @@
 
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_reader.h"
+#include "services/backup.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/hooked_random.h"
@@ -117,6 +118,45 @@ TEST_F(MaterializerTest, RefsOfACrowdedRepositoryGoStraightToPackedRefs) {
   ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
   EXPECT_EQ(Shown("alone"), Hex(6));
   EXPECT_EQ(Loose("second0"), "");
+}
+
+TEST_F(MaterializerTest, OverwritesOnlyARefThatNobodyElseCanRead) {
+  const storage::StorePath file = directory_ / "refs/heads/x", link = storage::StorePath::Literal("snapshots/link");
+  const auto inode_after = [&](int n) {
+    EXPECT_TRUE(Set("x", n).committed());
+    EXPECT_THAT(world_.store().Materialize(), IsOk());
+    EXPECT_EQ(Loose("x"), Hex(n));
+    return world_.fs().Stat(file)->inode;
+  };
+  const uint64_t first = inode_after(1);
+  EXPECT_EQ(inode_after(2), first);
+  ASSERT_THAT(world_.fs().Link(file, link), IsOk());
+  const uint64_t second = inode_after(3);
+  EXPECT_THAT(storage::ReadFile(world_.fs(), link), IsOkAndHolds(Hex(2) + "\n"));
+
+  MemoryFileSystem backups;
+  bool has_replaced = false;
+  int n = 0;
+  backups.SetMutationHook([&](auto...) { has_replaced = has_replaced || inode_after(1 + n++ % 2) != second; });
+  ASSERT_THAT(world_.store().backups()->Create(&backups, {}), IsOk());
+  EXPECT_TRUE(has_replaced);
+}
+
+// The disk's model tears writes only between sectors.
+TEST_F(MaterializerTest, RepairsAnOverwriteThatIsTornAtAnyByte) {
+  for (size_t torn = 0; torn <= 40; ++torn) {
+    ASSERT_TRUE(Set("x", 1).committed());
+    ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+    ASSERT_TRUE(Set("x", 2).committed());
+    ASSERT_THAT(world_.store().Materialize(), IsOk());
+    world_.CrashAndKeep({});
+    ASSERT_THAT(storage::WriteFile(world_.fs(), directory_ / "refs/heads/x", Hex(2).substr(0, torn) + Hex(1).substr(torn) + "\n"), IsOk());
+    ASSERT_THAT(world_.Open(), IsOk());
+    EXPECT_EQ(world_.Read(id_, Branch("x")), World::At(2));
+    ASSERT_THAT(world_.store().Materialize(), IsOk());
+    EXPECT_EQ(Loose("x"), Hex(2));
+    EXPECT_TRUE(world_.store().recovery_report().damage.empty());
+  }
 }
 
 TEST_F(MaterializerTest, BackgroundRoundsPostponeRewritingALargePackedRefs) {
