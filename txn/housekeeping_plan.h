@@ -62,6 +62,7 @@ struct RepositorySizes {
   int64_t packs_since_indexes = 0;
   absl::Time oldest_unindexed_pack = absl::InfiniteFuture();
   bool has_lent = false;  // had borrowers at its last repack
+  bool lacks_path_filters = false;  // Its commit-graph is from a release that wrote none.
 };
 
 // Bounds; StoreOptions says what they mean.

@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
@@ -186,6 +187,9 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
   arguments.emplace_back("--");
   if (!path.empty()) arguments.push_back(path);
   options.environment = {{"GIT_LITERAL_PATHSPECS", "1"}, {"GIT_NO_REPLACE_OBJECTS", "1"}};
+  // Git hashes other bytes differently on x86 and ARM, and the filters may come from either.
+  if (!absl::c_all_of(path, absl::ascii_isascii))
+    options.settings.emplace_back("commitGraph.readChangedPaths=false");
   // With `true`, a repository could turn replace refs on again in Git 2.39.
   options.settings.emplace_back("core.useReplaceRefs=false");
   REPOTXN_ASSIGN_OR_RETURN(txn::GitRun run,

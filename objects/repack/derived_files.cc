@@ -172,11 +172,19 @@ class Writer {
   absl::Status WriteCommitGraph() {
     if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto layers, SoundLayers(request_.live));
-    if (layers) REPOTXN_RETURN_IF_ERROR(LinkLayers(*layers));
-    std::vector<std::string> arguments = {"commit-graph", "write", "--split", "--no-progress"};
+    // Git adds filters only to the layers that it writes.
+    if (layers && !LacksPathFilters(fs_, request_.live)) REPOTXN_RETURN_IF_ERROR(LinkLayers(*layers));
+    std::vector<std::string> arguments = {"commit-graph", "write", "--split", "--changed-paths", "--no-progress"};
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
     const std::string input = request_.has_all_commits ? "" : TipLines();
-    REPOTXN_ASSIGN_OR_RETURN(GitResult written, Run(arguments, input));
+    absl::StatusOr<GitResult> first = Run(arguments, input);
+    // Filters need the trees, which can be huge. The graph must not fail for that.
+    if (absl::IsDeadlineExceeded(first.status())) {
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
+      arguments.push_back("--max-new-filters=0");
+      first = Run(arguments, input);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(GitResult written, std::move(first));
     if (written.exit_code > 0 && !written.was_killed() && layers) {
       // Whatever is wrong with those that were there: from nothing.
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
@@ -325,6 +333,21 @@ class Writer {
 };
 
 }  // namespace
+
+bool LacksPathFilters(storage::FileSystem& fs, const StorePath& repository) {
+  constexpr size_t kHeaderBytes = 8, kChunkEntryBytes = 12, kChunksMax = 16;
+  const auto chain = storage::ReadFile(fs, repository / kCommitGraphChain, kCommitGraphChainBytesMax);
+  const auto hashes = chain.ok() ? ParseCommitGraphChain(*chain) : std::nullopt;
+  // Git gives a new layer filters if the one below has them, so the first one tells.
+  if (!hashes || hashes->empty()) return false;
+  const auto file = fs.OpenForRead(repository / LayerPath(hashes->front()));
+  std::string head(kHeaderBytes + kChunksMax * kChunkEntryBytes, '\0');
+  if (!file.ok() || !(*file)->ReadAt(0, absl::MakeSpan(head)).ok()) return false;
+  for (size_t at = kHeaderBytes; at < head.size(); at += kChunkEntryBytes) {
+    if (head.compare(at, 4, "BDAT") == 0) return false;
+  }
+  return true;
+}
 
 absl::StatusOr<DerivedFiles> WriteDerivedFiles(storage::FileSystem& fs, const DerivedFilesRequest& request) {
   return Writer(fs, request).Write();

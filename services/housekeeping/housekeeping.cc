@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
+#include "objects/repack/derived_files.h"
 #include "objects/repack/index_coverage.h"
 #include "services/housekeeping/after_repack.h"
 #include "services/housekeeping/job_transaction.h"
@@ -393,6 +394,8 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
                                                                          row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
+  // It is tried once after each opening, because a fork may have to keep its old graph.
+  sizes.lacks_path_filters = indexed_at == absl::InfinitePast() && objects::LacksPathFilters(*root_->file_system(), layout::RepositoryDirectory(id));
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
   const std::optional<ClosedRepository> closed = state_->repositories()->FindClosed(id);

@@ -151,6 +151,17 @@ TEST_P(DerivedIndexesTest, AreWrittenWhereThereAreNoneAndOnlyOnce) {
             git().Line("git -C source.git rev-list --objects --count " + CommitAt(kPushes - 1)));
 }
 
+TEST_P(DerivedIndexesTest, AGraphWithoutFiltersIsDueAndGetsThem) {
+  const auto lacks_filters = [&] { return world_.store().PlanHousekeeping(GitStore::Path("r"))->sizes.lacks_path_filters; };
+  world_.Close();
+  git().Run("git -C " + GitStore::Directory(id_) + " commit-graph write --reachable --split");
+  world_.Open();
+  EXPECT_TRUE(lacks_filters());
+  EXPECT_TRUE(Write().has_commit_graph);
+  EXPECT_FALSE(lacks_filters());
+  EXPECT_FALSE(Write().is_changed);
+}
+
 // CG-02
 TEST_P(DerivedIndexesTest, AreNotWrittenForAnEmptyRepository) {
   const RepositoryId empty = world_.Create("empty");
