@@ -159,6 +159,8 @@ struct StoreOptions {
   absl::Duration inventory_interval = absl::Seconds(5);
   // Packs in object storage, with this disk as their cache. Needs inventories.
   BucketCacheOptions bucket{};
+  // Memory for inflated objects, which all repositories share. Zero: none are kept.
+  int64_t object_cache_bytes = 32 << 20;
 };
 
 // What makes a store one of several replicas (services/replica.h). All must outlive it and its handles.

@@ -122,6 +122,7 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "how often every repository is verified, or `off`"},
       {"scrub-rate", SizeValue(&store.scrub_bytes_per_second),
        "maximum bytes per second read by scrubbing"},
+      {"object-cache", SizeValue(&store.object_cache_bytes), "memory for inflated objects"},
       {"inventories", SwitchValue(&store.keep_inventories),
        "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
   });

@@ -72,6 +72,7 @@ absl::Status CheckOptions(const StoreOptions& options) {
   }
   REPOTXN_RETURN_IF_ERROR(CheckBucketOptions(options));
   OptionRanges ranges("store");
+  ranges.AtLeast("object_cache_bytes", options.object_cache_bytes, 0);
   ranges.AtLeast("reserve_bytes", options.reserve_bytes, 0);
   ranges.AtLeast("loose_refs_max", options.loose_refs_max, 0);
   ranges.AtLeast("admission_queue_max", options.admission_queue_max, 0);

@@ -39,8 +39,10 @@ CommittedState::CommittedState(StoreRoot* root, std::unique_ptr<storage::Metadat
 
 void CommittedState::Start(const wal::LogTail& tail) {
   REPOTXN_DCHECK(publisher_ == nullptr);
+  objects::OpenPacks::Limits limits = objects::OpenPacks::LimitsOfProcess();
+  limits.cached_object_bytes = root_->options().object_cache_bytes;
   repositories_ =
-      std::make_unique<RepositoryTable>(root_->file_system(), &condemned_, &inventories_);
+      std::make_unique<RepositoryTable>(root_->file_system(), &condemned_, &inventories_, limits);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
       [this](PendingCommit& commit) {

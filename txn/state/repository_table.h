@@ -29,11 +29,12 @@ namespace repotxn::txn {
 class RepositoryTable {
  public:
   // All must outlive the table. Without `inventories` no repository has one.
-  RepositoryTable(storage::FileSystem* fs, const CondemnedFiles* condemned, InventoryTable* inventories = nullptr)
+  RepositoryTable(storage::FileSystem* fs, const CondemnedFiles* condemned, InventoryTable* inventories = nullptr,
+                  const objects::OpenPacks::Limits& limits = objects::OpenPacks::LimitsOfProcess())
       : fs_(fs),
         condemned_(condemned),
         inventories_(inventories),
-        open_packs_(std::make_shared<objects::OpenPacks>(objects::OpenPacks::LimitsOfProcess())) {}
+        open_packs_(std::make_shared<objects::OpenPacks>(limits)) {}
 
   // The state of a repository, made from its row when it is not open yet.
   std::shared_ptr<RepositoryState> Get(const RepositoryId& id, const RepositoryRow& row)
