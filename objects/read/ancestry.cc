@@ -21,6 +21,7 @@ uint32_t Ancestry::PlaceOf(const ObjectId& oid) {
 }
 
 absl::Status Ancestry::Load(ObjectSource& source, uint32_t place) {
+  if (place >= commits_max_) return absl::OutOfRangeError("the commits are too far apart");
   REPOTXN_ASSIGN_OR_RETURN(const Commit commit,
                            MustExist(LoadCommitInHistory(source, nodes_[place].oid)));
   if (edges_.size() + commit.parents.size() > kAncestryEdgesMax) {
@@ -75,6 +76,49 @@ absl::StatusOr<bool> Ancestry::Search(ObjectSource& source, uint32_t target, uin
     }
   }
   return false;
+}
+
+absl::Status Ancestry::AddMarks(ObjectSource& source, uint32_t place, uint8_t marks) {
+  if (nodes_[place].search == 0) REPOTXN_RETURN_IF_ERROR(Load(source, place));
+  Node& node = nodes_[place];
+  if (std::exchange(node.search, search_) != search_) {
+    node.marks = 0;
+    node.is_queued = false;
+  }
+  if ((node.marks & marks) == marks) return absl::OkStatus();
+  if (node.is_queued && node.marks < kBelowCommon) --candidates_;
+  node.marks |= marks;
+  if (node.marks < kBelowCommon) ++candidates_;
+  if (!std::exchange(node.is_queued, true)) queue_.emplace(node.time, --rank_, place);
+  return absl::OkStatus();
+}
+
+// No commit between a tip and a best ancestor is below a common one, so the walk reaches each best
+// one in any order.
+absl::StatusOr<std::vector<ObjectId>> Ancestry::CommonAncestors(ObjectSource& source,
+                                                                const ObjectId& one,
+                                                                const ObjectId& other) {
+  ++search_;
+  queue_ = {};
+  candidates_ = 0;
+  REPOTXN_RETURN_IF_ERROR(AddMarks(source, PlaceOf(one), kOfOne));
+  REPOTXN_RETURN_IF_ERROR(AddMarks(source, PlaceOf(other), kOfOther));
+  while (candidates_ > 0) {
+    REPOTXN_DCHECK(!queue_.empty());
+    const uint32_t place = std::get<uint32_t>(queue_.top());
+    queue_.pop();
+    nodes_[place].is_queued = false;
+    uint8_t marks = nodes_[place].marks;
+    if (marks < kBelowCommon) --candidates_;
+    if (marks == kOfBoth) marks |= kBelowCommon;
+    for (uint32_t edge = nodes_[place].first_edge; edge < nodes_[place].end_edge; ++edge)
+      REPOTXN_RETURN_IF_ERROR(AddMarks(source, edges_[edge], marks));
+  }
+  std::vector<ObjectId> common;
+  for (const Node& node : nodes_) {
+    if (node.search == search_ && node.marks == kOfBoth) common.push_back(node.oid);
+  }
+  return common;
 }
 
 absl::StatusOr<bool> Ancestry::IsAncestor(ObjectSource& source, const ObjectId& ancestor,

@@ -20,8 +20,13 @@ namespace repotxn::objects {
 
 class CachedReader {
  public:
-  explicit CachedReader(std::shared_ptr<ObjectLookup> lookup)
-      : lookup_(std::move(lookup)), cache_(lookup_->shared_cache()) {}
+  explicit CachedReader(std::shared_ptr<ObjectLookup> lookup,
+                        std::shared_ptr<const Pack> first = nullptr)
+      : lookup_(std::move(lookup)), cache_(lookup_->shared_cache()), pack_(std::move(first)) {}
+
+  // The pack in which it looks first. A caller that may still read that pack can give it to its
+  // next reader.
+  const std::shared_ptr<const Pack>& pack() const { return pack_; }
 
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid);
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid, int64_t bytes_max);

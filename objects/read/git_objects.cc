@@ -126,6 +126,17 @@ absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat forma
   REPOTXN_RETURN_IF_ERROR(ParseRawCommit(
       content, format, &raw, [&](const ObjectId& parent) { commit.parents.push_back(parent); }));
   commit.tree = raw.tree;
+  // Nearly every commit begins with these two, which then need not pass through the list of
+  // headers.
+  auto [author, after_author] = SplitOnce(raw.rest, '\n');
+  auto [committer, rest] = SplitOnce(after_author, '\n');
+  if (absl::ConsumePrefix(&author, "author ") && absl::ConsumePrefix(&committer, "committer ") &&
+      !absl::StartsWith(rest, " ")) {
+    commit.author = ParseIdentity(author);
+    commit.committer = ParseIdentity(committer);
+    REPOTXN_ASSIGN_OR_RETURN(commit.message, SplitHeaders(rest, &commit.extra_headers));
+    return commit;
+  }
   REPOTXN_ASSIGN_OR_RETURN(commit.message, SplitHeaders(raw.rest, &commit.extra_headers));
   commit.author = ParseIdentity(TakeHeader("author", &commit.extra_headers).value_or(""));
   commit.committer = ParseIdentity(TakeHeader("committer", &commit.extra_headers).value_or(""));

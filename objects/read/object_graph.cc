@@ -56,6 +56,14 @@ absl::StatusOr<std::string> LoadContent(ObjectSource& source, const ObjectId& oi
   return std::move(object.content);
 }
 
+absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& oid,
+                                         ObjectType type) {
+  if (auto cached = source.Peek(oid); cached && cached->type == type)
+    return std::move(cached->content);
+  REPOTXN_ASSIGN_OR_RETURN(std::string content, LoadContent(source, oid, type));
+  return ShareBytes(std::move(content));
+}
+
 absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                            LoadContent(source, oid, ObjectType::kCommit));

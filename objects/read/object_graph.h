@@ -44,6 +44,8 @@ absl::StatusOr<T> MustExist(absl::StatusOr<T> result) {
 
 // These do not peel.
 absl::StatusOr<std::string> LoadContent(ObjectSource& source, const ObjectId& oid, ObjectType type);
+absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& oid,
+                                         ObjectType type);
 absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid);
 // The commit without its parents if it is shallow.

@@ -1,4 +1,4 @@
-// Merge(), Rebase() and MergeBase(). Git walks the history and merges the trees. The commits are
+// Merge(), Rebase() and MergeBase(). Git merges the trees. The commits are
 // written here, into a batch that is staged only if the whole call succeeds.
 #include <string>
 #include <utility>
@@ -12,6 +12,7 @@
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
+#include "txn/calls/history_search.h"
 #include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/calls/tree_merger.h"
@@ -20,25 +21,13 @@
 namespace repotxn::txn {
 namespace {
 
-absl::StatusOr<std::vector<ObjectId>> FindMergeBases(const ObjectScratch& scratch,
-                                                     const ObjectId& one, const ObjectId& other) {
-  const auto command = scratch.Command({"merge-base", "--all", one.ToHex(), other.ToHex()});
-  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           scratch.Run(command, /*exit_code_max=*/1));
-  // The code 1 means that there is none. Git 2.39 also gives it when it cannot read a commit.
-  if (!result.errors.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
-  std::vector<ObjectId> bases;
-  for (const absl::string_view line : absl::StrSplit(result.output, '\n', absl::SkipEmpty())) {
-    REPOTXN_ASSIGN_OR_RETURN(bases.emplace_back(), ObjectId::FromHex(line, one.format()));
-  }
-  return bases;
-}
-
 // The state of one call of Merge() or Rebase().
 class MergeCall {
  public:
-  MergeCall(const TransactionParts* parts, ObjectView* view, ObjectScratch scratch)
+  MergeCall(const TransactionParts* parts, const RepositoryId& id, ObjectView* view,
+            ObjectScratch scratch)
       : parts_(*parts),
+        id_(id),
         view_(view),
         scratch_(std::move(scratch)),
         batch_(view),
@@ -47,7 +36,7 @@ class MergeCall {
   absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
     REPOTXN_ASSIGN_OR_RETURN(theirs, CommitOf(theirs));
-    REPOTXN_ASSIGN_OR_RETURN(const auto bases, FindMergeBases(scratch_, ours, theirs));
+    REPOTXN_ASSIGN_OR_RETURN(const auto bases, SearchMergeBases(parts_, id_, *view_, ours, theirs));
     if (absl::c_linear_search(bases, theirs)) return MergeResult{MergeOutcome::kUpToDate, ours};
     if (bases.empty() && !options.allows_unrelated_histories)
       return MergeResult{MergeOutcome::kUnrelated};
@@ -177,6 +166,7 @@ class MergeCall {
   }
 
   const TransactionParts& parts_;
+  const RepositoryId id_;
   ObjectView* const view_;
   const ObjectScratch scratch_;
   objects::ObjectBatch batch_;
@@ -191,7 +181,7 @@ absl::StatusOr<MergeResult> RunMergeCall(
   return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
     REPOTXN_ASSIGN_OR_RETURN(ObjectScratch scratch,
                              ObjectScratch::Make(parts, id, /*reads_history=*/true));
-    MergeCall call(&parts, &view, std::move(scratch));
+    MergeCall call(&parts, id, &view, std::move(scratch));
     REPOTXN_ASSIGN_OR_RETURN(MergeResult result, body(call));
     if (result.outcome == MergeOutcome::kMerged && !only_checks)
       parts.Keep(id, std::move(call.batch()));
@@ -223,9 +213,7 @@ absl::StatusOr<std::vector<ObjectId>> MergeBase(Transaction& transaction, const 
                              view.RequirePeeled(one, objects::ObjectType::kCommit));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId second,
                              view.RequirePeeled(other, objects::ObjectType::kCommit));
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
-                             ObjectScratch::Make(parts, id, /*reads_history=*/true));
-    return FindMergeBases(scratch, first, second);
+    return SearchMergeBases(parts, id, view, first, second);
   });
 }
 

@@ -9,7 +9,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
-#include "objects/read/ancestry.h"
 #include "objects/read/revision.h"
 #include "objects/write/object_batch.h"
 #include "objects/write/tree_editor.h"
@@ -17,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/history_search.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
@@ -85,18 +85,15 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<objects::Tag> ReadTag(const ObjectId& oid) override {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kTag));
-    return objects::ParseTag(content, format_);
+    return ParsePeeled(oid, ObjectType::kTag, objects::ParseTag);
   }
 
   absl::StatusOr<objects::Commit> ReadCommit(const ObjectId& oid) override {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kCommit));
-    return objects::ParseCommit(content, format_);
+    return ParsePeeled(oid, ObjectType::kCommit, objects::ParseCommit);
   }
 
   absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid) override {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kTree));
-    return objects::ParseTree(content, format_);
+    return ParsePeeled(oid, ObjectType::kTree, objects::ParseTree);
   }
 
   absl::StatusOr<std::string> ReadBlob(const ObjectId& oid) override {
@@ -135,7 +132,7 @@ class TransactionObjects final : public StoredObjects {
     return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
       REPOTXN_RETURN_IF_ERROR(view.Require(ancestor).status());
       REPOTXN_RETURN_IF_ERROR(view.Require(descendant).status());
-      return objects::Ancestry().IsAncestor(view, ancestor, descendant);
+      return SearchAncestor(parts_, id_, view, ancestor, descendant);
     });
   }
 
@@ -213,7 +210,7 @@ class TransactionObjects final : public StoredObjects {
  private:
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(Body body) {
-    return parts_.WithView(id_, body);
+    return parts_.WithView(id_, body, &kept_);
   }
 
   absl::StatusOr<ObjectId> WithBatch(
@@ -234,11 +231,23 @@ class TransactionObjects final : public StoredObjects {
     });
   }
 
+  template <typename T>
+  absl::StatusOr<T> ParsePeeled(const ObjectId& oid, ObjectType type,
+                                absl::StatusOr<T> (*parse)(absl::string_view, ObjectFormat)) {
+    const auto load = [&](ObjectView& view) -> absl::StatusOr<objects::SharedBytes> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, view.RequirePeeled(oid, type));
+      return objects::MustExist(objects::ShareContent(view, peeled, type));
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const objects::SharedBytes content, WithView(load));
+    return parse(*content, format_);
+  }
+
   const TransactionParts parts_;
   const RepositoryId id_;
   const ObjectFormat format_;
   std::vector<std::unique_ptr<WriteSnapshot>> write_snapshots_;
   objects::ObjectBatch::Watch watch_;
+  KeptView kept_;
 };
 
 }  // namespace

@@ -31,12 +31,13 @@ struct TransactionParts {
   }
   // Runs `body`, which returns a StatusOr, as a call of the transaction on the objects of `id`.
   template <typename Body>
-  std::invoke_result_t<Body, ObjectView&> WithView(const RepositoryId& id, Body body) const {
+  std::invoke_result_t<Body, ObjectView&> WithView(const RepositoryId& id, Body body,
+                                                   KeptView* kept = nullptr) const {
     const auto with_view = [&](const ActiveCall& call) -> std::invoke_result_t<Body, ObjectView&> {
       REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
       REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
       ObjectView view(state, changes, repository);
-      REPOTXN_RETURN_IF_ERROR(view.Open());
+      REPOTXN_RETURN_IF_ERROR(view.Open(kept));
       auto result = body(view);
       if (!absl::IsDataLoss(result.status())) return result;
       // A staged object may name one that was pruned before the snapshot was extended.

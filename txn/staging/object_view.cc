@@ -15,11 +15,24 @@
 
 namespace repotxn::txn {
 
-absl::Status ObjectView::Open() {
-  REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(*state_, changes_).Chain(repository_->id));
+ObjectView::~ObjectView() {
+  if (kept_ != nullptr && current_)
+    *kept_ = {changes_->snapshot_lsn, std::move(chain_), current_->pack()};
+}
+
+absl::Status ObjectView::Open(KeptView* kept) {
+  // A write could change the chain, or take the pack away.
+  if (changes_->access == Access::kReadOnly) kept_ = kept;
+  std::shared_ptr<const objects::Pack> pack;
+  if (kept_ != nullptr && kept_->snapshot == changes_->snapshot_lsn && !kept_->chain.empty()) {
+    chain_.swap(kept_->chain);
+    pack = kept_->pack.lock();
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(*state_, changes_).Chain(repository_->id));
+  }
   REPOTXN_ASSIGN_OR_RETURN(auto lookup, ObjectsOf(*state_, changes_, *repository_));
   if (lookup == nullptr) lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
-  current_ = std::make_unique<objects::CachedReader>(std::move(lookup));
+  current_.emplace(std::move(lookup), std::move(pack));
   return absl::OkStatus();
 }
 

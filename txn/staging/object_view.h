@@ -21,13 +21,24 @@
 
 namespace repotxn::txn {
 
+// What a read-only transaction keeps of a view between its calls. It holds nothing: the pack is
+// closed as soon as the store deletes it, and until then the snapshot may read it anyway.
+struct KeptView {
+  wal::Lsn snapshot;
+  std::vector<RepositoryId> chain;
+  std::weak_ptr<const objects::Pack> pack;
+};
+
 class ObjectView final : public objects::ObjectSource {
  public:
   ObjectView(CommittedState* state, StagedChanges* changes, StagedRepository* repository)
       : state_(state), changes_(changes), repository_(repository) {}
+  ~ObjectView() override;
+  ObjectView(const ObjectView&) = delete;
+  ObjectView& operator=(const ObjectView&) = delete;
 
   // Call first. Declares the repository's links as read.
-  absl::Status Open();
+  absl::Status Open(KeptView* kept = nullptr);
   // Checks that the object exists, and makes the commit check that it still does.
   absl::StatusOr<objects::ObjectInfo> Require(const ObjectId& oid);
   // The same, and returns `<oid>^{type}`.
@@ -51,8 +62,9 @@ class ObjectView final : public objects::ObjectSource {
   CommittedState* const state_;
   StagedChanges* const changes_;
   StagedRepository* const repository_;
+  KeptView* kept_ = nullptr;
   std::vector<RepositoryId> chain_;
-  std::unique_ptr<objects::CachedReader> current_;
+  std::optional<objects::CachedReader> current_;
   std::unique_ptr<objects::CachedReader> at_snapshot_;  // opened at the first miss
   std::optional<objects::ShallowCommits> shallow_;
 };

@@ -291,6 +291,28 @@ TEST_F(OldTransactionTest, LooseRefsArePackedOnceSnapshotsHaveCostAsMuch) {
   }
 }
 
+TEST_F(OldTransactionTest, AKeptViewOutlastsNeitherItsPackNorItsSnapshot) {
+  const ObjectId secret = Write(own_, "secret");
+  t_ = store().Begin({.access = txn::Access::kReadOnly}).value();
+  ASSERT_OK_AND_ASSIGN(auto* const git, t_->Objects(own_));
+  EXPECT_OK(git->ReadBlob(secret));
+  const ObjectId newer = Write(own_, "newer");
+  Merge(own_);
+  EXPECT_EQ(PacksOf(own_), 1);
+  EXPECT_EQ(world_.git().Run(
+                absl::StrCat("ls -l /proc/", getpid(), "/fd 2>&1 | grep 'pack (deleted)' || true")),
+            "");
+  EXPECT_OK(git->ReadBlob(secret));
+  Prune(own_);
+  EXPECT_OK(git->ReadBlob(secret));
+  ASSERT_OK(t_->Extend());
+  EXPECT_THAT(git->ReadBlob(secret), StatusIs(Code::kNotFound));
+  EXPECT_OK(git->ReadBlob(newer));
+  ASSERT_OK(world_.Do([&](auto& t) { return t.DeleteRepository(own_); }));
+  ASSERT_OK(store().PurgeRepository(own_));
+  EXPECT_THAT(git->ReadBlob(newer), StatusIs(Code::kAborted));
+}
+
 TEST_F(OldTransactionTest, AMissOpensNoPackAgain) {
   for (int i = 0; i < 30; ++i) Write(own_, absl::StrCat(i));
   t_ = store().Begin({}).value();
