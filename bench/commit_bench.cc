@@ -166,8 +166,11 @@ class CommitBench final : public Program {
   void Add(const std::string& name, int committers, const std::string& kind, MakeContender ours, const std::string& peer,
            MakeContender theirs, bool is_detail = false) {
     const std::string benchmark = absl::StrCat(name, "/committers:", committers);
-    const int pairs = PairsToRun(options(), is_detail);
-    RegisterPairs(benchmark, {std::move(ours), std::move(theirs), Directory("pairs"), pairs, Length(0.4, 0.25)});
+    // A turn ends with writing every changed ref, which a running store does only every few seconds.
+    const bool is_long = name == "ManyRepositories";
+    const int pairs = is_long ? std::min(6, PairsToRun(options(), is_detail)) : PairsToRun(options(), is_detail);
+    const absl::Duration turn = std::max(Length(0.4, 0.25), absl::Seconds(is_long && !options().quick ? 5 : 0));
+    RegisterPairs(benchmark, {std::move(ours), std::move(theirs), Directory("pairs"), pairs, turn});
     questions_.push_back({.text = absl::StrCat(committers, " ", kind),
                           .unit = "/s",
                           .benchmark = benchmark,

@@ -28,6 +28,7 @@ struct NamedSetup {
 std::vector<NamedSetup> SetupsFor(HostCall call) {
   switch (call) {
     case HostCall::kMoveRef:
+    case HostCall::kAncestry:
       return {{Libgit2Setup::kKeptOpen, "open", "kept open"}};
     case HostCall::kCommit:
     case HostCall::kMerge:
@@ -64,8 +65,11 @@ class Libgit2Bench final : public Program {
     std::vector<HostRequest> tips, files(20);
     for (const ObjectId& commit : history.commits) tips.push_back({commit.ToHex(), ""});
     for (size_t n = 0; n < files.size(); ++n) files[n].name = absl::StrCat("src/file", n);
-    Add("MoveRef/1", "move a ref, 1 thread", history, {HostCall::kMoveRef, 1, 1, tips});
-    Add("MoveRef/64", "move a ref, 64 threads", history, {HostCall::kMoveRef, 64, 1, tips});
+    for (const int n : options().quick ? std::vector{1, 64} : std::vector{1, 4, 16, 64, 256}) {
+      Add(absl::StrCat("MoveRef/", n),
+          absl::StrCat("move a ref, ", n, n == 1 ? " thread" : " threads"), history,
+          {HostCall::kMoveRef, n, 1, tips});
+    }
     Add("Commit/1", "commit a file, 1 thread", history, {HostCall::kCommit, 1, 1, files});
     Add("Commit/16", "commit a file, 16 threads", history, {HostCall::kCommit, 16, 1, files});
     Add("Commit/16x256", "commit a file, 16 threads, 256 repositories", history,
@@ -93,6 +97,8 @@ class Libgit2Bench final : public Program {
       add("ReadOldFile",
           absl::StrCat("read an old file, of ", history.old_file_bytes >> 20, " MiB"),
           HostCall::kReadFile, history.old_files);
+      Add("ReadOldFileEqualCache/" + key, history.name + ": the same with equal caches",
+          history.copy, {HostCall::kReadFile, 1, 1, history.old_files, true});
     } else {
       std::cerr << history.name << ": old files are skipped, because they fit in the cache\n";
     }
@@ -101,6 +107,8 @@ class Libgit2Bench final : public Program {
     few_files.resize(std::min<size_t>(few_files.size(), 32));
     add("FileChanges", absl::StrCat("a file's changes in ", kChangesCommits, " commits"),
         HostCall::kFileChanges, few_files);
+    add("NearAncestor", "a near ancestor", HostCall::kAncestry, {{"", history.near_commit}});
+    add("FarAncestor", "a far ancestor", HostCall::kAncestry, {{"", history.far_commit}});
     add("Merge", "merge", HostCall::kMerge, history.merges);
     return absl::OkStatus();
   }

@@ -156,15 +156,11 @@ def draw_history(rows: list[Row], directory: Path) -> None:
 
 def draw_commits(rows: list[Row], directory: Path) -> None:
     series: Series = defaultdict(list)
-    # Each of our lines comes with the peer of its own pairs. A quick run has none with Git.
-    ours = {"BesideGit": "repotxn, one repository", "ManyRepositories": "repotxn, 1,024 repositories"}
-    if not any(row["benchmark"].startswith("BesideGit/") for row in rows):
-        ours = {"DurableSingleRefCommit": ours["BesideGit"]}
     for row in rows:
-        name, _, count = row["benchmark"].partition("/committers:")
-        if name in ours and row["peer"] and row["peer_value"]:
-            series[ours[name]].append((int(count), row["value"]))
-            series[row["peer"]].append((int(count), row["peer_value"]))
+        found = re.fullmatch(r"Libgit2/MoveRef/(\d+)/open", row["benchmark"])
+        if found and row["peer"] and row["peer_value"]:
+            series["repotxn"].append((int(found[1]), row["value"]))
+            series[row["peer"]].append((int(found[1]), row["peer_value"]))
     if series:
         draw(directory / "commits.svg", 720, 360,
              ["set yrange [0:*]", *lines(series, "Threads", "Durable commits per second")])

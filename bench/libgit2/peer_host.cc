@@ -88,10 +88,9 @@ void SetGlobalOptions(const Workload& workload, Libgit2Setup setup) {
   // A cache that ends with its request pays only if the request reads the same trees again.
   const bool caches = setup != Libgit2Setup::kReopened || workload.call == HostCall::kFileChanges;
   Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, caches ? 1 : 0));
-  constexpr ssize_t kCacheBytes = ssize_t{1} << 30;
-  Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes));
+  Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, ssize_t{kPeerCacheBytes}));
   for (const auto type : {GIT_OBJECT_COMMIT, GIT_OBJECT_TREE, GIT_OBJECT_BLOB}) {
-    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{kCacheBytes}));
+    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{ssize_t{kPeerCacheBytes}}));
   }
 }
 
@@ -247,7 +246,11 @@ class Libgit2Host final : public Host {
                                 : git_oid_fromstr(&at, request.commit.c_str()));
     if (workload_.call == HostCall::kReadFile) return ServeFile(git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(git, at, answer);
-    ServeFileChanges(git, at, request.name, answer);
+    if (workload_.call != HostCall::kAncestry)
+      return ServeFileChanges(git, at, request.name, answer);
+    const git_oid ancestor = ParseId(request.name);
+    const int descends = git_graph_descendant_of(git, &at, &ancestor);
+    if (answer) answer->Add(descends);
   }
 
   git_oid MoveBranch(git_repository* git, int thread, int64_t number) const {

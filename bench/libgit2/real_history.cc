@@ -109,9 +109,8 @@ absl::StatusOr<RealHistory> CopyRealHistory(const std::string& source, const std
   const std::pair<std::string, std::string> named = absl::StrSplit(source, absl::MaxSplits('@', 1));
   const auto path = std::filesystem::weakly_canonical(std::filesystem::absolute(named.first));
   const std::string revision = named.second.empty() ? "HEAD" : named.second;
-  const std::string count = absl::StrCat("--max-count=", kChangesCommits + 1);
   REPOTXN_ASSIGN_OR_RETURN(const Fields line,
-                           GitFields(path, {"rev-list", "--first-parent", count, revision}, '\n'));
+                           GitFields(path, {"rev-list", "--first-parent", revision}, '\n'));
   if (line.size() <= kChangesCommits || line[0].size() != 40) {
     return absl::InvalidArgumentError(absl::StrCat(source,
                                                    ": expected a SHA-1 history with more than ",
@@ -139,6 +138,8 @@ absl::StatusOr<RealHistory> CopyRealHistory(const std::string& source, const std
   RealHistory history;
   history.name = (path.filename() == ".git" ? path.parent_path() : path).filename();
   history.copy = {directory, {tip}};
+  history.near_commit = line[10];
+  history.far_commit = line[line.size() / 2];
   REPOTXN_RETURN_IF_ERROR(ChooseFiles(history));
   REPOTXN_RETURN_IF_ERROR(ChooseOldFiles(history, old_file_bytes));
   REPOTXN_RETURN_IF_ERROR(PrepareMerges(history));

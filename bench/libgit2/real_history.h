@@ -19,6 +19,7 @@ struct RealHistory {
   std::vector<HostRequest> files, old_files;
   int64_t old_file_bytes = 0;
   std::vector<HostRequest> merges;
+  std::string near_commit, far_commit;  // The tenth first parent, and the middle one.
 };
 
 // `source` is GIT-DIR[@REV], and is only read. The old files add up to `old_file_bytes` if there

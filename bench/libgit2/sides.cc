@@ -63,11 +63,20 @@ class StoreSide final : public Contender {
       REPOTXN_ASSIGN_OR_RETURN(adopted_, Adopt(root, {}, make));
       ids = {adopted_.id};
     } else {
-      REPOTXN_ASSIGN_OR_RETURN(made_, BenchStore::Make(&history, root, workload_.repositories));
+      txn::StoreOptions options;
+      if (workload_.has_equal_cache) options.object_cache_bytes = kPeerCacheBytes;
+      REPOTXN_ASSIGN_OR_RETURN(made_,
+                               BenchStore::Make(&history, root, workload_.repositories, options));
       for (int n = 0; n < workload_.repositories; ++n) ids.push_back(made_->id(n));
     }
     store().PauseHousekeeping(true);
     if (made_) REPOTXN_RETURN_IF_ERROR(made_->SetRef(0, kMainBranch, history.commits.back()));
+    if (workload_.call == HostCall::kAncestry) {
+      const auto index = [&](txn::Transaction& txn) {
+        return txn.WriteDerivedIndexes(ids[0]).status();
+      };
+      REPOTXN_RETURN_IF_ERROR(store().Run({}, index).status);
+    }
     host_ = NewStoreHost(workload_, &store(), std::move(ids));
     return store().Checkpoint();
   }
@@ -138,6 +147,11 @@ class Libgit2Side final : public Contender {
       }
       const std::string tip = history.commits.back().ToHex();
       REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "update-ref", kMainBranch, tip}).status());
+    }
+    if (workload_.call == HostCall::kAncestry) {
+      REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "-c", "commitGraph.generationVersion=1",
+                                      "commit-graph", "write", "--reachable"})
+                                  .status());
     }
     REPOTXN_ASSIGN_OR_RETURN(peer_, StartPeer());
     std::ostringstream command;

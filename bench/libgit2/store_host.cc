@@ -101,7 +101,12 @@ class StoreHost final : public Host {
                                                     : ObjectId::FromHex(request.commit));
     if (workload_.call == HostCall::kReadFile) return ServeFile(*git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(*git, at, answer);
-    return ServeFileChanges(*git, at, request.name, answer);
+    if (workload_.call != HostCall::kAncestry)
+      return ServeFileChanges(*git, at, request.name, answer);
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId ancestor, ObjectId::FromHex(request.name));
+    REPOTXN_ASSIGN_OR_RETURN(const bool descends, git->IsAncestor(ancestor, at));
+    if (answer) answer->Add(descends ? 1 : 0);
+    return absl::OkStatus();
   }
 
   absl::StatusOr<ObjectId> NewTip(txn::Transaction& txn, const RepositoryId& id, int thread,

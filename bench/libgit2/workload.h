@@ -20,11 +20,13 @@ enum class HostCall {
   kReadFile,     // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
   kLog,          // Reads the last kLogCommits first-parent commits.
   kFileChanges,  // Looks up the file `name` in the last kChangesCommits of them.
+  kAncestry,     // Tells whether the commit `name` is an ancestor of kMainBranch.
 };
 
 // The ways to use libgit2. Writers always keep their repositories open.
 enum class Libgit2Setup { kKeptOpen, kReopened, kLoose, kPack, kFsync, kSyncfs };
 
+inline constexpr int64_t kPeerCacheBytes = 1 << 30;
 inline constexpr int kLogCommits = 100;
 inline constexpr int kChangesCommits = 200;
 inline constexpr char kMainBranch[] = "refs/heads/main";
@@ -46,6 +48,7 @@ struct Workload {
   int threads = 1;
   int repositories = 1;  // It is 1 or a multiple of `threads`.
   std::vector<HostRequest> requests = {{}};
+  bool has_equal_cache = false;  // The store gets as large a cache as libgit2.
 
   bool moves_branches() const {
     return call == HostCall::kMoveRef || call == HostCall::kCommit || call == HostCall::kMerge;
