@@ -90,7 +90,7 @@ void SetGlobalOptions(const Workload& workload, Libgit2Setup setup) {
   Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, caches ? 1 : 0));
   Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, ssize_t{kPeerCacheBytes}));
   for (const auto type : {GIT_OBJECT_COMMIT, GIT_OBJECT_TREE, GIT_OBJECT_BLOB}) {
-    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{ssize_t{kPeerCacheBytes}}));
+    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{kPeerCacheBytes}));
   }
 }
 

@@ -5,6 +5,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/staging/shallow_rules.h"
 
 namespace repotxn::txn {
@@ -35,7 +36,13 @@ void FollowUpRepack(CommittedState& state, TransactionManager& transactions,
   const CommitResult trimmed =
       transactions.Run(options, [&](Transaction& transaction) -> absl::Status {
         StagedChanges* const changes = MarkAsHousekeeping(transaction);
-        REPOTXN_ASSIGN_OR_RETURN(const auto content, ShallowWithoutStaleLines(state, changes, id));
+        REPOTXN_ASSIGN_OR_RETURN(const auto parts, TransactionParts::Of(transaction, id));
+        const auto read =
+            [&](const ActiveCall& call) -> absl::StatusOr<std::optional<std::string>> {
+          REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+          return ShallowWithoutStaleLines(state, changes, id);
+        };
+        REPOTXN_ASSIGN_OR_RETURN(const auto content, parts.Call(id, read));
         if (!content) return absl::OkStatus();
         return content->empty() ? transaction.RemoveFile(id, "shallow")
                                 : transaction.PutFile(id, "shallow", {.content = *content});

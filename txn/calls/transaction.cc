@@ -103,7 +103,8 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
   if (value.is_absent()) return refs::RefValue::Absent();
   if (!value.is_object()) return value;
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
-  const auto missing = [&value] {
+  const auto missing = [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, repository, value.oid()));
     return objects::WithDetail(objects::TipFaultError(objects::TipFaultKind::kMissing), "tip", value.oid().ToHex());
   };
   if (objects == nullptr) return missing();

@@ -255,8 +255,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   const RepositoryId& id = repository->id;
   const std::shared_ptr<RepositoryState> live = repository->live;
   storage::FileSystem* const fs = committed.file_system();
-  // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
-  // case A7].
+  // What was added since the snapshot waits for the next merge [hard case A7].
   PackJob* const job = changes->job;
   const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));

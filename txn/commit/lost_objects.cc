@@ -54,6 +54,8 @@ std::optional<LostRace> LostObjects::FindPrune(const User& repository, const Obj
     }
     // Only a snapshot keeps those packs, and a push has none while its hooks run.
     if (last_prune > std::max(since, removal) && WasPrunedAt(last_prune, oid)) removal = last_prune;
+    // No snapshot keeps a pack whose objects are all in the pool.
+    if (is_in_pool && removal <= since) removal = last_loss;
     if (removal <= race.winner) continue;
     race.winner = removal;
     race.written = locks::LockKey::Objects(lender);

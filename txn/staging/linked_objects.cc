@@ -109,7 +109,8 @@ class ObjectLinker {
   }
 
   // Whether the pack gives nothing beyond `only`. Its objects then need no copy.
-  absl::StatusOr<bool> TakeIfWanted(const storage::StorePath& packs, const std::string& name) {
+  absl::StatusOr<bool> TakeIfWanted(const RepositoryId& id, const storage::StorePath& packs,
+                                    const std::string& name) {
     if (request_.only == nullptr) return true;
     REPOTXN_ASSIGN_OR_RETURN(
         const auto index,
@@ -125,15 +126,31 @@ class ObjectLinker {
       return absl::OkStatus();
     }));
     if (!is_wanted || brought.empty()) return false;
+    // Damage in a sibling has to show while its objects can still be copied instead.
+    if (!absl::c_linear_search(request_.from, id)) {
+      for (const objects::PathKind kind : objects::kPackFiles)
+        REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs_, packs, name, kind));
+    }
     for (const ObjectId& oid : brought) unlinked_.erase(oid);
     return true;
+  }
+
+  bool NeedsDownload(const RepositoryId& id) const {
+    const storage::StorePath packs = layout::RepositoryDirectory(id) / objects::kPackDirectory;
+    return committed_.gate() != nullptr &&
+           absl::c_any_of(ListPacks(committed_, id).value_or(std::vector<std::string>()),
+                          [&](const std::string& name) {
+                            return !fs_.OpenForRead(packs / objects::PackFileName(
+                                                                name, objects::PathKind::kPack))
+                                        .ok();
+                          });
   }
 
   absl::Status ChooseCopiesOfSiblings() {
     for (const RepositoryId& id : stager_.recent_copies().HoldersOf(request_.from.front())) {
       REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
       // A sibling's trouble must not fail this repository.
-      if (unlinked_.empty() || id == to_->id || !row || row->is_removed() ||
+      if (unlinked_.empty() || id == to_->id || !row || row->is_removed() || NeedsDownload(id) ||
           !CheckDirectoriesAreWhole(committed_, *changes_, id).ok())
         continue;
       IgnoreBecause(ChoosePacks(id, layout::RepositoryDirectory(id) / objects::kPackDirectory),
@@ -182,7 +199,7 @@ class ObjectLinker {
       if (IsStaged(name)) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name));
       if (is_held) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, TakeIfWanted(packs, name));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, TakeIfWanted(id, packs, name));
       if (!is_wanted) continue;
       const auto origin =
           row ? RecordedOrigin(committed_, *committed_.OpenState(id, *row), name) : std::nullopt;

@@ -51,7 +51,6 @@ absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committ
 
 absl::StatusOr<std::vector<std::string>> ListPacksFrom(const CommittedState& committed, const RepositoryState& live,
                                                        wal::Lsn at) {
-  // What was removed since is there still.
   return objects::ListPackNames(*committed.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
     const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
     return removed > wal::Lsn::Zero() && removed <= at;
@@ -71,7 +70,7 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
     if (!was_there.ok()) return LostToPackChange(was_there.status().message(), live.id(), name);
     if (*was_there) packs.push_back(name);
   }
-  if (const std::string gone = committed.condemned().UnlinkedAfter(live.id(), at); !gone.empty()) {
+  if (const std::string gone = committed.condemned().UnlinkedAfter(live.id(), at); !gone.empty() && removed == RemovedPacks::kAbort) {
     return LostToPackChange("packs of the repository were removed concurrently", live.id(), gone);
   }
   return packs;

@@ -55,6 +55,7 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
   }
   if (!absl::IsNotFound(found.status())) return found;
   REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(*state_, *changes_, chain_));
+  REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*state_, changes_, *repository_, oid));
   return objects::WithDetail(
       absl::NotFoundError(absl::StrCat("object ", oid.ToHex(), " does not exist")), "oid",
       oid.ToHex());

@@ -337,6 +337,26 @@ absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& 
   return absl::OkStatus();
 }
 
+absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* changes,
+                                const StagedRepository& repository, const ObjectId& oid) {
+  const auto is_relinked = [](const auto& entry) { return entry.second.alternates.has_value(); };
+  if (absl::c_none_of(changes->repositories, is_relinked)) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(repository.id));
+  for (const RepositoryId& id : chain) {
+    const auto live = committed.FindState(id);
+    if (live == nullptr || live->objects_given_up() <= changes->first_snapshot_lsn) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_in_pool, lookup->Exists(oid));
+    if (!is_in_pool) continue;
+    LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
+    race.written = locks::LockKey::Objects(id);
+    race.winner = live->objects_given_up();
+    return WithLostRace(
+        absl::AbortedError("objects were left to a pool that the transaction unlinks"), race);
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id,
                         const absl::Status& status) {
@@ -357,6 +377,8 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
       return LostToPrune(std::move(aborted), committed, changes, id);
     }
   }
+  if (const auto oid = ObjectNamedBy(status); oid && changes->Find(id) != nullptr)
+    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, *changes->Find(id), *oid));
   return status;
 }
 

@@ -71,6 +71,11 @@ objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(CommittedState& c
 absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,
                                 absl::Span<const RepositoryId> chain);
 
+// A repack leaves objects to a pool, which a transaction that unlinks the pool no longer reads.
+// Returns kAborted if that may be why `repository` lacks `oid`.
+absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* changes,
+                                const StagedRepository& repository, const ObjectId& oid);
+
 // Object directories are not versioned, so work on those of `id` can fail merely because the
 // snapshot is stale. Returns kAborted in that case, and otherwise `status`.
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,

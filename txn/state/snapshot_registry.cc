@@ -238,7 +238,7 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
 
 bool SnapshotRegistry::Use::Has(const HoldTerms& hold) const {
   if (!hold.repository) return files_lsn == hold.since;
-  return snapshot_lsn <= hold.since && std::ranges::count(streamed, *hold.repository) > 0;
+  return (snapshot_lsn <= hold.since || hold.since == wal::Lsn::Zero()) && std::ranges::count(streamed, *hold.repository) > 0;
 }
 
 wal::Lsn SnapshotRegistry::OldestReaderLocked() const {
@@ -298,7 +298,14 @@ std::optional<HoldTerms> SnapshotRegistry::HolderOf(const FileRemoval& removal) 
   return FindHolder(removal, holds);
 }
 
-wal::Lsn SnapshotRegistry::OldestInUse() const { return std::ranges::min(Holds(), std::less(), &HoldTerms::since).since; }
+wal::Lsn SnapshotRegistry::OldestInUse() const {
+  wal::Lsn oldest = wal::Lsn::Max();
+  for (const HoldTerms& hold : Holds()) {
+    // A hold of all packs of a repository is no snapshot.
+    if (!hold.repository || hold.since != wal::Lsn::Zero()) oldest = std::min(oldest, hold.since);
+  }
+  return oldest;
+}
 
 wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed) const {
   const auto holder = HolderOf({.repository = id, .lsn = wal::Lsn::Max(), .objects_removed = objects_removed});

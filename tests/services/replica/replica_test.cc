@@ -60,17 +60,19 @@ TEST_F(ReplicaTest, BringsLargeFilesToEveryNode) {
   }
 }
 
-TEST_F(ReplicaTest, RefusesAnEntryThatNoLocalLogCouldHold) {
+TEST_F(ReplicaTest, ReplicatesAManifestThatNoLocalLogCouldHold) {
   const std::string content(static_cast<size_t>(World::Options().segment_bytes / 4), 'x');
   const auto put = nodes_.world(0).store().Run({}, [&](txn::Transaction& txn) {
     return txn.PutKey(txn::KeySpace::OfStore(), "key", content);
   });
-  EXPECT_EQ(put.outcome, txn::CommitOutcome::kNotCommitted);
-  EXPECT_THAT(put.status, StatusIs(absl::StatusCode::kResourceExhausted));
+  ASSERT_TRUE(put.committed()) << put.status;
 
   ASSERT_TRUE(Set(0, "main", 1).committed());
   ASSERT_THAT(nodes_.FollowAll(), IsOk());
-  for (size_t i = 0; i < nodes_.size(); ++i) EXPECT_THAT(nodes_.world(i).store().Checkpoint(), IsOk());
+  for (size_t i = 0; i < nodes_.size(); ++i) {
+    EXPECT_THAT(nodes_.world(i).store().Checkpoint(), IsOk());
+    EXPECT_THAT(nodes_.world(i).Begin()->GetKey(txn::KeySpace::OfStore(), "key"), IsOkAndHolds(content));
+  }
 }
 
 TEST_F(ReplicaTest, CommitsOnlyWhereTheLogIsOwned) {

@@ -175,8 +175,8 @@ TEST_P(MergePacksTest, APackThatIsAddedAgainStays) {
   const auto packs_before = PacksOnDisk();
   const std::string stem = packs_before[3].substr(0, packs_before[3].size() - 5);
   git().Run("mkdir kept && cp " + GitStore::Directory(id_) + "/objects/pack/" + stem + ".* kept/");
-  auto older = store().Begin({});
-  ASSERT_THAT((*older)->OpenRepository(GitStore::Path("r")), IsOk());
+  auto older = store().KeepFiles();
+  ASSERT_THAT(older, IsOk());
   Merge(/*all=*/true);
   ASSERT_THAT(store().RunBackgroundWork(), IsOk());
   const int64_t condemned = store().Metrics().packs_condemned;

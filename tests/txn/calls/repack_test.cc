@@ -574,10 +574,9 @@ TEST_P(RepackTest, ARepackThatFindsItsPacksMergedBeginsAnew) {
 TEST_P(RepackTest, ATransactionDoesNotRemoveWhatItNames) {
   LeaveBehind();
   auto both = StageRepack(id_);
-  ASSERT_THAT(both->UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/back"), .value = refs::RefValue::Object(Oid(4))}),
-              IsOk());
+  EXPECT_THAT(both->UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/back"), .value = refs::RefValue::Object(Oid(4))}),
+              StatusIs(StatusCode::kFailedPrecondition));
   EXPECT_THAT(both->MergePacks(id_, {}), StatusIs(StatusCode::kFailedPrecondition));
-  EXPECT_THAT(both->Commit().status, StatusIs(StatusCode::kFailedPrecondition));
   both.reset();
   EXPECT_TRUE(Exists(4));
 }

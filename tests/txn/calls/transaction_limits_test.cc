@@ -233,7 +233,7 @@ TEST_F(TransactionLimitsTest, EndsOnlyTheOldestWhenThatFreesTheVersions) {
   EXPECT_TRUE(Put("info/f", 10'000, 'd').committed());
 }
 
-TEST_F(TransactionLimitsTest, LetsACallFinishOverItsSnapshotBeforeItIsTooOld) {
+TEST_F(TransactionLimitsTest, DoesNotKeepASnapshotForAStepThatWaits) {
   txn::StoreOptions options = World::Options();
   options.old_versions_bytes_max = 50'000;
   Open(options);
@@ -248,7 +248,7 @@ TEST_F(TransactionLimitsTest, LetsACallFinishOverItsSnapshotBeforeItIsTooOld) {
     return value.ok() ? absl::StatusOr<std::string>(value->content) : value.status();
   });
 
-  EXPECT_EQ(*read, std::string(10'000, 'a'));
+  EXPECT_TRUE(IsTooOld(read.status()));
   EXPECT_TRUE(IsTooOld(txn->ReadFile(id_, "info/f").status()));
   Sweep();
   EXPECT_LE(Metrics().overlay_bytes, 50'000);
