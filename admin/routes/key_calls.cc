@@ -1,6 +1,7 @@
 // The key space of the store, of a partition, of a repository: one key, or a range.
 #include "absl/strings/numbers.h"
 #include "admin/base/json_fields.h"
+#include "admin/base/page_token.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
@@ -27,13 +28,13 @@ absl::StatusOr<Reply> GetRange(const Matched& matched, SpaceOf space_of) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const txn::KeySpace space, space_of(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(
-      auto rows, transaction->ScanKeys(space, QueryOr(matched.call, "first", ""),
+      auto rows, transaction->ScanKeys(space, NameOfPageToken(QueryOr(matched.call, "first", "")),
                                        QueryOr(matched.call, "end", ""), limit + 1));
   Reply reply;
   reply.body["keys"] = Json::array();
   if (rows.size() > static_cast<size_t>(limit)) {
     // The `first` of the next page.
-    SetBytes(reply.body, "next", rows.back().first);
+    SetPageToken(reply.body, rows.back().first);
     rows.pop_back();
   }
   for (const auto& [key, value] : rows) {

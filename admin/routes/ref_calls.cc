@@ -3,13 +3,18 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/base/json_fields.h"
+#include "admin/base/page_token.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
+#include "protocol/wire/ref_completer.h"
+#include "services/bucket_cache.h"
 #include "storage/status_macros.h"
+#include "txn/bucket_options.h"
 
 namespace repotxn::admin {
 namespace {
@@ -24,12 +29,42 @@ absl::StatusOr<RefName> NameOf(const Matched& matched) {
   return RefName::Parse(absl::StrCat("refs/", matched.item));
 }
 
-Json ToJson(const RefName& name, const RefValue& value) {
-  Json item;
-  SetBytes(item, "name", name.text());
-  SetBytes(item, "value", value.ToString());
-  if (!value.peeled().empty()) item["peeled"] = value.peeled().ToHex();
-  return item;
+// The names of those `listed` refs whose objects have to be read to peel them.
+absl::StatusOr<absl::flat_hash_set<std::string>> UnpeeledAmong(txn::Transaction& transaction, const RepositoryId& id,
+                                                               const std::vector<refs::NamedRef>& listed, bool may_be_evicted) {
+  absl::flat_hash_set<std::string> names;
+  for (const auto& [name, value] : listed) {
+    if (value.is_object() && value.peeled().empty() && refs::MayPointToTag(name.text())) names.insert(name.text());
+  }
+  if (!may_be_evicted || names.empty()) return names;
+  // A packed ref says that it is no tag, which spares a download.
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection selection, transaction.SelectRefs(id, std::vector(names.begin(), names.end())));
+  if (!selection.refs.IsPackedPeelingKnown()) return names;
+  absl::flat_hash_set<std::string> loose;
+  for (const refs::RefList::Override& ref : selection.refs.overrides()) {
+    if (names.contains(ref.name)) loose.insert(ref.name);
+  }
+  return loose;
+}
+
+absl::StatusOr<Json> ToJson(const Matched& matched, txn::Transaction& transaction, const RepositoryId& id,
+                            const std::vector<refs::NamedRef>& listed) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto unpeeled, UnpeeledAmong(transaction, id, listed, matched.store.cache()->is_in_use()));
+  Json items = Json::array();
+  for (const auto& [name, value] : listed) {
+    refs::RefList::Override ref{.name = name.text(), .value = value};
+    if (unpeeled.contains(ref.name)) {
+      const absl::Status read = protocol::RefCompleter(transaction, id, /*peel=*/true).Complete(&ref);
+      // Whoever repairs a repository has to list the refs of its damaged objects.
+      const bool is_damage = absl::IsDataLoss(read) || absl::IsNotFound(read) || absl::IsFailedPrecondition(read);
+      if (!is_damage || txn::IsEvicted(read)) REPOTXN_RETURN_IF_ERROR(read);
+    }
+    Json& item = items.emplace_back();
+    SetBytes(item, "name", name.text());
+    SetBytes(item, "value", value.ToString());
+    if (!ref.value.peeled().empty() && refs::MayPointToTag(ref.name)) item["peeled"] = ref.value.peeled().ToHex();
+  }
+  return items;
 }
 
 absl::StatusOr<std::optional<RefValue>> ExpectedFrom(const std::optional<std::string>& text) {
@@ -68,7 +103,8 @@ absl::StatusOr<Reply> GetHead(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, transaction->ReadRef(id, RefName::Head()));
-  return Reply{200, ToJson(RefName::Head(), head)};
+  REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{RefName::Head(), head}}));
+  return Reply{200, items.front()};
 }
 
 absl::StatusOr<Reply> SetHead(const Matched& matched) {
@@ -81,23 +117,18 @@ absl::StatusOr<Reply> SetHead(const Matched& matched) {
 
 absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
-  const std::string after = QueryOr(matched.call, "after", "");
+  const std::string after = NameOfPageToken(QueryOr(matched.call, "after", ""));
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   // One more ref tells whether there is a next page.
-  REPOTXN_ASSIGN_OR_RETURN(const auto refs,
+  REPOTXN_ASSIGN_OR_RETURN(auto refs,
                            transaction->ScanRefs(id, QueryOr(matched.call, "prefix", ""), after, limit + 1));
   Reply reply;
-  Json& list = reply.body["refs"] = Json::array();
-  const RefName* last = nullptr;
-  for (const auto& [name, value] : refs) {
-    if (list.size() == static_cast<size_t>(limit)) {
-      SetBytes(reply.body, "next", last->text());
-      break;
-    }
-    list.push_back(ToJson(name, value));
-    last = &name;
+  if (std::ssize(refs) > limit) {
+    refs.pop_back();
+    SetPageToken(reply.body, refs.back().name.text());
   }
+  REPOTXN_ASSIGN_OR_RETURN(reply.body["refs"], ToJson(matched, *transaction, id, refs));
   return reply;
 }
 
@@ -107,7 +138,8 @@ absl::StatusOr<Reply> GetRef(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue value, transaction->ReadRef(id, name));
   if (value.is_absent()) return absl::NotFoundError("ref does not exist");
-  return Reply{200, ToJson(name, value)};
+  REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{name, value}}));
+  return Reply{200, items.front()};
 }
 
 absl::StatusOr<Reply> PutRef(const Matched& matched) {

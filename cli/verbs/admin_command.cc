@@ -35,7 +35,9 @@ absl::StatusOr<Reply> SendPages(VerbContext& context, const AdminVerb& verb, adm
     for (Json& item : page.body[verb.output.list]) all.body[verb.output.list].push_back(std::move(item));
     left -= static_cast<int>(page.body[verb.output.list].size());
     if (!page.body.contains("next") || (is_bounded && left <= 0)) {
-      if (page.body.contains("next")) all.body["next"] = page.body["next"];
+      for (const char* const field : {"next", "next_hex"}) {
+        if (page.body.contains(field)) all.body[field] = page.body[field];
+      }
       return all;
     }
     call.query[verb.output.page] = BytesOfField(page.body, "next");
