@@ -17,6 +17,7 @@
 #include "absl/strings/strip.h"
 #include "admin/base/diff_output.h"
 #include "admin/base/json_fields.h"
+#include "admin/routes/archive_threshold.h"
 #include "admin/routes/routes.h"
 #include "admin/routes/shown_content.h"
 #include "objects/format/input_errors.h"
@@ -261,13 +262,16 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
   if (!path.empty()) {
     REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, "", kIndexedLimits));
   }
-  REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, path, kArchiveLimits));
+  std::vector<LargeFile> large;
+  REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, path, kArchiveLimits, &large));
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t threshold,
+                           ChooseArchiveThreshold(shown, commit, std::move(large)));
   REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));
   // The request's deadline limits it. The settings choose Git's own gzip, and stream large files.
-  const txn::GitOptions options = {
-      .output = call.output,
-      .timeout = absl::Hours(24),
-      .settings = {"tar.tar.gz.command=git archive gzip", "core.bigFileThreshold=32m"}};
+  const txn::GitOptions options = {.output = call.output,
+                                   .timeout = absl::Hours(24),
+                                   .settings = {"tar.tar.gz.command=git archive gzip",
+                                                absl::StrCat("core.bigFileThreshold=", threshold)}};
   REPOTXN_RETURN_IF_ERROR(
       shown
           .RunGit({"archive", "--format=" + format,

@@ -1,6 +1,7 @@
 #include "admin/routes/shown_content.h"
 
 #include <array>
+#include <climits>
 #include <map>
 #include <utility>
 
@@ -26,13 +27,17 @@ class ChangeCount {
   // The entries of one name in both trees. An absent one has an empty id.
   using Pair = std::array<objects::TreeEntry, 2>;
 
-  ChangeCount(std::shared_ptr<objects::ObjectLookup> lookup, const ChangeLimits& limits)
-      : reader_(std::move(lookup)), limits_(limits) {}
+  ChangeCount(std::shared_ptr<objects::ObjectLookup> lookup, const ChangeLimits& limits,
+              std::vector<LargeFile>* large)
+      : reader_(std::move(lookup)), limits_(limits), large_(large) {}
 
   absl::Status Run(const Pair& roots) {
-    for (open_ = {roots}; !open_.empty();) {
-      const Pair pair = std::move(open_.back());
+    for (open_ = {{roots, 0}}; !open_.empty();) {
+      const auto [pair, parent_bytes] = std::move(open_.back());
       open_.pop_back();
+      // The walk is depth-first, so the last path begins with that of the parent.
+      path_.resize(parent_bytes);
+      absl::StrAppend(&path_, path_.empty() ? "" : "/", pair[pair[0].oid.empty() ? 1 : 0].name);
       REPOTXN_RETURN_IF_ERROR(Visit(pair));
       if (entries_ > limits_.entries || bytes_ > limits_.bytes) {
         return absl::ResourceExhaustedError(absl::StrCat(
@@ -52,6 +57,13 @@ class ChangeCount {
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
                                objects::MustExist(reader_.Info(entry.oid)));
       bytes_ += info.size;
+      if (large_ != nullptr && info.type == objects::ObjectType::kBlob &&
+          info.size > kLargeFileBytes) {
+        if (path_.size() > PATH_MAX)
+          return absl::ResourceExhaustedError(absl::StrCat(
+              "the path of a large file is too long: expected at most ", PATH_MAX, " bytes"));
+        large_->push_back({path_, entry.oid, info.size});
+      }
       if (entry.mode != objects::EntryMode::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
                                reader_.Read(entry.oid, objects::kObjectBytesMax));
@@ -71,12 +83,14 @@ class ChangeCount {
 
   void Add(Pair pair) {
     ++entries_;
-    open_.push_back(std::move(pair));
+    open_.emplace_back(std::move(pair), path_.size());
   }
 
   objects::CachedReader reader_;
   const ChangeLimits& limits_;
-  std::vector<Pair> open_;
+  std::vector<LargeFile>* const large_;
+  std::vector<std::pair<Pair, size_t>> open_;  // Each with the length of its parent's path.
+  std::string path_;
   int64_t entries_ = 0;
   int64_t bytes_ = 0;
 };
@@ -198,15 +212,17 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
 }
 
 absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to,
-                                        const std::string& path, const ChangeLimits& limits) const {
+                                        const std::string& path, const ChangeLimits& limits,
+                                        std::vector<LargeFile>* large) const {
   ChangeCount::Pair roots;
   for (size_t side = 0; side < roots.size(); ++side) {
     absl::StatusOr<objects::TreeEntry> entry = git_->FindPath(side == 0 ? from : to, path);
     if (absl::IsNotFound(entry.status())) continue;
     REPOTXN_ASSIGN_OR_RETURN(roots[side], std::move(entry));
+    roots[side].name = path;
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, git_->Lookup());
-  return ChangeCount(lookup, limits).Run(roots);
+  return ChangeCount(lookup, limits, large).Run(roots);
 }
 
 absl::Status WithSizeCode(absl::Status status) {

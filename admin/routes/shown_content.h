@@ -22,6 +22,14 @@ struct ChangeLimits {
   int64_t bytes;
 };
 
+inline constexpr int64_t kLargeFileBytes = 32 << 20;
+
+struct LargeFile {
+  std::string path;
+  ObjectId oid;
+  int64_t size;
+};
+
 class ShownContent {
  public:
   // Opens matched.owner. Both arguments must outlive the result.
@@ -48,9 +56,11 @@ class ShownContent {
                                      txn::GitOptions options) const;
 
   // kResourceExhausted if two stored commits or trees differ at `path` by more than `limits`. A few
-  // small objects can describe billions of files, which Git would try to list.
+  // small objects can describe billions of files, which Git would try to list. The files above
+  // kLargeFileBytes are added to `large`.
   absl::Status CheckChanges(const ObjectId& from, const ObjectId& to, const std::string& path,
-                            const ChangeLimits& limits) const;
+                            const ChangeLimits& limits,
+                            std::vector<LargeFile>* large = nullptr) const;
 
  private:
   ShownContent(const Matched* matched, txn::Transaction* transaction)

@@ -1,0 +1,107 @@
+#include "admin/routes/archive_threshold.h"
+
+#include <algorithm>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+#include "txn/calls/tree_attributes.h"
+#include "txn/repository_settings.h"
+
+namespace repotxn::admin {
+namespace {
+
+constexpr int64_t kConvertedBytesMax = 128 << 20;
+// Git's default threshold, above which it converts nothing either.
+constexpr int64_t kGitStreamsAboveBytes = 512 << 20;
+
+enum class Conversion : uint8_t { kNone, kUnlessBinary, kAlways };
+
+bool LastSettingIs(const objects::ParsedConfig& config, absl::string_view key,
+                   absl::string_view value) {
+  bool is_equal = false;
+  for (const auto& setting : config.settings()) {
+    if (setting.key == key)
+      is_equal = absl::EqualsIgnoreCase(setting.value.value_or("true"), value);
+  }
+  return is_equal;
+}
+
+// What a checkout does by gitattributes(5).
+Conversion ConversionOf(txn::PathAttributes& attributes, const objects::ParsedConfig& config) {
+  const std::string& encoding = attributes["working-tree-encoding"];
+  const std::string filter = "filter." + attributes["filter"];
+  if (attributes["ident"] == "set" || config.Has(filter + ".smudge") ||
+      config.Has(filter + ".process") ||
+      !(encoding.empty() || encoding == "unset" || absl::EqualsIgnoreCase(encoding, "UTF-8"))) {
+    return Conversion::kAlways;
+  }
+  const std::string& text = attributes[attributes["text"].empty() ? "crlf" : "text"];
+  if (text == "unset" || attributes["eol"] == "lf") return Conversion::kNone;
+  if (attributes["eol"] == "crlf")
+    return text == "auto" ? Conversion::kUnlessBinary : Conversion::kAlways;
+  if (text == "input" || LastSettingIs(config, "core.autocrlf", "input")) return Conversion::kNone;
+  const bool wants_crlf = config.Bool("core.autocrlf", false).value_or(true) ||
+                          (!text.empty() && LastSettingIs(config, "core.eol", "crlf"));
+  if (!wants_crlf) return Conversion::kNone;
+  return text == "set" ? Conversion::kAlways : Conversion::kUnlessBinary;
+}
+
+// Git does not guess that a file with either byte needs other line ends.
+absl::StatusOr<bool> HasNulOrCarriageReturn(const ShownContent& shown, const ObjectId& blob) {
+  bool is_found = false;
+  const absl::Status read = txn::ReadBlobStream(
+      shown.transaction(), shown.id(), blob, [&is_found](absl::string_view bytes) {
+        is_found = absl::StrContains(bytes, '\0') || absl::StrContains(bytes, '\r');
+        return is_found ? absl::CancelledError("the rest is not needed") : absl::OkStatus();
+      });
+  if (!is_found) REPOTXN_RETURN_IF_ERROR(read);
+  return is_found;
+}
+
+std::vector<std::string> PathAndDirectories(const std::string& path) {
+  std::vector<std::string> paths = {path};
+  for (size_t at = path.find('/'); at != std::string::npos; at = path.find('/', at + 1))
+    paths.push_back(path.substr(0, at + 1));
+  return paths;
+}
+
+}  // namespace
+
+absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const ObjectId& commit,
+                                               std::vector<LargeFile> files) {
+  std::erase_if(files, [](const LargeFile& file) { return file.size > kGitStreamsAboveBytes; });
+  if (files.empty()) return kLargeFileBytes;
+  std::ranges::stable_sort(files, std::greater(), &LargeFile::size);
+  std::vector<std::string> paths;
+  for (const LargeFile& file : files) {
+    for (std::string& path : PathAndDirectories(file.path)) paths.push_back(std::move(path));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(auto attributes,
+                           txn::ReadTreeAttributes(shown.transaction(), shown.id(), commit, paths));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
+                           txn::ReadSettings(shown.transaction(), shown.id()));
+  const auto is_left_out = [&attributes](const std::string& path) {
+    return attributes[path]["export-ignore"] == "set";
+  };
+  for (const LargeFile& file : files) {
+    const Conversion conversion = ConversionOf(attributes[file.path], config);
+    // With `export-subst`, Git converts a file of any size.
+    if (conversion == Conversion::kNone || attributes[file.path]["export-subst"] == "set" ||
+        std::ranges::any_of(PathAndDirectories(file.path), is_left_out)) {
+      continue;
+    }
+    if (conversion == Conversion::kUnlessBinary) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, HasNulOrCarriageReturn(shown, file.oid));
+      if (is_kept) continue;
+    }
+    if (file.size <= kConvertedBytesMax) return file.size;
+    return absl::ResourceExhaustedError(
+        absl::StrCat("the file '", file.path,
+                     "' is too large to convert as its attributes ask: expected at most ",
+                     kConvertedBytesMax >> 20, " MiB; ask for another path, or clone"));
+  }
+  return kLargeFileBytes;
+}
+
+}  // namespace repotxn::admin
