@@ -31,6 +31,12 @@ inline absl::Status CheckInputId(absl::string_view what, const ObjectId& oid, Ob
                       absl::StrCat("a nonzero ", ObjectFormatName(format), " object id"));
 }
 
+inline absl::Status CheckEntryId(absl::string_view name, const ObjectId& oid, ObjectFormat format) {
+  absl::Status valid = CheckInputId("tree entry id", oid, format);
+  if (valid.ok()) return valid;
+  return {valid.code(), absl::StrCat(valid.message(), " for ", QuoteInput(name))};
+}
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_INPUT_ERRORS_H_

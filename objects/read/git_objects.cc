@@ -191,7 +191,7 @@ absl::StatusOr<std::string> FormatTree(std::vector<TreeEntry> entries, ObjectFor
   for (const TreeEntry& entry : entries) {
     if (entry.name.empty() || HasNulOrAnyOf(entry.name, "/"))
       return InvalidInput("tree entry name", entry.name, "a nonempty name without / or NUL");
-    REPOTXN_RETURN_IF_ERROR(CheckInputId("tree entry id", entry.oid, format));
+    REPOTXN_RETURN_IF_ERROR(CheckEntryId(entry.name, entry.oid, format));
     if (const auto mode = static_cast<uint32_t>(entry.mode); NormalizeMode(mode) != entry.mode) {
       return InvalidInput("tree entry mode", absl::StrFormat("%o", mode),
                           "100644, 100755, 120000, 160000 or 40000");

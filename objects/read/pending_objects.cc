@@ -10,7 +10,6 @@
 namespace repotxn::objects {
 
 void PendingObjects::Add(const ObjectId& oid, ObjectContent&& object) {
-  constexpr int64_t kMapNodeBytes = 128;
   const int64_t bytes = kMapNodeBytes + std::ssize(object.content);
   if (objects_.try_emplace(oid, std::move(object)).second) memory_bytes_ += bytes;
 }

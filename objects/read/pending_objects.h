@@ -14,6 +14,9 @@ namespace repotxn::objects {
 
 class PendingObjects {
  public:
+  // What an object counts beside its content.
+  static constexpr int64_t kMapNodeBytes = 128;
+
   // Both ignore an object that is here already.
   void Add(const ObjectId& oid, ObjectContent&& object);
   void Merge(PendingObjects&& other);

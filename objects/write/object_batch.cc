@@ -13,6 +13,12 @@
 
 namespace repotxn::objects {
 
+absl::Status CheckBatchBytes(int64_t bytes) {
+  if (bytes <= kBatchBytesMax) return absl::OkStatus();
+  return absl::OutOfRangeError(absl::StrCat("too much new content in one call: expected at most ",
+                                            kBatchBytesMax, " bytes"));
+}
+
 absl::StatusOr<ObjectInfo> ObjectBatch::Info(const ObjectId& oid) {
   if (const ObjectContent* object = objects_.Find(oid))
     return ObjectInfo{object->type, std::ssize(object->content)};
@@ -84,12 +90,10 @@ absl::Status ObjectBatch::CheckTargets(absl::Span<const TreeEntry> entries) {
 }
 
 absl::StatusOr<ObjectId> ObjectBatch::Insert(ObjectType type, absl::string_view content) {
-  if (objects_.memory_bytes() + std::ssize(content) > kBatchBytesMax) {
-    return absl::OutOfRangeError(absl::StrCat("too much new content in one call: expected at most ",
-                                              kBatchBytesMax, " bytes"));
-  }
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, HashObject(format(), type, content));
   if (watch_) REPOTXN_RETURN_IF_ERROR(watch_(oid, type));
+  if (objects_.Find(oid) != nullptr) return oid;
+  REPOTXN_RETURN_IF_ERROR(CheckBatchBytes(objects_.memory_bytes() + std::ssize(content)));
   objects_.Add(oid, {type, std::string(content)});
   return oid;
 }

@@ -17,6 +17,9 @@ namespace repotxn::objects {
 
 inline constexpr int64_t kBatchBytesMax = 512 << 20;
 
+// kOutOfRange above kBatchBytesMax.
+absl::Status CheckBatchBytes(int64_t bytes);
+
 class ObjectBatch final : public ObjectSource {
  public:
   // Sees each object before it is added, and may refuse it.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "objects/format/input_errors.h"
 #include "storage/status_macros.h"
 
@@ -51,7 +52,7 @@ absl::StatusOr<EditedEntry> EntryAfter(const TreeEdit& edit, const EditedEntry* 
                                                       " a directory: remove it first"));
   }
   if (edit.kind == TreeEdit::Kind::kSet) {
-    REPOTXN_RETURN_IF_ERROR(CheckInputId("tree entry id", entry.oid, batch->format()));
+    REPOTXN_RETURN_IF_ERROR(CheckEntryId(edit.path, entry.oid, batch->format()));
     // A later edit may enter it.
     if (entry.mode == kDirectory)
       REPOTXN_RETURN_IF_ERROR(batch->CheckLink(entry.oid, ObjectType::kTree));
@@ -100,10 +101,27 @@ absl::StatusOr<ObjectId> WriteEdited(const EditedEntry& entry, ObjectBatch* batc
   return batch->AddEditedTree(std::move(entries), changed);
 }
 
+// The batch would refuse too, but only after it has copied up to its limit.
+absl::Status CheckContentFits(absl::Span<const TreeEdit> edits) {
+  const auto count = [edits](auto is_counted) {
+    int64_t bytes = 0;
+    for (const TreeEdit& edit : edits) {
+      if (edit.kind == TreeEdit::Kind::kPut && is_counted(edit.content))
+        bytes += PendingObjects::kMapNodeBytes + std::ssize(edit.content);
+    }
+    return bytes;
+  };
+  if (count([](absl::string_view) { return true; }) <= kBatchBytesMax) return absl::OkStatus();
+  absl::flat_hash_set<absl::string_view> seen;
+  return CheckBatchBytes(
+      count([&seen](absl::string_view content) { return seen.insert(content).second; }));
+}
+
 }  // namespace
 
 absl::StatusOr<ObjectId> ApplyTreeEdits(const ObjectId& base, absl::Span<const TreeEdit> edits,
                                         ObjectBatch* batch) {
+  REPOTXN_RETURN_IF_ERROR(CheckContentFits(edits));
   EditedEntry root{.oid = base};
   REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, &root));
   for (const TreeEdit& edit : edits) {

@@ -73,6 +73,25 @@ class RepositoryObjectsTest : public RepackWorld {
   std::unique_ptr<txn::Transaction> txn_;
 };
 
+TEST_P(RepositoryObjectsTest, CountsTheDistinctContentOfAnEditBeforeItCopies) {
+  auto& odb = Open(id_);
+  // The first edit would fail, so its error shows that the count has passed.
+  std::vector<TreeEdit> edits = {TreeEdit::Remove("absent")};
+  for (const char fill : {'a', 'b', 'c', 'd', 'd'}) {
+    edits.push_back(TreeEdit::Put(std::to_string(edits.size()), std::string(103 << 20, fill)));
+  }
+  EXPECT_THAT(odb.EditTree({}, edits), StatusIs(absl::StatusCode::kNotFound));
+  edits.back().content.back() = 'e';
+  EXPECT_THAT(odb.EditTree({}, edits), StatusIs(absl::StatusCode::kOutOfRange));
+}
+
+TEST_P(RepositoryObjectsTest, NamesTheEntryThatHasAZeroId) {
+  const ObjectFormat format = Oid(2).format();
+  const auto tree =
+      objects::FormatTree({{"vendored", EntryMode::kSubmodule, ObjectId::Zero(format)}}, format);
+  EXPECT_THAT(std::string(tree.status().message()), ::testing::HasSubstr("vendored"));
+}
+
 TEST_P(RepositoryObjectsTest, WritesTheSameIdsAsGitInOnePack) {
   const ObjectId expected = git().Oid("cd work; git checkout -q " + commits_[2] + R"(
     git rm -qr d0 d1; mkdir -p a/b; printf x >a/b/c; printf x >a.c; printf y >d1; chmod +x d1
