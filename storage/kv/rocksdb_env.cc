@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -106,40 +107,9 @@ void CloseWithoutTimer(std::unique_ptr<rocksdb::DB> db) {
   }
 }
 
-// Opens a missing database, and writes and reads one table, all in memory and without a thread. The
-// priority puts this before the constructors of the host's global variables.
-__attribute__((constructor(101))) void ConstructRocksdbStatics() {
-  EnvWithOwnThreads env(std::unique_ptr<rocksdb::Env>(rocksdb::NewMemEnv(rocksdb::Env::Default())));
-  rocksdb::BlockBasedTableOptions table;
-  table.no_block_cache = true;
-  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(1));
-  rocksdb::Options options;
-  options.env = &env;
-  options.compression = rocksdb::kNoCompression;
-  options.info_log_level = rocksdb::HEADER_LEVEL;
-  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
-  std::unique_ptr<rocksdb::DB> missing;
-  [[maybe_unused]] const bool is_refused =
-      !OpenRocksdb(options, "/db", /*is_read_only=*/false, &missing)->ok();
-  rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), options);
-  [[maybe_unused]] const bool is_read = writer.Open("/table").ok() && writer.Put("k", "").ok() &&
-                                        writer.Finish().ok() &&
-                                        rocksdb::SstFileReader(options).Open("/table").ok();
-  REPOTXN_DCHECK(is_refused && is_read);
-}
-
-}  // namespace
-
-absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
-    const std::shared_ptr<rocksdb::FileSystem>& file_system, bool is_read_only) {
-  auto env = std::make_unique<EnvWithOwnThreads>(rocksdb::NewCompositeEnv(file_system));
-  if (!is_read_only) REPOTXN_RETURN_IF_ERROR(env->StartThreads());
-  return std::unique_ptr<rocksdb::Env>(std::move(env));
-}
-
-absl::StatusOr<rocksdb::Status> OpenRocksdb(const rocksdb::Options& options,
-                                            const std::string& name, bool is_read_only,
-                                            std::unique_ptr<rocksdb::DB>* db) {
+absl::StatusOr<rocksdb::Status> OpenDatabase(const rocksdb::Options& options,
+                                             const std::string& name, bool is_read_only,
+                                             std::unique_ptr<rocksdb::DB>* db) {
   // These overloads give us all that a failed opening has made, and start no thread to read.
   const std::vector<rocksdb::ColumnFamilyDescriptor> families = {
       {rocksdb::kDefaultColumnFamilyName, options}};
@@ -162,6 +132,84 @@ absl::StatusOr<rocksdb::Status> OpenRocksdb(const rocksdb::Options& options,
   for (const rocksdb::ColumnFamilyHandle* handle : handles) delete handle;
   if (!result.ok()) CloseWithoutTimer(std::move(*db));
   return result;
+}
+
+// Keeps RocksDB's timer thread running while it exists. Since 9.11 an opening that cannot start
+// that thread destroys its database before CloseWithoutTimer() can help, which ends the process.
+// So an empty database in memory, which stays ours, starts the thread first.
+class RunningTimer {
+ public:
+  absl::Status Start() {
+    rocksdb::Options options;
+    options.env = &env_;
+    options.compression = rocksdb::kNoCompression;
+    options.info_log_level = rocksdb::HEADER_LEVEL;
+    options.max_file_opening_threads = 1;
+    options.stats_dump_period_sec = options.stats_persist_period_sec = 0;
+    // Neither a repair, which creates the database here, nor a reader starts the timer.
+    rocksdb::Status status = rocksdb::WriteStringToFile(&env_, "", "/db/000001.log");
+    if (status.ok()) status = rocksdb::RepairDB("/db", options);
+    if (status.ok()) {
+      REPOTXN_ASSIGN_OR_RETURN(status, OpenDatabase(options, "/db", /*is_read_only=*/true, &db_));
+    }
+    // After a failure the timer seems to run until it is stopped, which no other opening may see.
+    static std::mutex starting;
+    const std::lock_guard lock(starting);
+    try {
+      if (status.ok()) status = db_->SetDBOptions({{"stats_dump_period_sec", "86400"}});
+    } catch (const std::system_error&) {
+      CloseWithoutTimer(std::move(db_));
+      return NoteFailedStart();
+    }
+    // If a later RocksDB refuses one of these steps, the opening starts the timer itself.
+    REPOTXN_DCHECK(status.ok());
+    return absl::OkStatus();
+  }
+
+ private:
+  EnvWithOwnThreads env_{
+      std::unique_ptr<rocksdb::Env>(rocksdb::NewMemEnv(rocksdb::Env::Default()))};
+  std::unique_ptr<rocksdb::DB> db_;
+};
+
+// Opens a missing database, and writes and reads one table, all in memory and without a thread. The
+// priority puts this before the constructors of the host's global variables.
+__attribute__((constructor(101))) void ConstructRocksdbStatics() {
+  EnvWithOwnThreads env(std::unique_ptr<rocksdb::Env>(rocksdb::NewMemEnv(rocksdb::Env::Default())));
+  rocksdb::BlockBasedTableOptions table;
+  table.no_block_cache = true;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(1));
+  rocksdb::Options options;
+  options.env = &env;
+  options.compression = rocksdb::kNoCompression;
+  options.info_log_level = rocksdb::HEADER_LEVEL;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  std::unique_ptr<rocksdb::DB> missing;
+  [[maybe_unused]] const bool is_refused =
+      !OpenDatabase(options, "/db", /*is_read_only=*/false, &missing)->ok();
+  rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), options);
+  [[maybe_unused]] const bool is_read = writer.Open("/table").ok() && writer.Put("k", "").ok() &&
+                                        writer.Finish().ok() &&
+                                        rocksdb::SstFileReader(options).Open("/table").ok();
+  REPOTXN_DCHECK(is_refused && is_read);
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
+    const std::shared_ptr<rocksdb::FileSystem>& file_system, bool is_read_only) {
+  auto env = std::make_unique<EnvWithOwnThreads>(rocksdb::NewCompositeEnv(file_system));
+  if (!is_read_only) REPOTXN_RETURN_IF_ERROR(env->StartThreads());
+  return std::unique_ptr<rocksdb::Env>(std::move(env));
+}
+
+absl::StatusOr<rocksdb::Status> OpenRocksdb(const rocksdb::Options& options,
+                                            const std::string& name, bool is_read_only,
+                                            std::unique_ptr<rocksdb::DB>* db) {
+  constexpr bool kDestroysFailedDatabase = ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR >= 911;
+  std::optional<RunningTimer> timer;
+  if (kDestroysFailedDatabase && !is_read_only) REPOTXN_RETURN_IF_ERROR(timer.emplace().Start());
+  return OpenDatabase(options, name, is_read_only, db);
 }
 
 }  // namespace repotxn::storage
