@@ -80,7 +80,10 @@ class SetupCheck {
     const auto members = (*etcd)->client()->AskMembers();
     const std::string version = members.empty() ? "unknown" : members.front().version();
     const std::string detail = absl::StrFormat("cluster id %x, version %s", id, version);
-    if (HasEtcdStaleReadFix(version)) {
+    if (members.empty()) {
+      // Recent versions answer the status request only for root.
+      Add(subject, kOk, absl::StrCat(detail, " because etcd did not tell it to this user"));
+    } else if (HasEtcdStaleReadFix(version)) {
       Add(subject, kOk, detail);
     } else {
       Add(subject, kWarning,
