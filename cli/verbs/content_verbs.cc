@@ -119,26 +119,37 @@ absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
   return change;
 }
 
-absl::StatusOr<std::string> CommitBody(const AdminArguments& arguments) {
+void WarnOfLineEnds(const Json& change, std::ostream& err) {
+  const std::string content = BytesOfField(change, "content");
+  if (!absl::StrContains(content, "\r\n") || absl::StrContains(content, '\0')) return;
+  err << "warning: " << Printable(BytesOfField(change, "path"))
+      << " keeps its CRLF line ends; if it has the attribute `text`, clones will show it as "
+         "modified\n";
+}
+
+absl::StatusOr<std::string> CommitBody(VerbContext& context) {
+  const AdminArguments& arguments = context.arguments();
   if (!arguments.options.contains("message") || !arguments.options.contains("author"))
     return absl::InvalidArgumentError("content commit needs --message and --author");
   REPOTXN_ASSIGN_OR_RETURN(Json body, BranchFields(arguments));
   body.update(BytesField("branch", arguments.Operand(1)));
   for (size_t i = 2; i < arguments.operands.size(); ++i) {
     REPOTXN_ASSIGN_OR_RETURN(body["changes"].emplace_back(), ChangeOfOperand(arguments.Operand(i)));
+    WarnOfLineEnds(body["changes"].back(), context.err());
   }
   return admin::JsonText(body);
 }
 
-absl::StatusOr<std::string> MergeBody(const AdminArguments& arguments) {
+absl::StatusOr<std::string> MergeBody(VerbContext& context) {
+  const AdminArguments& arguments = context.arguments();
   REPOTXN_ASSIGN_OR_RETURN(Json body, BranchFields(arguments));
   body.update(BytesField("from", arguments.Operand(1)));
   body.update(BytesField("into", arguments.Operand(2)));
   return admin::JsonText(body);
 }
 
-absl::StatusOr<std::string> BatchBody(const AdminArguments& arguments) {
-  return ReadLocalFile(arguments.Operand(0));
+absl::StatusOr<std::string> BatchBody(VerbContext& context) {
+  return ReadLocalFile(context.arguments().Operand(0));
 }
 
 // Prints what hooks have said and where a write has failed, and takes that out of `body`.
@@ -160,7 +171,7 @@ template <auto kBody>
 Outcome RunPushVerb(VerbContext& context) {
   const auto send = [&context]() -> absl::StatusOr<admin::Reply> {
     REPOTXN_ASSIGN_OR_RETURN(admin::Call call, CallOfVerb(context));
-    REPOTXN_ASSIGN_OR_RETURN(call.body, kBody(context.arguments()));
+    REPOTXN_ASSIGN_OR_RETURN(call.body, kBody(context));
     if (call.body.size() > admin::kBodyBytesMax) {
       return absl::InvalidArgumentError(
           absl::StrCat("the request is too large: expected at most ", admin::kBodyBytesMax,
