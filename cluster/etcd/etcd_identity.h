@@ -32,7 +32,8 @@ class EtcdIdentity {
     if (expected == 0 || expected == id) return absl::OkStatus();
     return absl::UnavailableError(absl::StrFormat(
         "etcd has the cluster id %x, but this node belongs to the etcd %x: correct the endpoints, "
-        "or if etcd was moved, give every node the new ones and run `cluster restore`",
+        "or if etcd was moved, give every node the new ones and run `cluster restore` or call "
+        "Recovery::Restore()",
         id, expected));
   }
 

@@ -73,7 +73,8 @@ absl::Status CheckClaim(const wal::ReplicaRecord& claim, const wal::LogHead& hea
                         const wal::ReplicaView& view, const NewestEntry& newest) {
   if (view.epoch > claim.epoch) return absl::AbortedError("it knows of a later owner");
   if (newest.IsMissingFrom(claim, {head.position.lsn, head.epoch})) {
-    return absl::DataLossError("it has entries that etcd lacks; run `cluster restore`");
+    return absl::DataLossError(
+        "it has entries that etcd lacks; run `cluster restore` or call Recovery::Restore()");
   }
   if (view.record && view.record->epoch == claim.epoch && view.record->owner != claim.owner) {
     return absl::AbortedError("it knows of another owner in the same epoch");

@@ -244,7 +244,7 @@ absl::Status Recovery::RepairHere(const wal::NodeName& from, bool accepts_loss) 
   const bool may_lose = relation.kind != wal::LogRelation::Kind::kPrefix && !WasGivenUp();
   if (may_lose && !accepts_loss) {
     return absl::FailedPreconditionError(
-        absl::StrCat("a repair could discard acknowledged entries: ", relation.reason, "; if etcd has lost them, run `cluster restore`, ",
+        absl::StrCat("a repair could discard acknowledged entries: ", relation.reason, "; if etcd has lost them, run `cluster restore` or call Recovery::Restore(), ",
                      "or give them up with `cluster repair ", self.plain().text(), " --accept-loss`"));
   }
   REPOTXN_RETURN_IF_ERROR(may_lose ? txn::AskForCopyKeepingLog(file_system_, from) : txn::AskForCopy(file_system_, from));

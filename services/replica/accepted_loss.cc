@@ -98,7 +98,7 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
     return absl::FailedPreconditionError("this node is not a replica of the store");
   }
   if (!rows.record || !rows.head || std::any_of(views.begin(), views.end(), is_ahead)) {
-    return absl::FailedPreconditionError("the etcd sequencer is behind the nodes: run `cluster restore` first");
+    return absl::FailedPreconditionError("the etcd sequencer is behind the nodes: run `cluster restore` or call Recovery::Restore() first");
   }
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName newest, wal::NewestReplica(rows, views, nodes));
   if (newest != self && views[newest].committed.lsn > views[self].committed.lsn) {

@@ -65,7 +65,7 @@ absl::Status CheckMayOwn(const DecidingRows& rows, const ReplicaViews& views) {
     return absl::FailedPreconditionError(
         absl::StrCat("the etcd sequencer was restored from a backup: it ends at LSN ", rows.head ? rows.head->position.lsn.value() : 0,
                      " in epoch ", rows.record ? rows.record->epoch : 0, ", node ", node.text(), " has entries up to ",
-                     view.committed.lsn.value(), " and knows epoch ", view.epoch, "; run `cluster restore`"));
+                     view.committed.lsn.value(), " and knows epoch ", view.epoch, "; run `cluster restore` or call Recovery::Restore()"));
   }
   const Lsn trim = rows.trim ? rows.trim->lsn : Lsn::Zero();
   const auto has_state = [&](const auto& view) { return rows.record->HasReplica(view.first) && view.second.committed.lsn >= trim; };
@@ -82,7 +82,7 @@ absl::Status CheckMayFound(const NodeName& self, const ReplicaViews& views) {
     const bool has_log = node != self && view.committed.lsn > Lsn::Zero();
     if (!has_log && !view.record) continue;
     return absl::FailedPreconditionError(absl::StrCat("the etcd sequencer is empty, but node ", node.text(), " has entries up to ",
-                                                      view.committed.lsn.value(), "; run `cluster restore`"));
+                                                      view.committed.lsn.value(), "; run `cluster restore` or call Recovery::Restore()"));
   }
   return absl::OkStatus();
 }
