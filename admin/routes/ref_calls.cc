@@ -22,6 +22,7 @@ namespace {
 using refs::RefName;
 using refs::RefUpdate;
 using refs::RefValue;
+using ListedRefs = std::vector<std::pair<RefName, RefValue>>;
 
 constexpr size_t kUpdatesMax = 10'000;
 
@@ -31,7 +32,7 @@ absl::StatusOr<RefName> NameOf(const Matched& matched) {
 
 // The names of those `listed` refs whose objects have to be read to peel them.
 absl::StatusOr<absl::flat_hash_set<std::string>> UnpeeledAmong(txn::Transaction& transaction, const RepositoryId& id,
-                                                               const std::vector<refs::NamedRef>& listed, bool may_be_evicted) {
+                                                               const ListedRefs& listed, bool may_be_evicted) {
   absl::flat_hash_set<std::string> names;
   for (const auto& [name, value] : listed) {
     if (value.is_object() && value.peeled().empty() && refs::MayPointToTag(name.text())) names.insert(name.text());
@@ -48,7 +49,7 @@ absl::StatusOr<absl::flat_hash_set<std::string>> UnpeeledAmong(txn::Transaction&
 }
 
 absl::StatusOr<Json> ToJson(const Matched& matched, txn::Transaction& transaction, const RepositoryId& id,
-                            const std::vector<refs::NamedRef>& listed) {
+                            const ListedRefs& listed) {
   REPOTXN_ASSIGN_OR_RETURN(const auto unpeeled, UnpeeledAmong(transaction, id, listed, matched.store.cache()->is_in_use()));
   Json items = Json::array();
   for (const auto& [name, value] : listed) {
@@ -126,7 +127,7 @@ absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   Reply reply;
   if (std::ssize(refs) > limit) {
     refs.pop_back();
-    SetPageToken(reply.body, refs.back().name.text());
+    SetPageToken(reply.body, refs.back().first.text());
   }
   REPOTXN_ASSIGN_OR_RETURN(reply.body["refs"], ToJson(matched, *transaction, id, refs));
   return reply;
