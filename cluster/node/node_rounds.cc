@@ -177,8 +177,10 @@ absl::Status NodeRounds::FollowAndCheckOwner() {
       return absl::OutOfRangeError(applied.status().message());
     if (!applied.ok() && replica->log()->is_owner()) {
       // An owner that has lost its peers too has probably been replaced, and nobody can tell it.
-      IgnoreBecause(ownership_->KeepOnlyWithMajority(/*has_etcd=*/false),
-                    "it steps down before it tells etcd");
+      // It steps down before it tells etcd, so the first error is the one that matters.
+      absl::Status failure = applied.status();
+      failure.Update(ownership_->KeepOnlyWithMajority(/*has_etcd=*/false));
+      return failure;
     }
     REPOTXN_RETURN_IF_ERROR(applied.status());
     if (*applied == 0) break;

@@ -44,7 +44,9 @@ absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* 
 
 void EventDelivery::RenewDuringDeliveries() {
   while (renewer_.Sleep(options_.lease / 3)) {
-    if (is_delivering_) IgnoreBecause(Claim(), "the claim is checked again before the next entry");
+    if (!is_delivering_) continue;
+    if (const absl::Status renewed = Claim(); !renewed.ok())
+      storage::LogInfo(absl::StrCat("another node may repeat the event that is being delivered: ", renewed.message()));
   }
 }
 

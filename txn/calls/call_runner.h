@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
-#include "txn/staging/answer_check.h"
+#include "txn/calls/answer_check.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 

@@ -18,7 +18,7 @@
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
-#include "txn/staging/unlink_objects.h"
+#include "txn/calls/unlink_objects.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"

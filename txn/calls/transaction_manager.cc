@@ -13,9 +13,9 @@
 #include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/calls/answer_check.h"
 #include "txn/calls/call_runner.h"
 #include "txn/commit/conflict_reporter.h"
-#include "txn/staging/answer_check.h"
 #include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {

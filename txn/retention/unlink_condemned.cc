@@ -88,7 +88,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   committed.condemned().ForgetChangesUpTo(committed.registry()->OldestReader());
   if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->RaiseHorizon(DecideRedundancy(committed))));
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->RaiseMergedLsn(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
   });
@@ -112,7 +112,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
 void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, RepositoryState& repository, wal::Lsn logged) {
   if (applier.materializer()->has_failed_sync()) return;
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->RaiseHorizon(DecideRedundancy(committed))));
+      committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->RaiseMergedLsn(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     // The refs on the disk may still name what a prune has removed.
     return pack.id != repository.id() || !pack.has_files || pack.redundant_since >= pack.lsn ||

@@ -15,6 +15,7 @@
 #include "objects/read/pack_list.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
@@ -153,8 +154,11 @@ class ObjectLinker {
       if (unlinked_.empty() || id == to_->id || !row || row->is_removed() || NeedsDownload(id) ||
           !CheckDirectoriesAreWhole(committed_, *changes_, id).ok())
         continue;
-      IgnoreBecause(ChoosePacks(id, layout::RepositoryDirectory(id) / objects::kPackDirectory),
-                    "the rest is copied");
+      const absl::Status chosen =
+          ChoosePacks(id, layout::RepositoryDirectory(id) / objects::kPackDirectory);
+      if (!chosen.ok())
+        storage::LogWarning(absl::StrCat("cannot share the packs of repository ", id.ToHex(), ": ",
+                                         chosen.message()));
     }
     return absl::OkStatus();
   }

@@ -99,9 +99,9 @@ std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const Trans
   return nullptr;
 }
 
-wal::Lsn SnapshotRegistry::RaiseHorizon(wal::Lsn newest) {
+wal::Lsn SnapshotRegistry::RaiseMergedLsn(wal::Lsn newest) {
   const storage::MutexLock lock(&mutex_);
-  horizon_.store(std::max(horizon_.load(), newest.value()));
+  merged_lsn_.store(std::max(merged_lsn_.load(), newest.value()));
   return std::min(newest, OldestOfAllFiles());
 }
 

@@ -65,10 +65,10 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void Move(TransactionLife* life, const ScopedSnapshot& snapshot);
   // A transaction holds only objects. This adds the files of `ids` until its call under way ends, apart from those that
   // TransactionLife::merged_lsn() then gives up. It takes no shared mutex, because nearly every call needs it.
-  void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids, wal::Lsn snapshot) const { life->Hold(ids, snapshot, horizon_); }
+  void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids, wal::Lsn snapshot) const { life->Hold(ids, snapshot, merged_lsn_); }
   // Tells later calls that the packs which were replaced up to `newest` may go. Call it before HolderOf() allows that. Returns the
   // LSN up to which any pack may go.
-  wal::Lsn RaiseHorizon(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn RaiseMergedLsn(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // A call that waits for Git may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
   struct GitWait {
@@ -131,7 +131,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void Move(TransactionLife* life, wal::Lsn entered);
   void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   bool Narrow(TransactionLife* /*life*/, const std::vector<RepositoryId>& /*ids*/ = {}) { return true; }
-  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) { return RaiseHorizon(newest); }
+  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) { return RaiseMergedLsn(newest); }
   wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const;
 
  private:
@@ -161,7 +161,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   // The short snapshots outside of transactions. They are apart from holds_, because they are frequent.
   Counts readers_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<uint64_t> horizon_{0};  // It rises under the mutex.
+  std::atomic<uint64_t> merged_lsn_{0};  // It rises under the mutex.
   std::vector<std::shared_ptr<GitWait>> git_waits_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1

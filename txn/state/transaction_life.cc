@@ -58,11 +58,11 @@ bool TransactionLife::EndIfFailed() {
   return true;
 }
 
-void TransactionLife::Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& horizon) {
+void TransactionLife::Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& merged) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(calls_ > waits_);
-  // Whoever deletes a pack first raises the horizon, and then looks at the holds under this mutex. So one sees the other.
-  merged_lsn_.store(horizon.load(), std::memory_order_relaxed);
+  // Whoever deletes a pack first raises `merged`, and then looks at the holds under this mutex. So one sees the other.
+  merged_lsn_.store(merged.load(), std::memory_order_relaxed);
   for (const RepositoryId& id : ids) {
     if (std::ranges::count(holds_, id, &CallHold::id) == 0) holds_.push_back({id, std::max(snapshot, merged_lsn()), waits_});
   }

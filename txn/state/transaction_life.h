@@ -103,7 +103,7 @@ class TransactionLife {
     int waits = 0;  // Tells the calls of a callback from the call that waits for it.
   };
   using CallHolds = absl::InlinedVector<CallHold, 2>;
-  void Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& horizon) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& merged) ABSL_LOCKS_EXCLUDED(mutex_);
   CallHolds call_holds() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::shared_ptr<const void> store_;

@@ -301,6 +301,7 @@ TEST(NodeRaceLifeTest, TellsInATrialWhatACommitThereWouldGet) {
   EXPECT_THAT(here->DryRun(), StatusIs(absl::StatusCode::kUnavailable));
   // Nothing was written since it began, so it may go on where the log has come to.
   EXPECT_THAT(there->DryRun(), IsOk());
+  EXPECT_THAT(there->Confirm(), IsOk());
   EXPECT_TRUE(there->Commit().committed());
 }
 

@@ -1,4 +1,4 @@
-#include "txn/staging/unlink_objects.h"
+#include "txn/calls/unlink_objects.h"
 
 #include <map>
 #include <set>

@@ -1,7 +1,7 @@
 // Confirms the answers of a transaction that do not pass the log (txn/commit/freshness.h).
 // Private to txn/. Thread-compatible.
-#ifndef REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
-#define REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
+#ifndef REPOTXN_TXN_CALLS_ANSWER_CHECK_H_
+#define REPOTXN_TXN_CALLS_ANSWER_CHECK_H_
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -28,4 +28,4 @@ CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_ANSWER_CHECK_H_
+#endif  // REPOTXN_TXN_CALLS_ANSWER_CHECK_H_

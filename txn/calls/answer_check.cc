@@ -1,4 +1,4 @@
-#include "txn/staging/answer_check.h"
+#include "txn/calls/answer_check.h"
 
 #include <utility>
 
