@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
@@ -27,15 +28,8 @@ bool LastSettingIs(const objects::ParsedConfig& config, absl::string_view key,
   return is_equal;
 }
 
-// What a checkout does by gitattributes(5).
-Conversion ConversionOf(txn::PathAttributes& attributes, const objects::ParsedConfig& config) {
-  const std::string& encoding = attributes["working-tree-encoding"];
-  const std::string filter = "filter." + attributes["filter"];
-  if (attributes["ident"] == "set" || config.Has(filter + ".smudge") ||
-      config.Has(filter + ".process") ||
-      !(encoding.empty() || encoding == "unset" || absl::EqualsIgnoreCase(encoding, "UTF-8"))) {
-    return Conversion::kAlways;
-  }
+// When a checkout writes CRLF, by gitattributes(5).
+Conversion LineEndsOf(txn::PathAttributes& attributes, const objects::ParsedConfig& config) {
   const std::string& text = attributes[attributes["text"].empty() ? "crlf" : "text"];
   if (text == "unset" || attributes["eol"] == "lf") return Conversion::kNone;
   if (attributes["eol"] == "crlf")
@@ -47,16 +41,42 @@ Conversion ConversionOf(txn::PathAttributes& attributes, const objects::ParsedCo
   return text == "set" ? Conversion::kAlways : Conversion::kUnlessBinary;
 }
 
-// Git does not guess that a file with either byte needs other line ends.
-absl::StatusOr<bool> HasNulOrCarriageReturn(const ShownContent& shown, const ObjectId& blob) {
-  bool is_found = false;
-  const absl::Status read = txn::ReadBlobStream(
-      shown.transaction(), shown.id(), blob, [&is_found](absl::string_view bytes) {
-        is_found = absl::StrContains(bytes, '\0') || absl::StrContains(bytes, '\r');
-        return is_found ? absl::CancelledError("the rest is not needed") : absl::OkStatus();
-      });
-  if (!is_found) REPOTXN_RETURN_IF_ERROR(read);
-  return is_found;
+// A pattern such as `* ident` also matches binary files in which there is nothing to convert.
+absl::StatusOr<bool> MayBeConverted(const ShownContent& shown, const ObjectId& blob,
+                                    txn::PathAttributes& attributes,
+                                    const objects::ParsedConfig& config) {
+  const std::string encoding = absl::AsciiStrToLower(attributes["working-tree-encoding"]);
+  const std::string filter = "filter." + attributes["filter"];
+  if (config.Has(filter + ".smudge") || config.Has(filter + ".process") ||
+      !(encoding.empty() || encoding == "unset" || encoding == "utf-8" || encoding == "utf8")) {
+    return true;
+  }
+  const bool wants_id = attributes["ident"] == "set";
+  Conversion line_ends = LineEndsOf(attributes, config);
+  bool has_id = false;
+  bool has_bare_lf = false;
+  const auto is_decided = [&] {
+    return has_id || (has_bare_lf && line_ends == Conversion::kAlways) ||
+           (!wants_id && line_ends == Conversion::kNone);
+  };
+  // It begins with the last bytes of the previous piece, since a match may span two.
+  constexpr size_t kOverlap = 3;
+  std::string window(kOverlap, ' ');
+  const auto scan = [&](absl::string_view bytes) {
+    window = absl::StrCat(window.substr(window.size() - kOverlap), bytes);
+    has_id |= wants_id && (absl::StrContains(window, "$Id$") || absl::StrContains(window, "$Id:"));
+    for (size_t at = kOverlap; !has_bare_lf && (at = window.find('\n', at)) != std::string::npos;
+         ++at)
+      has_bare_lf = window[at - 1] != '\r';
+    if (line_ends == Conversion::kUnlessBinary &&
+        (absl::StrContains(bytes, '\0') || absl::StrContains(bytes, '\r')))
+      line_ends = Conversion::kNone;
+    return is_decided() ? absl::CancelledError("the rest is not needed") : absl::OkStatus();
+  };
+  if (is_decided()) return false;
+  const absl::Status read = txn::ReadBlobStream(shown.transaction(), shown.id(), blob, scan);
+  if (!is_decided()) REPOTXN_RETURN_IF_ERROR(read);
+  return has_id || (has_bare_lf && line_ends != Conversion::kNone);
 }
 
 std::vector<std::string> PathAndDirectories(const std::string& path) {
@@ -85,16 +105,13 @@ absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const 
     return attributes[path]["export-ignore"] == "set";
   };
   for (const LargeFile& file : files) {
-    const Conversion conversion = ConversionOf(attributes[file.path], config);
     // With `export-subst`, Git converts a file of any size.
-    if (conversion == Conversion::kNone || attributes[file.path]["export-subst"] == "set" ||
-        std::ranges::any_of(PathAndDirectories(file.path), is_left_out)) {
+    if (attributes[file.path]["export-subst"] == "set" ||
+        std::ranges::any_of(PathAndDirectories(file.path), is_left_out))
       continue;
-    }
-    if (conversion == Conversion::kUnlessBinary) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, HasNulOrCarriageReturn(shown, file.oid));
-      if (is_kept) continue;
-    }
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_converted,
+                             MayBeConverted(shown, file.oid, attributes[file.path], config));
+    if (!is_converted) continue;
     if (file.size <= kConvertedBytesMax) return file.size;
     return absl::ResourceExhaustedError(
         absl::StrCat("the file '", file.path,

@@ -125,6 +125,7 @@ absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(auto refs,
                            transaction->ScanRefs(id, QueryOr(matched.call, "prefix", ""), after, limit + 1));
   Reply reply;
+  reply.body["refs"] = Json::array();
   if (std::ssize(refs) > limit) {
     refs.pop_back();
     SetPageToken(reply.body, refs.back().first.text());

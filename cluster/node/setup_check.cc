@@ -82,7 +82,7 @@ class SetupCheck {
     const std::string detail = absl::StrFormat("cluster id %x, version %s", id, version);
     if (members.empty()) {
       // Recent versions answer the status request only for root.
-      Add(subject, kOk, absl::StrCat(detail, " because etcd did not tell it to this user"));
+      Add(subject, kOk, absl::StrCat(detail, " (etcd may tell it only to root)"));
     } else if (HasEtcdStaleReadFix(version)) {
       Add(subject, kOk, detail);
     } else {

@@ -3,6 +3,7 @@
 #include "absl/strings/str_split.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
+#include "txn/repository_settings.h"
 #include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {
@@ -14,6 +15,7 @@ absl::StatusOr<std::map<std::string, PathAttributes>> ReadTreeAttributes(
   std::string input;
   for (const std::string& path : paths) input.append(path).push_back('\0');
   std::string output;
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   const auto ask = [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
@@ -26,8 +28,10 @@ absl::StatusOr<std::map<std::string, PathAttributes>> ReadTreeAttributes(
     REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, scratch.directory() / "info/attributes", own));
     // Git 2.39 takes attributes from an index, but not from a tree.
     REPOTXN_RETURN_IF_ERROR(scratch.Run(scratch.Command({"read-tree", commit.ToHex()})).status());
-    const objects::GitCommand command =
+    objects::GitCommand command =
         scratch.Command({"check-attr", "--cached", "--all", "--stdin", "-z"});
+    if (config.Bool("core.ignorecase", false).value_or(false))
+      command.settings.emplace_back("core.ignoreCase=true");
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                              StreamGit(parts, command, objects::TextSource(input),
                                        kOwnCommandTimeout, StringSink(&output, kOutputBytesMax)));
