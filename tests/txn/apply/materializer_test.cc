@@ -126,6 +126,7 @@ TEST_F(MaterializerTest, OverwritesOnlyARefThatNobodyElseCanRead) {
     EXPECT_TRUE(Set("x", n).committed());
     EXPECT_THAT(world_.store().Materialize(), IsOk());
     EXPECT_EQ(Loose("x"), Hex(n));
+    EXPECT_EQ(world_.fs().Stat(file)->mode, 0444u);
     return world_.fs().Stat(file)->inode;
   };
   const uint64_t first = inode_after(1);
