@@ -345,9 +345,11 @@ absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* change
   for (const RepositoryId& id : chain) {
     const auto live = committed.FindState(id);
     if (live == nullptr || live->objects_given_up() <= changes->first_snapshot_lsn) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_in_pool, lookup->Exists(oid));
-    if (!is_in_pool) continue;
+    if (!oid.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_in_pool, lookup->Exists(oid));
+      if (!is_in_pool) continue;
+    }
     LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
     race.written = locks::LockKey::Objects(id);
     race.winner = live->objects_given_up();
@@ -377,8 +379,9 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
       return LostToPrune(std::move(aborted), committed, changes, id);
     }
   }
-  if (const auto oid = ObjectNamedBy(status); oid && changes->Find(id) != nullptr)
-    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, *changes->Find(id), *oid));
+  if (const StagedRepository* const staged = changes->Find(id))
+    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, *staged,
+                                               ObjectNamedBy(status).value_or(ObjectId())));
   return status;
 }
 

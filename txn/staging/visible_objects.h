@@ -72,7 +72,7 @@ absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& 
                                 absl::Span<const RepositoryId> chain);
 
 // A repack leaves objects to a pool, which a transaction that unlinks the pool no longer reads.
-// Returns kAborted if that may be why `repository` lacks `oid`.
+// Returns kAborted if that may be why `repository` lacks `oid`, or some object if that is empty.
 absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* changes,
                                 const StagedRepository& repository, const ObjectId& oid);
 
