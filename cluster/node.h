@@ -100,7 +100,8 @@ class Node {
   absl::Status Health() const;
   // Whether a write that is sent to this node would find an owner that commits, as of a moment ago. Does not block. kUnavailable.
   absl::Status CheckReachesOwner() const;
-  // The readiness probe: CheckReachesOwner(), Health(), CheckFit() and txn::Store::Readiness(), which writes a small file. kUnavailable.
+  // The readiness probe: CheckReachesOwner(), Health(), and the local faults that are known. Does not block. kUnavailable.
+  // To probe the disk as well, call txn::Store::Readiness() and CheckFit().
   absl::Status CheckWritable() const;
 
   // An entry that is not older than anything that was acknowledged, by whichever node, before the call: who begins a transaction

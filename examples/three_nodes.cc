@@ -5,7 +5,7 @@
 // It listens on loopback, at the port of its `url`, and trusts every client. A connection carries
 // a git:// session or one of these lines:
 //
-//   create REQUEST_ID PATH    creates a repository once, and gives its id
+//   create REQUEST_ID PATH    creates a repository once, and gives its id; `sha256` may follow
 //   ready                     gives the owner's name if this node can take writes
 //   add NODE                  makes a running node a member
 //   restore                   writes the log to an etcd that has lost it
@@ -101,14 +101,14 @@ absl::Status CatchUp(cluster::Node& node) {
 
 // The reply is stored with the repository, so that any later owner can give it again.
 absl::StatusOr<std::string> Create(txn::Store& store, const std::string& request_id,
-                                   const std::string& name) {
+                                   const std::string& name, repotxn::ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const auto path, txn::RepositoryPath::Parse(name));
   const std::string key = absl::StrCat("reply/", request_id, " ", path.text());
   txn::RunOptions options;
   options.begin.request_id = request_id;
   options.begin.deadline = absl::Now() + kTimeout;
   const txn::CommitResult result = store.Run(options, [&](txn::Transaction& t) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const auto id, t.CreateRepository(path, {}));
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, t.CreateRepository(path, {.format = format}));
     return t.PutKey(txn::KeySpace::OfStore(), key, id.ToHex());
   });
   if (result.outcome == txn::CommitOutcome::kUnknown)
@@ -169,12 +169,19 @@ class Session {
       return words.size() == size && words[0] == verb;
     };
     const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, line); };
-    if (is("create", 3)) {
-      return router_.Write([&] { Reply(Create(*node_.store(), words[1], words[2])); }, forward);
+    if (is("create", 3) || (is("create", 4) && (words[3] == "sha1" || words[3] == "sha256"))) {
+      using enum repotxn::ObjectFormat;
+      const auto format = words.size() == 4 && words[3] == "sha256" ? kSha256 : kSha1;
+      return router_.Write([&] { Reply(Create(*node_.store(), words[1], words[2], format)); },
+                           forward);
     }
     if (is("add", 2)) return router_.RunOnOwner([&] { Reply(Add(words[1])); }, forward);
     if (is("ready", 1)) {
+      // This names the cause, such as an etcd that has lost its data.
+      if (const auto health = node_.Health(); !health.ok())
+        return absl::UnavailableError(health.message());
       REPOTXN_RETURN_IF_ERROR(node_.CheckWritable());
+      REPOTXN_RETURN_IF_ERROR(node_.store()->Readiness());
       Reply(std::string(node_.owner().plain().text()));
     } else if (is("restore", 1)) {
       REPOTXN_RETURN_IF_ERROR(node_.recovery()->Restore(/*without=*/{}).status());
@@ -232,7 +239,10 @@ void AcceptConnections(int listener, cluster::Node& node, cluster::WriteRouter& 
   while (true) {
     const int client = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
     if (client < 0 && errno == EINVAL) return;
-    if (client < 0) continue;
+    if (client < 0) {
+      absl::SleepFor(absl::Milliseconds(10));
+      continue;
+    }
     sessions.remove_if([](const std::future<void>& session) {
       return session.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
     });

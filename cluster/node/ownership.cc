@@ -211,9 +211,12 @@ absl::Status Ownership::KeepOnlyWithMajority(bool has_etcd) {
 // that the record will name.
 absl::Status Ownership::FoundWithAll() {
   if (options_.is_reader || options_.nodes.begin()->first != options_.self) {
-    return absl::UnavailableError(
-        absl::StrCat("cluster is not initialized yet: etcd has no record of this store under ",
-                     options_.etcd_prefix));
+    return absl::UnavailableError(absl::StrCat(
+        "cluster is not initialized yet: etcd has no record of this store under ",
+        options_.etcd_prefix,
+        store_->committed_lsn() > wal::Lsn::Zero()
+            ? "; if etcd has lost it, run `cluster restore` or call Recovery::Restore()"
+            : ""));
   }
   for (const auto& [name, addresses] : options_.nodes) {
     if (name == self_) continue;

@@ -71,7 +71,12 @@ class ClusterNode final : public ClusterRole {
 
   bool ReplyIfUnready(ResponseWriter& out) override {
     const absl::Status writable = node_->CheckWritable();
-    if (writable.ok()) return false;
+    if (writable.ok()) {
+      if (node_->CheckFit().ok()) return false;
+      out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n",
+                {{"Retry-After", "5"}});
+      return true;
+    }
     out.Reply(503, "text/plain", absl::StrCat(writable.message(), "\n"),
               {{"Retry-After", node_->is_member() || node_->is_reader() ? "1" : "5"}});
     return true;
