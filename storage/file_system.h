@@ -161,6 +161,17 @@ class FileSystem {
   }
   // How many more files and directories can be made. INT64_MAX where their number has no limit.
   virtual absl::StatusOr<int64_t> FreeInodes() { return INT64_MAX; }
+  // Writes `content` over a regular file that has its size, one name and exactly these permissions, which need not allow writing.
+  // It does not sync. After false, replace the file: an error may have left it half-written, or writable for its owner.
+  virtual bool TryOverwrite(const StorePath& path, absl::string_view content, uint32_t permissions) {
+    const absl::StatusOr<FileInfo> info = Stat(path);
+    if (!info.ok() || info->kind != FileKind::kRegular || info->link_count != 1 || info->size != static_cast<int64_t>(content.size()) ||
+        info->mode != permissions || !SetPermissions(path, permissions | 0200).ok()) {
+      return false;
+    }
+    const auto file = OpenForWrite(path, OpenMode::kExisting);
+    return file.ok() && SetPermissions(path, permissions).ok() && (*file)->WriteAt(0, content).ok() && (*file)->Close().ok();
+  }
 };
 
 // Whole small files and trees, composed of the calls above (storage/fs/file_util.cc).

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica.h"
@@ -294,7 +295,8 @@ absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& requ
     if (found == copies_.end()) return NoCopySession();
     view = found->second.view;
   }
-  // A witness may be asked for single files without a listing.
+  // A witness may be asked for single files without a listing. A view keeps a ref from being overwritten meanwhile.
+  if (view == nullptr && absl::StrContains(path.text(), "/refs/")) view = views_->Open();
   REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr             ? view->OpenForRead(path)
                                             : state_->gate() != nullptr ? state_->gate()->Stream(path)
                                                                         : root_->file_system()->OpenForRead(path));

@@ -128,6 +128,7 @@ class PosixFileSystem final : public FileSystem {
   absl::StatusOr<int64_t> FreeBytes() override;
   absl::StatusOr<int64_t> FreeInodes() override;
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override;
+  bool TryOverwrite(const StorePath& path, absl::string_view content, uint32_t permissions) override;
   bool LooksUnchanged(const StorePath& path, const FileInfo& seen) override {
     // This may follow a symlink among the parents, but only the same file can pass.
     const absl::StatusOr<FileInfo> now = StatAt(root_.get(), path.text().c_str(), path);
@@ -416,6 +417,19 @@ absl::Status PosixFileSystem::SetPermissions(const StorePath& path, uint32_t per
   const bool is_right = error == EPERM && fstat(fd.get(), &st) == 0 && (permissions & 07777 & ~st.st_mode) == 0 &&
                         (st.st_mode & 07777 & ~(permissions | 0660)) == 0;
   return is_right ? absl::OkStatus() : ErrnoStatus(error, "chmod", path);
+}
+
+// A descriptor spares the lookups of the general way. Root takes the same steps as any user.
+bool PosixFileSystem::TryOverwrite(const StorePath& path, absl::string_view content, uint32_t permissions) {
+  const auto held = Open(path, O_RDONLY | O_NONBLOCK, "open");
+  struct stat st = {};
+  if (!held.ok() || fstat(held->get(), &st) != 0 || st.st_mode != (S_IFREG | permissions) || st.st_nlink != 1 ||
+      st.st_size != std::ssize(content) || fchmod(held->get(), permissions | 0200) != 0) {
+    return false;
+  }
+  const auto writable = Open(path, O_WRONLY | O_NONBLOCK, "open");
+  return fchmod(held->get(), permissions) == 0 && writable.ok() &&
+         pwrite(writable->get(), content.data(), content.size(), 0) == std::ssize(content);
 }
 
 absl::Status PosixFileSystem::SyncFile(const StorePath& path) {

@@ -10,22 +10,10 @@ storage::StorePath LiveRefDirectory::PathOf(absl::string_view name) const {
   return name.empty() ? path() : path() / name;
 }
 
-bool LiveRefDirectory::TryOverwrite(const storage::StorePath& path, absl::string_view content) {
-  const auto info = fs().Stat(path);
-  if (!info.ok() || info->kind != storage::FileKind::kRegular || info->link_count != 1 ||
-      info->size != std::ssize(content) || info->mode != kRefFilePermissions)
-    return false;
-  // Only root may open a read-only file for writing. After any failure the caller replaces the
-  // file.
-  if (!fs().SetPermissions(path, kRefFilePermissions | 0200).ok()) return false;
-  const auto file = fs().OpenForWrite(path, storage::OpenMode::kExisting);
-  return file.ok() && fs().SetPermissions(path, kRefFilePermissions).ok() &&
-         (*file)->WriteAt(0, content).ok() && (*file)->Close().ok();
-}
-
 absl::Status LiveRefDirectory::Put(absl::string_view name, absl::string_view content) {
   const storage::StorePath file = PathOf(name);
-  if (may_overwrite_ && absl::StartsWith(name, "refs/") && TryOverwrite(file, content))
+  if (may_overwrite_ && absl::StartsWith(name, "refs/") &&
+      fs().TryOverwrite(file, content, kRefFilePermissions))
     return absl::OkStatus();
   return writer_->ReplaceFile(path(), file, content, kRefFilePermissions);
 }

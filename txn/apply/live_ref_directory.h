@@ -44,7 +44,6 @@ class LiveRefDirectory final : public refs::RefDirectory {
 
  private:
   storage::StorePath PathOf(absl::string_view name) const;
-  bool TryOverwrite(const storage::StorePath& path, absl::string_view content);
 
   DirectoryWriter* const writer_;
   FileChecksums* const checksums_;

@@ -121,6 +121,10 @@ class EvictableFileSystem final : public storage::FileSystem {
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
     return disk_->AbsolutePath(path);
   }
+  bool TryOverwrite(const StorePath& path, absl::string_view content,
+                    uint32_t permissions) override {
+    return disk_->TryOverwrite(path, content, permissions);
+  }
   bool LooksUnchanged(const StorePath& path, const storage::FileInfo& seen) override {
     return disk_->LooksUnchanged(path, seen);
   }

@@ -116,7 +116,7 @@ TEST_F(StoreDamageTest, TheReserveGrowsAndStaysReleasedWithoutInodes) {
   ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
   EXPECT_EQ(world_.fs().Stat(txn::layout::ReserveFile())->size, 1 << 20);
 
-  ASSERT_THAT(Set("main", 2), IsOk());
+  ASSERT_THAT(Set("needs-an-inode", 2), IsOk());
   fault_.AddRule({.operation = FileOperation::kOpenForWrite,
                   .path_prefix = "staging/",
                   .status = storage::ErrnoStatus(ENOSPC, "create"),

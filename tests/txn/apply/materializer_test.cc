@@ -135,6 +135,8 @@ TEST_F(MaterializerTest, OverwritesOnlyARefThatNobodyElseCanRead) {
   const uint64_t second = inode_after(3);
   EXPECT_THAT(storage::ReadFile(world_.fs(), link), IsOkAndHolds(Hex(2) + "\n"));
 
+  // A large file makes the backup write while it walks the repositories.
+  ASSERT_THAT(storage::WriteFile(world_.fs(), directory_ / "large", std::string(17 << 20, 'x')), IsOk());
   MemoryFileSystem backups;
   bool has_replaced = false;
   int n = 0;
@@ -471,6 +473,7 @@ TEST_F(MaterializerTest, MakesRefDirectoriesOnlyWhereTheyMayBeMissing) {
                    .path_suffix = "refs/x",
                    .status = absl::ResourceExhaustedError("no space left on device"),
                    .is_sticky = true});
+  ASSERT_THAT(world_.fs().Link(directory_ / "refs/x", storage::StorePath::Literal("snapshots/x")), IsOk());
   ASSERT_FALSE(write(3).ok());
   fault_->ClearRules();
   ASSERT_THAT(world_.store().Materialize(), IsOk());

@@ -29,6 +29,8 @@ class SetAsideTest : public ::testing::Test {
     ASSERT_TRUE(world_.Set(broken_, Branch("old"), World::At(1)).committed());
     ASSERT_TRUE(world_.Set(broken_, Branch("gone"), World::At(1)).committed());
     ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+    // With a second name, the file is replaced by a rename, which these tests break.
+    ASSERT_THAT(world_.fs().Link(txn::layout::RepositoryDirectory(broken_) / "refs/heads/old", storage::StorePath::Literal("snapshots/old")), IsOk());
   }
   void TearDown() override { world_.Drop(); }  // before the disk under it
   static txn::StoreOptions Options() {
