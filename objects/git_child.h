@@ -117,6 +117,8 @@ struct RunLimits {
   int64_t output_bytes_max = 1 << 20;
   // Bytes kept of standard error; the rest is read and dropped.
   int64_t error_bytes_max = 16 << 10;
+  // Of the child, mapped files included. Zero means no limit.
+  uint64_t address_space_bytes_max = 0;
 };
 
 struct GitResult {

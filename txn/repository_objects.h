@@ -66,6 +66,7 @@ class RepositoryObjects {
   virtual absl::StatusOr<std::string> ReadPath(absl::string_view revision,
                                                absl::string_view path) = 0;
   // A commit is its own ancestor. History ends at shallow commits, here and in Resolve().
+  // It may start Git for commits that are far apart.
   virtual absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant) = 0;
 
   // Each returns the id of the new object. Everything that it names must exist already.

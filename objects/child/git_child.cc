@@ -169,6 +169,8 @@ absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
   options.stdout_stream = storage::ChildStream::NewPipe();
   options.stderr_stream = storage::ChildStream::NewPipe();
   if (command.lock_fd >= 0) options.inherited_descriptors.push_back(command.lock_fd);
+  if (limits.address_space_bytes_max > 0)
+    options.limits.push_back({storage::ChildLimit::Resource::kAddressSpaceBytes, limits.address_space_bytes_max});
   storage::Pipe pipe;
   if (input) {
     REPOTXN_ASSIGN_OR_RETURN(pipe, storage::MakePipe());

@@ -113,7 +113,7 @@ class Writer {
     return absl::OkStatus();
   }
 
-  absl::StatusOr<GitResult> Run(std::vector<std::string> arguments, std::string input) {
+  absl::StatusOr<GitResult> Run(std::vector<std::string> arguments, std::string input, RunLimits limits = {.timeout = absl::InfiniteDuration()}) {
     GitCommand command;
     command.repository = absolute_;
     command.arguments = std::move(arguments);
@@ -121,8 +121,7 @@ class Writer {
     command.lock_fd = request_.lock_fd;
     command.cancellation = request_.cancellation;
     command.program = request_.program;
-    RunLimits limits;
-    limits.timeout = request_.timeout;
+    limits.timeout = std::min(limits.timeout, request_.timeout);
     return RunGit(command, TextSource(std::move(input)), limits);
   }
 
@@ -169,6 +168,24 @@ class Writer {
     return fs_.Link(request_.live / kCommitGraphChain, request_.snapshot / kCommitGraphChain);
   }
 
+  // A few small trees can describe billions of paths, so filters get limits that follow the real size of the objects.
+  absl::StatusOr<RunLimits> LimitsForFilters() {
+    constexpr int64_t kIndexBytesPerSecond = 64 << 10;  // About 2,000 objects.
+    std::vector<StorePath> directories = request_.alternates;
+    directories.push_back(request_.live / "objects");
+    RunLimits limits = {.timeout = absl::Seconds(10), .address_space_bytes_max = uint64_t{1} << 30};
+    for (const StorePath& directory : directories) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs_, directory / "pack", storage::Vanished::kMissingOrReplaced));
+      for (const storage::DirectoryEntry& entry : entries) {
+        const int64_t bytes = fs_.Stat(directory / "pack" / entry.name).value_or(storage::FileInfo()).size;
+        const bool is_index = absl::EndsWith(entry.name, ".idx");
+        if (is_index) limits.timeout += absl::Seconds(bytes) / kIndexBytesPerSecond;
+        limits.address_space_bytes_max += static_cast<uint64_t>(bytes) * (is_index ? 32 : 2);
+      }
+    }
+    return limits;
+  }
+
   absl::Status WriteCommitGraph() {
     if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto layers, SoundLayers(request_.live));
@@ -177,19 +194,20 @@ class Writer {
     std::vector<std::string> arguments = {"commit-graph", "write", "--split", "--changed-paths", "--no-progress"};
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
     const std::string input = request_.has_all_commits ? "" : TipLines();
-    absl::StatusOr<GitResult> first = Run(arguments, input);
-    // Filters need the trees, which can be huge. The graph must not fail for that.
-    if (absl::IsDeadlineExceeded(first.status())) {
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      arguments.push_back("--max-new-filters=0");
-      first = Run(arguments, input);
-    }
-    REPOTXN_ASSIGN_OR_RETURN(GitResult written, std::move(first));
-    if (written.exit_code > 0 && !written.was_killed() && layers) {
+    REPOTXN_ASSIGN_OR_RETURN(const RunLimits limits, LimitsForFilters());
+    absl::StatusOr<GitResult> tried = Run(arguments, input, limits);
+    if (tried.ok() && tried->exit_code > 0 && !tried->was_killed() && layers) {
       // Whatever is wrong with those that were there: from nothing.
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      REPOTXN_ASSIGN_OR_RETURN(written, Run(arguments, input));
+      tried = Run(arguments, input, limits);
     }
+    // The graph must not fail for its filters. With empty ones it is not due again.
+    if (tried.ok() ? tried->exit_code != 0 : !absl::IsCancelled(tried.status())) {
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
+      arguments.push_back("--max-new-filters=0");
+      tried = Run(arguments, input);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const GitResult written, std::move(tried));
     if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
     return WantLayersOf(request_.snapshot);
   }

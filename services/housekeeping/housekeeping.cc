@@ -433,7 +433,7 @@ bool Housekeeper::CanLooseRefsWait(const RepositoryId& id, const RepositorySizes
 }
 
 bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {
-  if (root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
+  if (sizes.lacks_path_filters || root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = histories_.find(id);

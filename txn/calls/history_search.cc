@@ -9,11 +9,14 @@ namespace repotxn::txn {
 namespace {
 
 absl::StatusOr<objects::GitResult> AskMergeBase(const TransactionParts& parts,
-                                                const RepositoryId& id, const char* mode,
+                                                const RepositoryId& id, absl::string_view mode,
                                                 const ObjectId& one, const ObjectId& other) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
                            ObjectScratch::Make(parts, id, /*reads_history=*/true));
-  const auto command = scratch.Command({"merge-base", mode, one.ToHex(), other.ToHex()});
+  auto command = scratch.Command({"merge-base", std::string(mode), one.ToHex(), other.ToHex()});
+  // The later kind of generation numbers derives from dates, and one beyond 34 bits makes Git miss
+  // ancestors.
+  if (mode == "--is-ancestor") command.settings.emplace_back("commitGraph.generationVersion=1");
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result, scratch.Run(command, /*exit_code_max=*/1));
   // The code 1 means no. Git 2.39 also gives it when it cannot read a commit.
   if (!result.errors.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));

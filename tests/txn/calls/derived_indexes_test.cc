@@ -15,6 +15,7 @@
 #include "objects/repack/derived_files.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+#include "txn/repository_objects.h"
 
 REPOTXN_LABEL("*.StayWholeBesidePushesMergesAndClones*", kThreads);
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
@@ -160,6 +161,17 @@ TEST_P(DerivedIndexesTest, AGraphWithoutFiltersIsDueAndGetsThem) {
   EXPECT_TRUE(Write().has_commit_graph);
   EXPECT_FALSE(lacks_filters());
   EXPECT_FALSE(Write().is_changed);
+}
+
+TEST_P(DerivedIndexesTest, ADateInMillisecondsHidesNoFarAncestor) {
+  git().Run(R"(for n in $(seq 1500); do
+      printf 'commit refs/heads/line\ncommitter a <a@b> %s +0000\ndata 0\n' $((n == 700 ? 1718000000000 : 1718000000 + n))
+    done | git -C source.git fast-import --quiet)");
+  ASSERT_THAT(world_.Push("source.git", "line", "r", "refs/heads/line"), IsOk());
+  ASSERT_TRUE(Write().has_commit_graph);
+  const auto reader = world_.store().Begin({}).value();
+  RepositoryObjects& odb = *reader->Objects(id_).value();
+  EXPECT_TRUE(odb.IsAncestor(odb.Resolve("line~1490").value(), odb.Resolve("line").value()).value());
 }
 
 // CG-02
