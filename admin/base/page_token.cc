@@ -3,7 +3,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "storage/base/clean_text.h"
+#include "storage/text/text_file.h"
 
 namespace repotxn::admin {
 namespace {

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "bench/libgit2/store_host.h"
@@ -36,7 +37,7 @@ absl::Status CheckBranches(const std::string& repository, const Workload& worklo
     REPOTXN_ASSIGN_OR_RETURN(const std::string line,
                              RunGit({at, "rev-parse", BranchOfThread(thread)}));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip,
-                             ObjectId::FromHex(line.substr(0, line.find('\n'))));
+                             ObjectId::FromHex(absl::StripTrailingAsciiWhitespace(line)));
     if (std::ranges::count(last, AnswerDigest().Add(tip.bytes()).value()) == 0) {
       return absl::DataLossError(absl::StrCat(BranchOfThread(thread), " is wrong in ", repository));
     }

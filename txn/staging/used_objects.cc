@@ -79,7 +79,7 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
     }
     return changes->limit.Check();
   };
-  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&]() -> absl::Status {
+  const auto walk = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(reach(open));
     while (!unread.empty()) {
       const ObjectId oid = unread.back();
@@ -93,7 +93,8 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
       REPOTXN_RETURN_IF_ERROR(reach(links));
     }
     return absl::OkStatus();
-  }));
+  };
+  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, walk));
   return used;
 }
 
