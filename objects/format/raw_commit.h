@@ -21,7 +21,7 @@ namespace repotxn::objects {
 // The time in the value of an author, committer or tagger line, or zero if it has none. Some tools
 // wrote two addresses, so it is the number after the last '>'.
 inline int64_t IdentityTime(absl::string_view identity) {
-  const size_t close = identity.rfind('>');
+  const size_t close = std::string_view(identity.data(), identity.size()).rfind('>');
   if (close == absl::string_view::npos) return 0;
   const absl::string_view date =
       absl::StripPrefix(absl::StripLeadingAsciiWhitespace(identity.substr(close + 1)), "+");

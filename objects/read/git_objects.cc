@@ -22,10 +22,11 @@ constexpr size_t kObjectHeadersMax = 1 << 19;
 
 using TextPair = std::pair<absl::string_view, absl::string_view>;
 
-TextPair SplitOnce(absl::string_view text, char separator) {
-  const size_t at = text.find(separator);
-  if (at == absl::string_view::npos) return {text, ""};
-  return {text.substr(0, at), text.substr(at + 1)};
+// Abseil's own string_view searches out of line, which shows in walks of history.
+inline TextPair SplitOnce(absl::string_view text, char separator) {
+  const size_t at = std::string_view(text.data(), text.size()).find(separator);
+  if (at == std::string_view::npos) return {text, ""};
+  return {{text.data(), at}, {text.data() + at + 1, text.size() - at - 1}};
 }
 
 bool HasNulOrAnyOf(absl::string_view text, absl::string_view bytes) {
@@ -39,13 +40,17 @@ absl::StatusOr<std::string> SplitHeaders(absl::string_view content,
     const auto [line, rest] = SplitOnce(content, '\n');
     content = rest;
     if (line.empty()) break;
-    const auto [name, value] = SplitOnce(line, ' ');
-    if (name.empty() && !headers->empty()) {
-      absl::StrAppend(&headers->back().value, "\n", value);
+    if (line.front() == ' ' && !headers->empty()) {
+      std::string& value = headers->back().value;
+      // The first such header is usually a signature, and most of what is left.
+      if (headers->size() == 1) value.reserve(std::min<size_t>(content.size(), 1000));
+      value.push_back('\n');
+      value.append(line.data() + 1, line.size() - 1);
     } else if (headers->size() == kObjectHeadersMax) {
       return absl::OutOfRangeError(
           absl::StrCat("object has too many headers: expected at most ", kObjectHeadersMax));
     } else {
+      const auto [name, value] = SplitOnce(line, ' ');
       headers->push_back({std::string(name), std::string(value)});
     }
   }
@@ -63,14 +68,14 @@ std::optional<std::string> TakeHeader(absl::string_view name, std::vector<ExtraH
 
 Identity ParseIdentity(absl::string_view line) {
   const auto [name, rest] = SplitOnce(line, '<');
-  Identity identity{std::string(absl::StripTrailingAsciiWhitespace(name)),
-                    std::string(SplitOnce(rest, '>').first), IdentityTime(line)};
   // Some tools wrote two addresses. The date follows the last one.
-  const size_t close = rest.rfind('>');
-  if (close == absl::string_view::npos) return identity;
-  const auto zone = SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ').second;
-  if (!zone.empty()) identity.timezone = std::string(absl::StripAsciiWhitespace(zone));
-  return identity;
+  const size_t close = std::string_view(rest.data(), rest.size()).rfind('>');
+  const bool has_date = close != std::string_view::npos;
+  const auto zone =
+      has_date ? SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ').second : "";
+  return {std::string(absl::StripTrailingAsciiWhitespace(name)),
+          std::string(SplitOnce(rest, '>').first), IdentityTime(line),
+          zone.empty() ? Identity().timezone : std::string(absl::StripAsciiWhitespace(zone))};
 }
 
 absl::Status AppendIdentity(const std::string& role, const Identity& who, std::string* out) {
@@ -121,26 +126,30 @@ TreeEdit TreeEdit::Remove(std::string path) {
 }
 
 absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat format) {
-  Commit commit;
+  std::vector<ObjectId> parents;
+  std::vector<ExtraHeader> headers;
   RawCommit raw;
   REPOTXN_RETURN_IF_ERROR(ParseRawCommit(
-      content, format, &raw, [&](const ObjectId& parent) { commit.parents.push_back(parent); }));
-  commit.tree = raw.tree;
+      content, format, &raw, [&](const ObjectId& parent) { parents.push_back(parent); }));
   // Nearly every commit begins with these two, which then need not pass through the list of
   // headers.
   auto [author, after_author] = SplitOnce(raw.rest, '\n');
   auto [committer, rest] = SplitOnce(after_author, '\n');
-  if (absl::ConsumePrefix(&author, "author ") && absl::ConsumePrefix(&committer, "committer ") &&
-      !absl::StartsWith(rest, " ")) {
-    commit.author = ParseIdentity(author);
-    commit.committer = ParseIdentity(committer);
-    REPOTXN_ASSIGN_OR_RETURN(commit.message, SplitHeaders(rest, &commit.extra_headers));
-    return commit;
-  }
-  REPOTXN_ASSIGN_OR_RETURN(commit.message, SplitHeaders(raw.rest, &commit.extra_headers));
-  commit.author = ParseIdentity(TakeHeader("author", &commit.extra_headers).value_or(""));
-  commit.committer = ParseIdentity(TakeHeader("committer", &commit.extra_headers).value_or(""));
-  return commit;
+  const bool is_usual = absl::ConsumePrefix(&author, "author ") &&
+                        absl::ConsumePrefix(&committer, "committer ") &&
+                        !absl::StartsWith(rest, " ");
+  absl::StatusOr<std::string> message = SplitHeaders(is_usual ? rest : raw.rest, &headers);
+  if (!message.ok()) return message.status();
+  const auto identity = [&](absl::string_view role, absl::string_view line) {
+    return is_usual ? ParseIdentity(line) : ParseIdentity(TakeHeader(role, &headers).value_or(""));
+  };
+  // The fields are evaluated in order, so the two headers are taken before the rest is moved.
+  return Commit{.tree = raw.tree,
+                .parents = std::move(parents),
+                .author = identity("author", author),
+                .committer = identity("committer", committer),
+                .message = *std::move(message),
+                .extra_headers = std::move(headers)};
 }
 
 absl::StatusOr<Tag> ParseTag(absl::string_view content, ObjectFormat format) {
