@@ -72,7 +72,7 @@ class StoreSide final : public Contender {
     }
     store().PauseHousekeeping(true);
     if (made_) REPOTXN_RETURN_IF_ERROR(made_->SetRef(0, kMainBranch, history.commits.back()));
-    if (workload_.call == HostCall::kAncestry) {
+    if (workload_.call == HostCall::kAncestry || workload_.call == HostCall::kMerge) {
       const auto index = [&](txn::Transaction& txn) {
         return txn.WriteDerivedIndexes(ids[0]).status();
       };
@@ -149,7 +149,7 @@ class Libgit2Side final : public Contender {
       const std::string tip = history.commits.back().ToHex();
       REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "update-ref", kMainBranch, tip}).status());
     }
-    if (workload_.call == HostCall::kAncestry) {
+    if (workload_.call == HostCall::kAncestry || workload_.call == HostCall::kMerge) {
       REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "-c", "commitGraph.generationVersion=1",
                                       "commit-graph", "write", "--reachable"})
                                   .status());
