@@ -101,6 +101,19 @@ TEST_P(FileSystemContract, FileReadsBackWhatWasWritten) {
   EXPECT_EQ(info.link_count, 1);
 }
 
+TEST_P(FileSystemContract, OverwritesOnlyAnUnsharedFileOfTheSameSizeAndMode) {
+  ASSERT_OK(WriteFile(fs_, P("f"), "old", 0444));
+  EXPECT_TRUE(fs_.TryOverwrite(P("f"), "new", 0444));
+  EXPECT_FALSE(fs_.TryOverwrite(P("f"), "no", 0444));
+  EXPECT_FALSE(fs_.TryOverwrite(P("f"), "long", 0444));
+  EXPECT_FALSE(fs_.TryOverwrite(P("f"), "bad", 0644));
+  EXPECT_FALSE(fs_.TryOverwrite(P("absent"), "bad", 0444));
+  ASSERT_OK(fs_.Link(P("f"), P("g")));
+  EXPECT_FALSE(fs_.TryOverwrite(P("f"), "bad", 0444));
+  EXPECT_EQ(Read("f"), "new");
+  EXPECT_EQ(fs_.Stat(P("f"))->mode, 0444u);
+}
+
 TEST_P(FileSystemContract, NamesAreBytesAndNotText) {
   const std::string name = "\x01\xff \n\\";
   ASSERT_OK(Write(name, "x"));
