@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
@@ -18,10 +19,17 @@
 
 namespace repotxn::objects {
 
+// As rfind(), which takes one byte at a time.
+inline size_t FindLast(absl::string_view text, char byte) {
+  const void* const found = text.empty() ? nullptr : memrchr(text.data(), byte, text.size());
+  return found == nullptr ? absl::string_view::npos
+                          : static_cast<size_t>(static_cast<const char*>(found) - text.data());
+}
+
 // The time in the value of an author, committer or tagger line, or zero if it has none. Some tools
 // wrote two addresses, so it is the number after the last '>'.
 inline int64_t IdentityTime(absl::string_view identity) {
-  const size_t close = std::string_view(identity.data(), identity.size()).rfind('>');
+  const size_t close = FindLast(identity, '>');
   if (close == absl::string_view::npos) return 0;
   const absl::string_view date =
       absl::StripPrefix(absl::StripLeadingAsciiWhitespace(identity.substr(close + 1)), "+");

@@ -69,7 +69,7 @@ std::optional<std::string> TakeHeader(absl::string_view name, std::vector<ExtraH
 Identity ParseIdentity(absl::string_view line) {
   const auto [name, rest] = SplitOnce(line, '<');
   // Some tools wrote two addresses. The date follows the last one.
-  const size_t close = std::string_view(rest.data(), rest.size()).rfind('>');
+  const size_t close = FindLast(rest, '>');
   const bool has_date = close != std::string_view::npos;
   const auto zone =
       has_date ? SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ').second : "";

@@ -30,13 +30,14 @@ std::string HexOf(const uint8_t* bytes, size_t size) {
 
 bool BytesOfHex(absl::string_view hex, uint8_t* bytes, size_t size) {
   if (hex.size() != 2 * size) return false;
+  int all = 0;  // It is negative after any invalid digit, which spares the loop its branches.
   for (size_t i = 0; i < size; ++i) {
-    const int high = kHexValues[static_cast<uint8_t>(hex[2 * i])];
-    const int low = kHexValues[static_cast<uint8_t>(hex[2 * i + 1])];
-    if (high < 0 || low < 0) return false;
+    const int high = kHexValues[static_cast<uint8_t>(hex.data()[2 * i])];
+    const int low = kHexValues[static_cast<uint8_t>(hex.data()[2 * i + 1])];
+    all |= high | low;
     bytes[i] = static_cast<uint8_t>(high * 16 + low);
   }
-  return true;
+  return all >= 0;
 }
 
 absl::Status MalformedId(absl::string_view what) {
