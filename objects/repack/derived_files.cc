@@ -353,15 +353,15 @@ class Writer {
 }  // namespace
 
 bool LacksPathFilters(storage::FileSystem& fs, const StorePath& repository) {
-  constexpr size_t kHeaderBytes = 8, kChunkEntryBytes = 12, kChunksMax = 16;
+  constexpr size_t kGraphHeaderBytes = 8, kGraphChunkEntryBytes = 12, kGraphChunksMax = 16;
   const auto chain = storage::ReadFile(fs, repository / kCommitGraphChain, kCommitGraphChainBytesMax);
   const auto hashes = chain.ok() ? ParseCommitGraphChain(*chain) : std::nullopt;
   // Git gives a new layer filters if the one below has them, so the first one tells.
   if (!hashes || hashes->empty()) return false;
   const auto file = fs.OpenForRead(repository / LayerPath(hashes->front()));
-  std::string head(kHeaderBytes + kChunksMax * kChunkEntryBytes, '\0');
+  std::string head(kGraphHeaderBytes + kGraphChunksMax * kGraphChunkEntryBytes, '\0');
   if (!file.ok() || !(*file)->ReadAt(0, absl::MakeSpan(head)).ok()) return false;
-  for (size_t at = kHeaderBytes; at < head.size(); at += kChunkEntryBytes) {
+  for (size_t at = kGraphHeaderBytes; at < head.size(); at += kGraphChunkEntryBytes) {
     if (head.compare(at, 4, "BDAT") == 0) return false;
   }
   return true;
