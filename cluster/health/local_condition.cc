@@ -96,6 +96,12 @@ bool LocalCondition::IsDiskHung() const {
   return !probes_begun_.empty() && now - *probes_begun_.begin() > std::max(lease_, kHungProbeMin);
 }
 
+bool LocalCondition::HasFailedWrite() const {
+  const absl::Duration now = clock_->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  return now < write_failure_until_;
+}
+
 bool LocalCondition::IsStuck() const {
   if (store_->replica()->is_stalled()) return true;
   const storage::MutexLock lock(&mutex_);

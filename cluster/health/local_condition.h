@@ -39,6 +39,8 @@ class LocalCondition {
   bool IsDiskHung() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether a local error keeps this node from fetching or applying the next entry.
   bool IsStuck() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether a recent write has failed because of this machine.
+  bool HasFailedWrite() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the store has stopped after an I/O error, and the disk works again. Call it regularly.
   bool ShouldReopen() ABSL_LOCKS_EXCLUDED(mutex_);
 

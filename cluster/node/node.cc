@@ -233,7 +233,9 @@ class Node::Impl {
     REPOTXN_RETURN_IF_ERROR(CheckIsInCluster());
     // A node that does not follow would show old refs as new ones, and forward to nobody.
     if (!Health().ok()) return absl::UnavailableError("the node is not following the log");
-    if (condition_->IsDiskHung() || condition_->IsStuck() || !store_->Health().ok()) {
+    // An owner keeps the log after a failed write only if no other node is healthier.
+    const bool has_given_way = condition_->HasFailedWrite() && !ownership_->is_owner();
+    if (has_given_way || condition_->IsDiskHung() || condition_->IsStuck() || !store_->Health().ok()) {
       return absl::UnavailableError("the node has a local fault or too little disk space");
     }
     return CheckReachesOwner();
