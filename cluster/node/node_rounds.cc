@@ -177,10 +177,8 @@ absl::Status NodeRounds::FollowAndCheckOwner() {
       return absl::OutOfRangeError(applied.status().message());
     if (!applied.ok() && replica->log()->is_owner()) {
       // An owner that has lost its peers too has probably been replaced, and nobody can tell it.
-      // It steps down before it tells etcd, so the first error is the one that matters.
-      absl::Status failure = applied.status();
-      failure.Update(ownership_->KeepOnlyWithMajority(/*has_etcd=*/false));
-      return failure;
+      if (const auto told = ownership_->KeepOnlyWithMajority(/*has_etcd=*/false); !told.ok())
+        storage::LogInfo(absl::StrCat("cannot release the log in etcd: ", told.message()));
     }
     REPOTXN_RETURN_IF_ERROR(applied.status());
     if (*applied == 0) break;
