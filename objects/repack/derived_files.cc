@@ -21,6 +21,7 @@
 #include "objects/repack/pack_bitmap.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -190,25 +191,36 @@ class Writer {
     if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto layers, SoundLayers(request_.live));
     // Git adds filters only to the layers that it writes.
-    if (layers && !LacksPathFilters(fs_, request_.live)) REPOTXN_RETURN_IF_ERROR(LinkLayers(*layers));
+    const bool keeps_layers = layers && !LacksPathFilters(fs_, request_.live);
     std::vector<std::string> arguments = {"commit-graph", "write", "--split", "--changed-paths", "--no-progress"};
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
     const std::string input = request_.has_all_commits ? "" : TipLines();
-    REPOTXN_ASSIGN_OR_RETURN(const RunLimits limits, LimitsForFilters());
-    absl::StatusOr<GitResult> tried = Run(arguments, input, limits);
-    if (tried.ok() && tried->exit_code > 0 && !tried->was_killed() && layers) {
-      // Whatever is wrong with those that were there: from nothing.
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      tried = Run(arguments, input, limits);
-    }
-    // The graph must not fail for its filters. With empty ones it is not due again.
-    if (tried.ok() ? tried->exit_code != 0 : !absl::IsCancelled(tried.status())) {
+    const auto write = [&](const RunLimits& limits) -> absl::StatusOr<GitResult> {
+      if (keeps_layers) {
+        REPOTXN_RETURN_IF_ERROR(LinkLayers(*layers));
+        REPOTXN_ASSIGN_OR_RETURN(GitResult added, Run(arguments, input, limits));
+        if (added.exit_code == 0 || added.was_killed()) return added;
+        // Whatever is wrong with those that were there: from nothing.
+        REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
+      }
+      return Run(arguments, input, limits);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const RunLimits filter_limits, LimitsForFilters());
+    absl::StatusOr<GitResult> tried = write(filter_limits);
+    // The graph must not fail for its filters. With empty ones it is not due again, so a passing fault must not cause them.
+    const bool omits_filters = tried.ok() ? tried->exit_code != 0 && !CauseOfGitErrors(tried->errors).mentions_local_error
+                                          : absl::IsDeadlineExceeded(tried.status());
+    if (omits_filters) {
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
       arguments.push_back("--max-new-filters=0");
-      tried = Run(arguments, input);
+      tried = write({.timeout = absl::InfiniteDuration()});
     }
     REPOTXN_ASSIGN_OR_RETURN(const GitResult written, std::move(tried));
     if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
+    if (omits_filters) {
+      storage::LogWarning(absl::StrCat("Git did not compute the changed-path filters of ", request_.live.text(),
+                                       " within its limits of time and memory; the history of a file will be slower"));
+    }
     return WantLayersOf(request_.snapshot);
   }
 
@@ -357,8 +369,8 @@ bool LacksPathFilters(storage::FileSystem& fs, const StorePath& repository) {
   const auto chain = storage::ReadFile(fs, repository / kCommitGraphChain, kCommitGraphChainBytesMax);
   const auto hashes = chain.ok() ? ParseCommitGraphChain(*chain) : std::nullopt;
   // Git gives a new layer filters if the one below has them, so the first one tells.
-  if (!hashes || hashes->empty()) return false;
-  const auto file = fs.OpenForRead(repository / LayerPath(hashes->front()));
+  const bool is_chain = hashes && !hashes->empty();
+  const auto file = fs.OpenForRead(is_chain ? repository / LayerPath(hashes->front()) : repository / kCommitGraph);
   std::string head(kGraphHeaderBytes + kGraphChunksMax * kGraphChunkEntryBytes, '\0');
   if (!file.ok() || !(*file)->ReadAt(0, absl::MakeSpan(head)).ok()) return false;
   for (size_t at = kGraphHeaderBytes; at < head.size(); at += kGraphChunkEntryBytes) {

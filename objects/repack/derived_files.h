@@ -83,7 +83,7 @@ absl::StatusOr<DerivedFiles> WriteDerivedFiles(storage::FileSystem& fs, const De
 // Derived files that are in the repository `live`, relative to it, ascending.
 absl::StatusOr<std::vector<std::string>> ListDerivedFiles(storage::FileSystem& fs, const storage::StorePath& live);
 
-// Whether the repository has a chain of commit-graphs without changed-path filters. False if it cannot be read.
+// Whether the repository has a commit-graph without changed-path filters. False if it cannot be read.
 bool LacksPathFilters(storage::FileSystem& fs, const storage::StorePath& repository);
 
 }  // namespace repotxn::objects
