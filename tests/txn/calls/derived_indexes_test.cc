@@ -12,9 +12,11 @@
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "objects/git_child.h"
 #include "objects/repack/derived_files.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+#include "txn/git_operations.h"
 #include "txn/repository_objects.h"
 
 REPOTXN_LABEL("*.StayWholeBesidePushesMergesAndClones*", kThreads);
@@ -154,24 +156,55 @@ TEST_P(DerivedIndexesTest, AreWrittenWhereThereAreNoneAndOnlyOnce) {
 
 TEST_P(DerivedIndexesTest, AGraphWithoutFiltersIsDueAndGetsThem) {
   const auto lacks_filters = [&] { return world_.store().PlanHousekeeping(GitStore::Path("r"))->sizes.lacks_path_filters; };
-  world_.Close();
-  git().Run("git -C " + GitStore::Directory(id_) + " commit-graph write --reachable --split");
-  world_.Open();
-  EXPECT_TRUE(lacks_filters());
+  for (const char* const layout : {"--split", ""}) {
+    world_.Close();
+    git().Run(absl::StrCat("cd ", GitStore::Directory(id_), " && rm -rf objects/info/commit-graph*\n",
+                           "git commit-graph write --reachable ", layout));
+    world_.Open();
+    EXPECT_TRUE(lacks_filters()) << layout;
+    EXPECT_TRUE(Write().has_commit_graph);
+    EXPECT_FALSE(lacks_filters());
+    EXPECT_FALSE(Write().is_changed);
+  }
+}
+
+TEST_P(DerivedIndexesTest, FiltersAreLeftEmptyForTheirCostButNotForAFullDisk) {
+  ASSERT_TRUE(Write().has_commit_graph);
+  const std::string first_layer = "head -n 1 " + GitStore::Directory(id_) + "/objects/info/commit-graphs/commit-graph-chain";
+  ASSERT_THAT(store().Materialize(), IsOk());
+  const std::string with_filters = git().Line(first_layer);
+  Push(kPushes);
+  git().Write("failing-git", R"sh(#!/bin/sh
+case "$*" in *--max-new-filters=0*) ;; *--changed-paths*) cat "$0.error" >&2; exit 128 ;; esac
+exec git "$@"
+)sh");
+  ASSERT_THAT(objects::SetGitProgram(git().Line("chmod +x failing-git && realpath failing-git")), IsOk());
+  git().Write("failing-git.error", "fatal: write error: No space left on device\n");
+  EXPECT_THAT(world_.Do([&](Transaction& txn) { return txn.WriteDerivedIndexes(id_).status(); }),
+              StatusIs(StatusCode::kResourceExhausted));
+  git().Write("failing-git.error", "fatal: Out of memory, malloc failed\n");
   EXPECT_TRUE(Write().has_commit_graph);
-  EXPECT_FALSE(lacks_filters());
-  EXPECT_FALSE(Write().is_changed);
+  ASSERT_THAT(objects::SetGitProgram("git"), IsOk());
+  world_.Close();
+  EXPECT_EQ(git().Line(first_layer), with_filters);
+  EXPECT_EQ(Verify(), "");
 }
 
 TEST_P(DerivedIndexesTest, ADateInMillisecondsHidesNoFarAncestor) {
   git().Run(R"(for n in $(seq 1500); do
       printf 'commit refs/heads/line\ncommitter a <a@b> %s +0000\ndata 0\n' $((n == 700 ? 1718000000000 : 1718000000 + n))
+    done | git -C source.git fast-import --quiet
+    for tip in x y; do
+      printf 'commit refs/heads/%s\ncommitter a <a@b> 1718002000 +0000\ndata 1\n%s\n%s\n' \
+        $tip $tip 'from line~1490' $tip $tip 'merge line^0'
     done | git -C source.git fast-import --quiet)");
-  ASSERT_THAT(world_.Push("source.git", "line", "r", "refs/heads/line"), IsOk());
+  for (const std::string tip : {"line", "x", "y"}) ASSERT_THAT(world_.Push("source.git", tip, "r", "refs/heads/" + tip), IsOk());
   ASSERT_TRUE(Write().has_commit_graph);
   const auto reader = world_.store().Begin({}).value();
   RepositoryObjects& odb = *reader->Objects(id_).value();
   EXPECT_TRUE(odb.IsAncestor(odb.Resolve("line~1490").value(), odb.Resolve("line").value()).value());
+  EXPECT_THAT(MergeBase(*reader, id_, odb.Resolve("x").value(), odb.Resolve("y").value()).value(),
+              ElementsAre(odb.Resolve("line").value()));
 }
 
 // CG-02
