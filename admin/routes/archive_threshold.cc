@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "admin/routes/conversion_scan.h"
 #include "storage/status_macros.h"
 #include "txn/calls/tree_attributes.h"
 #include "txn/repository_settings.h"
@@ -15,8 +16,6 @@ namespace {
 constexpr int64_t kConvertedBytesMax = 128 << 20;
 // Git's default threshold, above which it converts nothing either.
 constexpr int64_t kGitStreamsAboveBytes = 512 << 20;
-
-enum class Conversion : uint8_t { kNone, kUnlessBinary, kAlways };
 
 bool LastSettingIs(const objects::ParsedConfig& config, absl::string_view key,
                    absl::string_view value) {
@@ -29,16 +28,17 @@ bool LastSettingIs(const objects::ParsedConfig& config, absl::string_view key,
 }
 
 // When a checkout writes CRLF, by gitattributes(5).
-Conversion LineEndsOf(txn::PathAttributes& attributes, const objects::ParsedConfig& config) {
+CrlfConversion LineEndsOf(txn::PathAttributes& attributes, const objects::ParsedConfig& config) {
   const std::string& text = attributes[attributes["text"].empty() ? "crlf" : "text"];
-  if (text == "unset" || attributes["eol"] == "lf") return Conversion::kNone;
+  if (text == "unset" || attributes["eol"] == "lf") return CrlfConversion::kNone;
   if (attributes["eol"] == "crlf")
-    return text == "auto" ? Conversion::kUnlessBinary : Conversion::kAlways;
-  if (text == "input" || LastSettingIs(config, "core.autocrlf", "input")) return Conversion::kNone;
+    return text == "auto" ? CrlfConversion::kUnlessBinary : CrlfConversion::kAlways;
+  if (text == "input" || LastSettingIs(config, "core.autocrlf", "input"))
+    return CrlfConversion::kNone;
   const bool wants_crlf = config.Bool("core.autocrlf", false).value_or(true) ||
                           (!text.empty() && LastSettingIs(config, "core.eol", "crlf"));
-  if (!wants_crlf) return Conversion::kNone;
-  return text == "set" ? Conversion::kAlways : Conversion::kUnlessBinary;
+  if (!wants_crlf) return CrlfConversion::kNone;
+  return text == "set" ? CrlfConversion::kAlways : CrlfConversion::kUnlessBinary;
 }
 
 // A pattern such as `* ident` also matches binary files in which there is nothing to convert.
@@ -51,32 +51,16 @@ absl::StatusOr<bool> MayBeConverted(const ShownContent& shown, const ObjectId& b
       !(encoding.empty() || encoding == "unset" || encoding == "utf-8" || encoding == "utf8")) {
     return true;
   }
-  const bool wants_id = attributes["ident"] == "set";
-  Conversion line_ends = LineEndsOf(attributes, config);
-  bool has_id = false;
-  bool has_bare_lf = false;
-  const auto is_decided = [&] {
-    return has_id || (has_bare_lf && line_ends == Conversion::kAlways) ||
-           (!wants_id && line_ends == Conversion::kNone);
-  };
-  // It begins with the last bytes of the previous piece, since a match may span two.
-  constexpr size_t kOverlap = 3;
-  std::string window(kOverlap, ' ');
-  const auto scan = [&](absl::string_view bytes) {
-    window = absl::StrCat(window.substr(window.size() - kOverlap), bytes);
-    has_id |= wants_id && (absl::StrContains(window, "$Id$") || absl::StrContains(window, "$Id:"));
-    for (size_t at = kOverlap; !has_bare_lf && (at = window.find('\n', at)) != std::string::npos;
-         ++at)
-      has_bare_lf = window[at - 1] != '\r';
-    if (line_ends == Conversion::kUnlessBinary &&
-        (absl::StrContains(bytes, '\0') || absl::StrContains(bytes, '\r')))
-      line_ends = Conversion::kNone;
-    return is_decided() ? absl::CancelledError("the rest is not needed") : absl::OkStatus();
-  };
-  if (is_decided()) return false;
-  const absl::Status read = txn::ReadBlobStream(shown.transaction(), shown.id(), blob, scan);
-  if (!is_decided()) REPOTXN_RETURN_IF_ERROR(read);
-  return has_id || (has_bare_lf && line_ends != Conversion::kNone);
+  ConversionScan scan(attributes["ident"] == "set", LineEndsOf(attributes, config));
+  if (scan.is_decided()) return false;
+  const absl::Status read =
+      txn::ReadBlobStream(shown.transaction(), shown.id(), blob, [&scan](absl::string_view bytes) {
+        scan.Add(bytes);
+        return scan.is_decided() ? absl::CancelledError("the rest is not needed")
+                                 : absl::OkStatus();
+      });
+  if (!scan.is_decided()) REPOTXN_RETURN_IF_ERROR(read);
+  return scan.is_converted();
 }
 
 std::vector<std::string> PathAndDirectories(const std::string& path) {
