@@ -81,7 +81,10 @@ class SetupCheck {
     const std::string version = members.empty() ? "unknown" : members.front().version();
     const std::string detail = absl::StrFormat("cluster id %x, version %s", id, version);
     if (members.empty()) {
-      // Recent versions answer the status request only for root.
+      // Recent versions answer the status request only for root, but the member may also have
+      // stopped.
+      const absl::Status again = (*etcd)->CheckAccess(keys_.record(), kSetupTimeout);
+      if (!again.ok()) return Add(subject, kError, again.message());
       Add(subject, kOk, absl::StrCat(detail, " (etcd may tell it only to root)"));
     } else if (HasEtcdStaleReadFix(version)) {
       Add(subject, kOk, detail);
