@@ -115,7 +115,9 @@ absl::StatusOr<std::string> Create(txn::Store& store, const std::string& request
     return absl::UnavailableError(result.status.message());
   REPOTXN_RETURN_IF_ERROR(result.status);
 
-  const auto reader = store.Begin({.access = txn::Access::kReadOnly});
+  txn::BeginOptions reading;
+  reading.access = txn::Access::kReadOnly;
+  const auto reader = store.Begin(reading);
   const auto kept =
       reader.ok() ? (*reader)->GetKey(txn::KeySpace::OfStore(), key) : reader.status();
   if (!kept.ok()) return absl::UnavailableError(kept.status().message());
