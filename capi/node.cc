@@ -33,7 +33,11 @@ class NodeStore final : public OpenStore {
   txn::Store& store() override { return *node_->store(); }
 
   absl::Status CheckWritable() override {
-    return WhileOpen([&] { return node_->CheckWritable(); });
+    return WhileOpen([&]() -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(node_->CheckWritable());
+      // The node's check must not block, so it does not look at the disk.
+      return store().Readiness();
+    });
   }
 
   absl::Status Write(repotxn_route_fn route, void* context) override {

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <fstream>
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
@@ -338,6 +339,9 @@ TEST(CInterfaceNodeTest, CommitsAndRefusesCallsOnceClosed) {
   Owned<repotxn_bytes> value;
   C_OK(repotxn_key_get(tx, nullptr, kKey, value.out()));
   EXPECT_TRUE(value);
+  // With a file in its way, the probe of the disk fails.
+  ASSERT_TRUE(std::ofstream(directory.path() + "/staging/probe").is_open());
+  C_FAILS(repotxn_store_check(store), FAILED_PRECONDITION);
 
   C_OK(repotxn_store_close(store));
   C_FAILS(repotxn_node_write(store, route, store), UNAVAILABLE);
