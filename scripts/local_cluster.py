@@ -8,6 +8,7 @@ Every process gets ports that were free a moment ago, and dies with this one.
 """
 import contextlib
 import ctypes
+import errno
 import http.client
 import json
 import os
@@ -30,19 +31,23 @@ def _die_with_parent():
 
 def free_ports(count):
     """Below those that the system gives to connections: a process that is started again finds its own still free."""
-    sockets = []
-    try:
-        while len(sockets) < count:
-            one = socket.socket()
-            try:
-                one.bind(("127.0.0.1", random.SystemRandom().randrange(12000, 32000)))
-                sockets.append(one)
-            except OSError:
-                one.close()
-        return [one.getsockname()[1] for one in sockets]
-    finally:
-        for one in sockets:
-            one.close()
+    ports = []
+    while len(ports) < count:
+        port = random.SystemRandom().randrange(12000, 32000)
+        # Nobody listens on the port yet, so a named socket keeps other runs from choosing it until this one ends.
+        claim = socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0repotxn-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError as error:
+            claim.close()
+            if error.errno != errno.EADDRINUSE:
+                raise
+            continue
+        claim.detach()
+        ports.append(port)
+    return ports
 
 
 def ask(url, path, timeout=2.0, method="GET", body=None):
