@@ -49,7 +49,7 @@ func (s *Store) firstAttempt(ctx context.Context, options *TxOptions, body func(
 	if err := body(tx); err != nil {
 		// These errors claim nothing about the state.
 		if !errors.Is(err, ErrAborted) && !errors.Is(err, ErrUnavailable) {
-			if stale := tx.Confirm(); stale != nil {
+			if stale := tx.confirm(tx.whenIdle); stale != nil {
 				err = stale
 			}
 		}

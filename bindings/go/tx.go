@@ -107,6 +107,16 @@ func (tx *Tx) locked(f func() error) error {
 	return f()
 }
 
+// whenIdle is locked for the time after a body, whose goroutines may still be finishing a call.
+func (tx *Tx) whenIdle(f func() error) error {
+	tx.mutex.Lock()
+	defer tx.mutex.Unlock()
+	if tx.c == nil {
+		return ErrTxDone
+	}
+	return f()
+}
+
 func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
 	return tx.locked(func() error {
 		if tx.isAborted.Load() {
@@ -151,13 +161,15 @@ func (tx *Tx) Abort() {
 // Confirm checks that what the transaction has read was current in its cluster. After Begin, call it
 // before you refuse a request because of a value that you have read. Run does so by itself. The
 // error is ErrAborted if the snapshot was too old, and ErrUnavailable if it may be.
-func (tx *Tx) Confirm() error {
+func (tx *Tx) Confirm() error { return tx.confirm(tx.locked) }
+
+func (tx *Tx) confirm(lock func(func() error) error) error {
 	// Once the context has ended, the call does not wait.
 	if tx.store != nil && tx.store.enterConfirm(tx.ctx) {
 		defer tx.store.leaveConfirm()
 	}
 	// Run also needs it after an Abort or the end of the context, which call would refuse.
-	return tx.locked(func() error { return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c))) })
+	return lock(func() error { return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c))) })
 }
 
 // A CommitResult holds the results of Commit.

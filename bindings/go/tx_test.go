@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"runtime/pprof"
 	"strings"
@@ -16,6 +17,22 @@ import (
 func bothWays(t *testing.T, test func(*testing.T, *Store, *TxOptions)) {
 	t.Run("direct", func(t *testing.T) { test(t, newStore(t), &TxOptions{}) })
 	t.Run("library", func(t *testing.T) { test(t, newStore(t), &TxOptions{RequestID: "r"}) })
+}
+
+func TestBodysErrorSurvivesACallThatIsStillRunning(t *testing.T) {
+	bothWays(t, func(t *testing.T, store *Store, options *TxOptions) {
+		refusal := errors.New("this file is not allowed")
+		_, err := store.RunWith(background, options, func(tx *Tx) error {
+			app := must(tx.Create("app", nil))
+			blob := must(app.WriteBlob(strings.NewReader("more than four bytes")))
+			reader, writer := io.Pipe()
+			go func() { writer.CloseWithError(app.ReadBlob(blob, writer)) }()
+			defer reader.Close()
+			must(io.ReadFull(reader, make([]byte, 4)))
+			return refusal
+		})
+		is(t, err, refusal)
+	})
 }
 
 func TestBodyThatFailsPanicsOrExitsCommitsNothing(t *testing.T) {
