@@ -47,6 +47,14 @@ bool HasServerError(const admin::Json& body) {
          error.contains("detail");
 }
 
+absl::Status WithAdviceToRepeat(const admin::Call& call, const absl::Status& error) {
+  if (!MayChangeStore(call)) return error;
+  return storage::WithUnknownOutcome(absl::UnavailableError(
+      absl::StrCat(error.message(), "; the command may have taken effect: ",
+                   call.request_id.empty() ? "check before you repeat it"
+                                           : "repeat it with the same request id")));
+}
+
 }  // namespace
 
 absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int status,
@@ -56,7 +64,8 @@ absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int stat
   if (status == 503 && json.ok() && json->is_object() && HasServerError(*json) &&
       json->value("outcome", admin::Json()) == "unknown" && !json->contains("transaction_id")) {
     const admin::Json message = (*json)["error"].value("message", admin::Json());
-    if (message.is_string()) return NoReplyError(call, message.get<std::string>());
+    if (message.is_string())
+      return WithAdviceToRepeat(call, absl::UnavailableError(message.get<std::string>()));
   }
   if (json.ok() && json->is_object() &&
       (status < 300 || HasServerError(*json) || json->contains("outcome") ||
@@ -82,16 +91,10 @@ absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int stat
 }
 
 absl::Status NoReplyError(const admin::Call& call, absl::string_view cause) {
-  absl::Status error =
-      call.cancellation.stop_requested()
-          ? absl::CancelledError("stopped waiting for the server")
-          : absl::UnavailableError(absl::StrCat("no response from the server: ", cause));
-  if (!MayChangeStore(call)) return error;
-  error = absl::UnavailableError(
-      absl::StrCat(error.message(), "; the command may have taken effect: ",
-                   call.request_id.empty() ? "check before you repeat it"
-                                           : "repeat it with the same request id"));
-  return storage::WithUnknownOutcome(error);
+  return WithAdviceToRepeat(
+      call, call.cancellation.stop_requested()
+                ? absl::CancelledError("stopped waiting for the server")
+                : absl::UnavailableError(absl::StrCat("no response from the server: ", cause)));
 }
 
 bool IsOutcomeUnknown(const absl::Status& error) { return storage::HasUnknownOutcome(error); }
