@@ -382,6 +382,7 @@ absl::StatusOr<std::vector<ConsumedEntry>> Store::NextEntries(absl::string_view 
   impl_->claims()->Note(name, ReaderPace::Event::kWaitBegins);
   auto entries = impl_->feed().NextEntries(name, options);
   impl_->claims()->Note(name, ReaderPace::Event::kWaitEnds);
+  if (entries.ok() && !entries->empty()) impl_->claims()->Note(name, ReaderPace::Event::kReceives);
   return entries;
 }
 absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "absl/time/time.h"
 
@@ -12,10 +13,15 @@ namespace repotxn::txn {
 
 class ReaderPace {
  public:
-  enum class Event : uint8_t { kClaims, kWaitBegins, kWaitEnds, kAcknowledges };
+  enum class Event : uint8_t { kClaims, kWaitBegins, kWaitEnds, kReceives, kAcknowledges };
 
   void Note(Event event, absl::Duration now) {
-    if (event == Event::kAcknowledges) last_entry_ = now - active_at_;
+    // A reader that loses its claim discards the batch, so it may never get to acknowledge. The
+    // claim after each entry must therefore count too.
+    if (event == Event::kAcknowledges || (event == Event::kClaims && has_entries_))
+      slowest_ = std::max(slowest_, now - active_at_);
+    if (event == Event::kAcknowledges) slowest_before_ = std::exchange(slowest_, {});
+    if (event != Event::kClaims) has_entries_ = event == Event::kReceives;
     if (event == Event::kWaitBegins) ++waits_;
     // The wait may have begun before the first claim.
     if (event == Event::kWaitEnds) waits_ = std::max(waits_ - 1, 0);
@@ -25,7 +31,8 @@ class ReaderPace {
   // Without the allowance, nodes with slow handlers would take every entry from each other. Its
   // limit keeps one long hang from hiding the next.
   bool IsHung(absl::Duration lease, absl::Duration now) const {
-    const absl::Duration allowance = std::min(2 * last_entry_, kAllowedLeasesMax * lease);
+    const absl::Duration allowance =
+        std::min(2 * std::max(slowest_, slowest_before_), kAllowedLeasesMax * lease);
     return waits_ == 0 && now - active_at_ > lease + allowance;
   }
 
@@ -33,8 +40,10 @@ class ReaderPace {
   static constexpr int kAllowedLeasesMax = 100;
 
   absl::Duration active_at_;
-  absl::Duration last_entry_;  // How long the reader was silent before its last acknowledgement.
-  int waits_ = 0;              // Calls that wait for entries.
+  // The longest silence over an entry since the last acknowledgement, and between the last two.
+  absl::Duration slowest_, slowest_before_;
+  bool has_entries_ = false;
+  int waits_ = 0;  // Calls that wait for entries.
 };
 
 }  // namespace repotxn::txn

@@ -377,6 +377,34 @@ TEST_F(SharedStateTest, AHungReaderLosesItsClaimAndASlowOneKeepsIt) {
   EXPECT_EQ(Read(1), Lsns{3});
 }
 
+TEST_F(SharedStateTest, ASlowReaderThatDiscardsItsBatchGetsMoreTimeForTheNext) {
+  for (size_t node = 0; node < 3; ++node) ASSERT_THAT(At(node).JoinConsumer("c", "g"), IsOk());
+  const auto handle_an_entry = [&] {
+    EXPECT_EQ(Claim(0), Code::kOk);
+    EXPECT_EQ(Read(0), (Lsns{2, 3}));
+    nodes_.world(0).clock().Advance(2 * kLease);
+    Settle();
+    const Code rival = Claim(1);
+    Settle();
+    EXPECT_NE(rival == Code::kOk, Claim(0) == Code::kOk);
+    return rival;
+  };
+  Commit(2);
+  EXPECT_EQ(handle_an_entry(), Code::kOk);
+  At(1).ReleaseConsumer("c");
+  Settle();
+  EXPECT_EQ(handle_an_entry(), Code::kFailedPrecondition);
+}
+
+TEST(ReaderPaceTest, AnIdleReaderEarnsNoAllowance) {
+  using Event = txn::ReaderPace::Event;
+  txn::ReaderPace pace;
+  pace.Note(Event::kWaitBegins, absl::Seconds(0));
+  pace.Note(Event::kWaitEnds, absl::Seconds(0));
+  pace.Note(Event::kClaims, absl::Seconds(50));
+  EXPECT_TRUE(pace.IsHung(absl::Seconds(1), absl::Seconds(52)));
+}
+
 TEST(ReaderPaceTest, AWaitIsNoHangAndTheAllowanceIsLimited) {
   using Event = txn::ReaderPace::Event;
   constexpr absl::Duration kSecond = absl::Seconds(1);
