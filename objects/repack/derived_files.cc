@@ -74,7 +74,11 @@ class Writer {
   absl::StatusOr<DerivedFiles> Write() {
     REPOTXN_ASSIGN_OR_RETURN(absolute_, fs_.AbsolutePath(request_.snapshot));
     REPOTXN_RETURN_IF_ERROR(Prepare());
-    if (request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(WriteCommitGraph());
+    if (request_.has_commit_graph) {
+      REPOTXN_RETURN_IF_ERROR(ShowAlternates(request_.tree_lender));
+      REPOTXN_RETURN_IF_ERROR(WriteCommitGraph());
+    }
+    REPOTXN_RETURN_IF_ERROR(ShowAlternates(std::nullopt));
     REPOTXN_RETURN_IF_ERROR(WritePackIndex());
     if (request_.keeps_old_indexes && !request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(WantLayersOf(request_.live));
     REPOTXN_RETURN_IF_ERROR(Compare());
@@ -82,15 +86,25 @@ class Writer {
   }
 
  private:
-  // The object directory in which Git writes.
-  absl::Status Prepare() {
-    const StorePath objects = request_.snapshot / "objects";
+  // Of `tree_lender` Git gets only the packs, or it would build on that repository's commit-graph.
+  absl::Status ShowAlternates(const std::optional<StorePath>& tree_lender) {
     std::string alternates;
     for (const StorePath& directory : request_.alternates) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs_.AbsolutePath(directory));
       alternates += AbsoluteAlternateLine(absolute);
     }
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, objects / "info/alternates", alternates));
+    if (tree_lender) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string packs, fs_.AbsolutePath(*tree_lender / "pack"));
+      REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(request_.snapshot / "lent"));
+      REPOTXN_RETURN_IF_ERROR(fs_.Symlink(packs, request_.snapshot / "lent/pack"));
+      alternates += AbsoluteAlternateLine(absolute_ + "/lent");
+    }
+    return storage::WriteFile(fs_, request_.snapshot / "objects/info/alternates", alternates);
+  }
+
+  // The object directory in which Git writes.
+  absl::Status Prepare() {
+    const StorePath objects = request_.snapshot / "objects";
     for (const std::string& pack : request_.packs) {
       // A cruft pack has times, and a pack made elsewhere has no reverse index.
       for (const PathKind kind : kCruftPackFiles) {
@@ -174,6 +188,7 @@ class Writer {
     constexpr int64_t kIndexBytesPerSecond = 64 << 10;  // About 2,000 objects.
     std::vector<StorePath> directories = request_.alternates;
     directories.push_back(request_.live / "objects");
+    if (request_.tree_lender) directories.push_back(*request_.tree_lender);
     RunLimits limits = {.timeout = absl::Seconds(10), .address_space_bytes_max = uint64_t{1} << 30};
     for (const StorePath& directory : directories) {
       REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs_, directory / "pack", storage::Vanished::kMissingOrReplaced));
@@ -207,6 +222,11 @@ class Writer {
     };
     REPOTXN_ASSIGN_OR_RETURN(const RunLimits filter_limits, LimitsForFilters());
     absl::StatusOr<GitResult> tried = write(filter_limits);
+    // One signal may have any cause. Only a second is put down to the filters.
+    if (tried.ok() && tried->was_killed()) {
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
+      tried = write(filter_limits);
+    }
     // The graph must not fail for its filters. With empty ones it is not due again, so a passing fault must not cause them.
     const bool omits_filters = tried.ok() ? tried->exit_code != 0 && !CauseOfGitErrors(tried->errors).mentions_local_error
                                           : absl::IsDeadlineExceeded(tried.status());

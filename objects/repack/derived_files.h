@@ -21,6 +21,7 @@
 #ifndef REPOTXN_OBJECTS_DERIVED_FILES_H_
 #define REPOTXN_OBJECTS_DERIVED_FILES_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -62,6 +63,8 @@ struct DerivedFilesRequest {
   bool has_bitmap_of_all_commits = false;
   // Where no new bitmap or commit-graph can be written, the old one stays if it is sound.
   bool keeps_old_indexes = false;
+  // An object directory, outside `alternates`, whose packs may have trees that the changed-path filters need.
+  std::optional<storage::StorePath> tree_lender{};
 };
 
 struct DerivedChange {

@@ -120,7 +120,10 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
     }));
   }
   // Git then cannot see the pool, so the indexes name only what the member has itself.
-  if (needs_no_pool) alternates.clear();
+  if (needs_no_pool) {
+    request.tree_lender = layout::RepositoryDirectory(alternates[0]) / "objects";
+    alternates.clear();
+  }
   for (const RepositoryId& pool : alternates) {
     request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
   }

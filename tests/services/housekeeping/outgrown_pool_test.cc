@@ -133,6 +133,25 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
   repotxn::testing::SeededRandom random_{1};
 };
 
+TEST_P(OutgrownPoolTest, AMemberThatBorrowsOnlyATreeGetsItsPathFilters) {
+  world_.git().Run(R"sh(cd work
+    tree=$(printf "040000 tree %s\tdir\n" $(git rev-parse side^{tree}) | git mktree)
+    git branch squashed $(git commit-tree -m root $tree)
+    for n in $(seq 400); do
+      printf 'commit refs/heads/squashed\ncommitter A <a@example.org> %d +0000\ndata 0\n' $n
+      [ $n != 1 ] || echo 'from refs/heads/squashed^0'
+      printf 'M 644 inline other\ndata <<END\nother %d\nEND\n' $n
+    done | git fast-import --quiet)sh");
+  ASSERT_OK(world_.Push("work", "squashed", "fork", "refs/heads/main", "^side^{tree}"));
+  ASSERT_OK(world_.Do([&](Transaction& txn) { return txn.WriteDerivedIndexes(fork_).status(); }));
+  world_.Close();
+  EXPECT_THAT(world_.git().Run("GIT_TRACE2_PERF=1 git --git-dir " + GitStore::Directory(fork_) +
+                               " log --oneline main -- dir 2>&1"),
+              ::testing::HasSubstr("\"definitely_not\":400"));
+  world_.Open();
+  ExpectWhole();
+}
+
 TEST_P(OutgrownPoolTest, TheFounderGetsABitmapAndGivesNothingAway) {
   EXPECT_TRUE(Tend(pool()));
   EXPECT_TRUE(Tend("r"));

@@ -190,6 +190,18 @@ exec git "$@"
   EXPECT_EQ(Verify(), "");
 }
 
+TEST_P(DerivedIndexesTest, OneKilledGitDoesNotCostTheFilters) {
+  git().Write("dying-git", R"sh(#!/bin/sh
+case "$*" in *--changed-paths*) echo "$*" >>"$0.log"; mkdir "$0.died" 2>/dev/null && kill -9 $$ ;; esac
+exec git "$@"
+)sh");
+  ASSERT_THAT(objects::SetGitProgram(git().Line("chmod +x dying-git && realpath dying-git")), IsOk());
+  EXPECT_TRUE(Write().has_commit_graph);
+  ASSERT_THAT(objects::SetGitProgram("git"), IsOk());
+  EXPECT_EQ(git().Line("grep -vc max-new-filters dying-git.log"), "2");
+  EXPECT_EQ(git().Line("wc -l <dying-git.log"), "2");
+}
+
 TEST_P(DerivedIndexesTest, ADateInMillisecondsHidesNoFarAncestor) {
   git().Run(R"(for n in $(seq 1500); do
       printf 'commit refs/heads/line\ncommitter a <a@b> %s +0000\ndata 0\n' $((n == 700 ? 1718000000000 : 1718000000 + n))
