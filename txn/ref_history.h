@@ -120,7 +120,8 @@ class RefHistory {
 
   // Makes `transaction` depend on the existing objects that housekeeping keeps for the history of
   // the repository and its borrowers. A following UnlinkAlternate() then copies them; by itself it
-  // copies only what refs and objects need. Does nothing if the history is turned off.
+  // copies only what refs and objects need. An object that a borrower has itself is not copied for
+  // that borrower. Does nothing if the history is turned off.
   absl::Status KeepObjects(Transaction& transaction, const RepositoryId& id) const;
 
  private:

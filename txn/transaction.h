@@ -31,6 +31,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -354,8 +355,9 @@ class Transaction {
   // Runs `action` at most once in a call of Store::Run, however often the body is played again, and gives the same
   // result, errors included, to every later call with the same `step`. For what reaches outside: asking a policy server,
   // running a hook. `action` returns absl::Status or an absl::StatusOr of something that can be copied, and may use the
-  // transaction; what it reads there is declared in this play alone, so read again what the decision rests on. Outside
-  // of Run: once a transaction. kInvalidArgument: the step had a result of another type.
+  // transaction; what it reads there is declared in this play alone, so read again what the decision rests on. If the
+  // store ends the transaction during the step and one of the step's calls fails for that, Run fails with kAborted instead of
+  // retrying. Outside of Run: once a transaction. kInvalidArgument: the step had a result of another type.
   template <typename Action>
   std::invoke_result_t<Action&> RunOnce(absl::string_view step, Action&& action) {
     using Result = std::invoke_result_t<Action&>;
@@ -426,8 +428,9 @@ class Transaction {
   template <typename Body>
   auto Call(Body body);  // Defined in txn/calls/call_runner.h.
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
-  // Like ObjectExists(), but an unlink copies the object too.
-  absl::Status KeepObjectIfPresent(const RepositoryId& id, const ObjectId& oid);
+  // Like ObjectExists() in `id`, but an unlink also copies those objects that `user` would lose. That is `id` or one of its `borrowers`.
+  absl::Status KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
+                              const std::vector<ObjectId>& objects);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);

@@ -102,6 +102,7 @@ TEST_F(CoreRacesTest, PairsFailIfObjectsAreLostOrLeaked) {
   const std::vector<ListedRace> pairs = ListCoreCallPairs();
   for (const auto& rule : {std::pair("check.unlink_after_removal", Verb::kSharePacks),
                            std::pair("check.unlink_added_pack", Verb::kUnlink),
+                           std::pair("check.unlink_other_pools", Verb::kUnlink),
                            std::pair("check.unlink_lookups", Verb::kHasObject),
                            std::pair("check.join_whole_packs", Verb::kJoinNetwork)}) {
     const PlantedBug bug(rule.first);

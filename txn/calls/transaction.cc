@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
@@ -516,12 +517,6 @@ absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const Obj
   });
 }
 
-absl::Status Transaction::KeepObjectIfPresent(const RepositoryId& id, const ObjectId& oid) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
-  if (exists) changes_->repositories.at(id).needed_objects.push_back(oid);
-  return absl::OkStatus();
-}
-
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
@@ -573,6 +568,8 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
     // The action may have steps of its own, so nothing is held over it.
     if (it == results.end()) {
       const HostWait wait(outcomes_, changes_.get(), /*needs_snapshot=*/true);
+      ++changes_->memo->running_steps;
+      const absl::Cleanup leave = [memo = changes_->memo] { --memo->running_steps; };
       it = results.insert_or_assign(key, action()).first;
     }
     *result = it->second;

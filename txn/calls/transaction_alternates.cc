@@ -11,6 +11,7 @@
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/repository_settings.h"
+#include "txn/staging/borrowers_objects.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/network_staging.h"
 #include "txn/staging/object_stager.h"
@@ -73,6 +74,21 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
       return checked;
     }
     borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
+    return absl::OkStatus();
+  });
+}
+
+absl::Status Transaction::KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
+                                         const std::vector<ObjectId>& objects) {
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    std::vector<ObjectId> present;
+    for (const ObjectId& oid : objects) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
+      if (exists) present.push_back(oid);
+    }
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(*state_, *validator_, changes_.get(), borrowers, user, &present));
+    for (const ObjectId& oid : present) changes_->repositories.at(id).needed_objects.push_back(oid);
     return absl::OkStatus();
   });
 }

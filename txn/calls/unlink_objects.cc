@@ -17,6 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
+#include "txn/staging/borrowers_objects.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -72,22 +73,22 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
   return absl::OkStatus();
 }
 
-// The same for `member` or a borrower. A borrower's own objects must not reach the member.
-absl::Status AddStagedUsesThrough(CommittedState& committed, const StagedChanges& changes,
-                                  const RepositoryId& member, const StagedRepository& user,
-                                  const objects::ObjectSet& lost, std::set<ObjectId>* uses) {
-  storage::FileSystem& fs = *committed.file_system();
-  std::set<ObjectId> named;
-  REPOTXN_RETURN_IF_ERROR(AddStagedUses(fs, user, lost, user.id == member ? uses : &named));
-  if (named.empty()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, changes, {user.id}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, LastingDirectories(changes, {user.id}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto own,
-                           objects::ObjectSet::Open(fs, directories, user.format(),
-                                                    RemovedInTransaction(committed, changes)));
-  for (const ObjectId& oid : named) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));
-    if (!is_own) uses->insert(oid);
+// The same for each of `users`, who are `member` and its borrowers.
+absl::Status AddStagedUsesOfAll(CommittedState& committed, TransactionValidator& validator,
+                                StagedChanges* changes, const RepositoryId& member,
+                                const std::set<RepositoryId>& users, const objects::ObjectSet& lost,
+                                std::set<ObjectId>* uses) {
+  std::set<RepositoryId> borrowers = users;
+  borrowers.erase(member);
+  for (const RepositoryId& user : users) {
+    const StagedRepository* const staged = changes->Find(user);
+    if (staged == nullptr) continue;
+    std::set<ObjectId> named;
+    REPOTXN_RETURN_IF_ERROR(AddStagedUses(*committed.file_system(), *staged, lost, &named));
+    std::vector<ObjectId> needed(named.begin(), named.end());
+    REPOTXN_RETURN_IF_ERROR(
+        DropObjectsOfBorrowers(committed, validator, changes, borrowers, user, &needed));
+    uses->insert(needed.begin(), needed.end());
   }
   return absl::OkStatus();
 }
@@ -112,12 +113,11 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   for (const RepositoryId& user : users) {
     // A ref or a pack that is committed after the snapshot may name more.
     if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &changes->reads);
-    if (const StagedRepository* const staged = changes->Find(user)) {
-      REPOTXN_RETURN_IF_ERROR(
-          AddStagedUsesThrough(committed, *changes, member.id, *staged, *lost, &staged_uses));
+    if (const StagedRepository* const staged = changes->Find(user))
       REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost, staged->found_objects, found));
-    }
   }
+  REPOTXN_RETURN_IF_ERROR(
+      AddStagedUsesOfAll(committed, validator, changes, member.id, users, *lost, &staged_uses));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> roots,
                            AllTips(member.live.get(), changes->snapshot_lsn));
   roots.insert(roots.end(), staged_uses.begin(), staged_uses.end());
@@ -130,7 +130,8 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   users.erase(member.id);
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
-                                                  member.format(), directories, &unused, &roots));
+                                                  member.format(), directories, &unused, &roots,
+                                                  users));
   return roots;
 }
 
@@ -239,18 +240,16 @@ absl::StatusOr<std::unique_ptr<objects::ObjectSet>> OpenSpares(storage::FileSyst
                                   member.format());
 }
 
-absl::Status StageUsedSparesOf(CommittedState& committed, ObjectStager& stager,
-                               StagedChanges* changes, StagedRepository* member) {
+absl::Status StageUsedSparesOf(CommittedState& committed, TransactionValidator& validator,
+                               ObjectStager& stager, StagedChanges* changes,
+                               StagedRepository* member) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
   REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(fs, *member));
   REPOTXN_ASSIGN_OR_RETURN(const auto users, UsersOfMember(committed, changes, member->id));
   std::set<ObjectId> used;
-  for (const RepositoryId& user : users) {
-    if (const StagedRepository* const staged = changes->Find(user))
-      REPOTXN_RETURN_IF_ERROR(
-          AddStagedUsesThrough(committed, *changes, member->id, *staged, *spares, &used));
-  }
+  REPOTXN_RETURN_IF_ERROR(
+      AddStagedUsesOfAll(committed, validator, changes, member->id, users, *spares, &used));
   if (used.empty()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member->id}));
   REPOTXN_ASSIGN_OR_RETURN(const auto chain,
@@ -269,8 +268,9 @@ absl::Status StageUsedSpares(CommittedState& committed, TransactionValidator& va
                              ObjectStager& stager, StagedChanges* changes) {
   for (auto& [id, member] : changes->repositories) {
     if (member.spare_objects == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id,
-                                       StageUsedSparesOf(committed, stager, changes, &member)));
+    REPOTXN_RETURN_IF_ERROR(
+        ConflictOr(committed, validator, changes, id,
+                   StageUsedSparesOf(committed, validator, stager, changes, &member)));
   }
   return absl::OkStatus();
 }
@@ -321,6 +321,11 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
       const objects::UnusedCopies left,
       CopiesToLeave(committed, validator, history, changes, *member, pool, request));
   request.tips.insert(request.tips.end(), left.others.begin(), left.others.end());
+  // The remaining pools do not know that the member gives those objects up. A concurrent prune or a
+  // later unlink there would take them away, so the copy must not rely on these pools.
+  if (!left.packs.empty() && !REPOTXN_PLANT("check.unlink_other_pools")) {
+    REPOTXN_ASSIGN_OR_RETURN(request.kept, LastingDirectories(*changes, {member->id}));
+  }
   auto options = OptionsForCopy(committed, *changes, member->format());
   options.is_condemned = [&, is_removed = options.is_condemned](const storage::StorePath& file) {
     return is_removed(file) ||

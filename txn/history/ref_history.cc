@@ -311,13 +311,15 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
 absl::Status RefHistory::KeepObjects(Transaction& transaction, const RepositoryId& id) const {
   // Fails if the transaction has ended, and its snapshot with it.
   REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users,
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers,
                            state_->BorrowersOf(id, transaction.snapshot_lsn()));
+  std::set<RepositoryId> users = borrowers;
   users.insert(id);
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
-                           HistoryRoots(*table_, users, table_->ObjectsKeptSince()));
-  for (const ObjectId& oid : roots)
-    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectIfPresent(id, oid));
+  for (const RepositoryId& user : users) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
+                             HistoryRoots(*table_, {user}, table_->ObjectsKeptSince()));
+    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectsFor(id, borrowers, user, roots));
+  }
   return absl::OkStatus();
 }
 

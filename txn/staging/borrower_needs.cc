@@ -11,6 +11,7 @@
 #include "objects/read/object_set.h"
 #include "objects/read/pack_table.h"
 #include "storage/status_macros.h"
+#include "txn/staging/borrowers_objects.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"
@@ -108,21 +109,25 @@ class NeedsOfBorrower {
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
-                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
+                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
+                                     const std::set<RepositoryId>& keepers) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
                                                                     RemovedAtSnapshot(committed, *changes)));
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
     if (!row) continue;  // purged, or created by this transaction
+    std::vector<ObjectId> needs;
     const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, *own)
-                                       .Collect(committed.OpenState(borrower, *row), &(*watched)[borrower], tips);
+                                       .Collect(committed.OpenState(borrower, *row), &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
       changes->reads.files.push_back({borrower, ""});
       REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
     }
     REPOTXN_RETURN_IF_ERROR(collected);
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, keepers, borrower, &needs));
+    tips->insert(tips->end(), needs.begin(), needs.end());
   }
   std::sort(tips->begin(), tips->end());
   tips->erase(std::unique(tips->begin(), tips->end()), tips->end());

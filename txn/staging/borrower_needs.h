@@ -25,11 +25,12 @@ namespace repotxn::txn {
 
 // Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
 // `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
-// The caller holds the repositories of `directories`.
+// The caller holds the repositories of `directories`. What one of `keepers` borrows from another of them is left out too.
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
-                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips);
+                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
+                                     const std::set<RepositoryId>& keepers = {});
 
 }  // namespace repotxn::txn
 

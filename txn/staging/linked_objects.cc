@@ -109,7 +109,8 @@ class ObjectLinker {
     return is_held;
   }
 
-  // Whether the pack gives nothing beyond `only`. Its objects then need no copy.
+  // Whether the pack gives nothing beyond `only`. Its objects then need no copy. An object that the
+  // pool has too is no exception: once the pool prunes it, it would count as the member's own.
   absl::StatusOr<bool> TakeIfWanted(const RepositoryId& id, const storage::StorePath& packs,
                                     const std::string& name) {
     if (request_.only == nullptr) return true;
@@ -121,9 +122,8 @@ class ObjectLinker {
     bool is_wanted = true;
     std::vector<ObjectId> brought;
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
+      is_wanted = is_wanted && request_.only->contains(oid);
       if (is_wanted && unlinked_.contains(oid)) brought.push_back(oid);
-      if (!is_wanted || request_.only->contains(oid)) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(is_wanted, IsHeld(oid));
       return absl::OkStatus();
     }));
     if (!is_wanted || brought.empty()) return false;

@@ -156,8 +156,11 @@ absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<R
   request.borrower = changes_->Find(user)->live;
   REPOTXN_RETURN_IF_ERROR(CheckUsable(committed_, *request.borrower, RepositoryUse::kReadObjects,
                                       changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, CommittedChain(user));
+  std::set<RepositoryId> borrowers = users;
+  for (const RepositoryId& id : chain) borrowers.erase(id);
   const auto used = FindUsedObjects(committed_, validator_, stager_, history_, changes_, users,
-                                    request, to->format());
+                                    borrowers, request, to->format());
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
   request.only = &*used;
   return Link(user, request, to);

@@ -117,15 +117,22 @@ struct RunMemo {
   std::shared_ptr<EmptyKeyRanges> empty_keys = {};
   // See txn/commit/pack_jobs.h. They outlast an attempt, so that no merge begins before the next one.
   std::vector<std::shared_ptr<const void>> pack_claims = {};
+  int running_steps = 0;
+  // A call of a step failed because the store had ended the attempt. The step's result may rest on that failure, and the step
+  // cannot be repeated, so no retry may follow.
+  bool has_spoiled_step = false;
 };
 
-// Kept within 1,032 bytes, the most that glibc's malloc serves from its per-thread cache.
 struct StagedChanges {
   StagedChanges();
   ~StagedChanges();
 
   // Null if the transaction has not touched it.
   const StagedRepository* Find(const RepositoryId& repository) const;
+  // See RunMemo::has_spoiled_step.
+  void NoteFailedCall() const {
+    if (memo != nullptr && memo->running_steps > 0 && !has_ended && !life->CheckNotEnded().ok()) memo->has_spoiled_step = true;
+  }
 
   TransactionId id;
   std::unique_ptr<TransactionLife> life;

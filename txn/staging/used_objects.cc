@@ -12,6 +12,7 @@
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
+#include "txn/staging/borrowers_objects.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 
@@ -42,7 +43,7 @@ absl::Status AddParentsOfCuts(CommittedState& committed, StagedChanges* changes,
 absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
     CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
     const HistoryTable& history, StagedChanges* changes, const std::set<RepositoryId>& users,
-    const LinkedObjects& request, ObjectFormat format) {
+    const std::set<RepositoryId>& borrowers, const LinkedObjects& request, ObjectFormat format) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
@@ -50,12 +51,18 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
   sources.reserve(request.from.size());
   for (const RepositoryId& id : request.from)
     sources.push_back(layout::RepositoryDirectory(id) / "objects");
-  REPOTXN_ASSIGN_OR_RETURN(
-      std::vector<ObjectId> open,
-      HistoryRoots(history, users, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+  std::vector<ObjectId> open;
+  for (const RepositoryId& user : users) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        auto roots,
+        HistoryRoots(history, {user}, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+    REPOTXN_RETURN_IF_ERROR(
+        DropObjectsOfBorrowers(committed, validator, changes, borrowers, user, &roots));
+    open.insert(open.end(), roots.begin(), roots.end());
+  }
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
-                                                  format, sources, &unused, &open));
+                                                  format, sources, &unused, &open, borrowers));
 
   const auto is_removed = RemovedAtSnapshot(committed, *changes);
   REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(*changes, request.except));

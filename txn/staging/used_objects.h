@@ -14,11 +14,12 @@
 namespace repotxn::txn {
 
 // The committed objects of `request.from` that `request.except` lack, and that the committed refs,
-// objects or ref history of `users` lead to. The snapshot may advance. kDataLoss: one is damaged.
+// objects or ref history of `users` lead to. Those of them that are `borrowers` do not lead to what
+// they have among themselves. The snapshot may advance. kDataLoss: one is damaged.
 absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
     CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
     const HistoryTable& history, StagedChanges* changes, const std::set<RepositoryId>& users,
-    const LinkedObjects& request, ObjectFormat format);
+    const std::set<RepositoryId>& borrowers, const LinkedObjects& request, ObjectFormat format);
 
 }  // namespace repotxn::txn
 

@@ -66,8 +66,11 @@ class PairLister {
       return IsAboutPacks(move) && move.prediction.is_ok() && !NamesOtherObject(move) &&
              ActorOf(move) == "B";
     };
-    if (!fits(first) || !fits(second) || !(Rearranges(first) || Rearranges(second))) return;
     const std::string& place = pair.fixture->name;
+    // An unlink must see what the unlink of a borrower or a lender has given up.
+    if (Unlinks(first) && Unlinks(second))
+      AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
+    if (!fits(first) || !fits(second) || !(Rearranges(first) || Rearranges(second))) return;
     if (!pair.needs_git()) return AddIfNew(pair, place, first.kind, second.kind);
     // A run with Git takes ten times as long.
     if (Unlinks(first) || Unlinks(second)) {

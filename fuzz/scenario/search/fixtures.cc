@@ -196,6 +196,12 @@ std::vector<FixtureSpec> PairFixtureSpecs() {
            "c2 thin;"
            "set-ref B refs/heads/main c2",
            {"B", kNetworkLetter}),
+      // B sees the pool twice: directly, and through C. Its c2 shares a pack with an unused c4.
+      spec("two-ways",
+           "create A a; push A c1 full; set-ref A refs/heads/main c1; fork-network A C c;"
+           "push A c2 thin; push A c4 full; set-ref A refs/heads/main c2; merge A all;"
+           "fork-network A B b; set-sharing A on; share-packs A; link B C",
+           {"B", "C", kNetworkLetter}),
   };
 }
 

@@ -12,6 +12,7 @@
 #include "tests/txn/repack_world.h"
 #include "txn/quota.h"
 #include "txn/read_only.h"
+#include "txn/ref_history.h"
 #include "txn/verify.h"
 
 REPOTXN_LABEL("*/0", kNoSanitizer);
@@ -74,6 +75,50 @@ TEST_P(NetworkTest, AnyMemberCanBeForkedAndDeleted) {
 
   EXPECT_TRUE(Exists(7, "f5"));
   ExpectSound({id_, forks.back()});
+}
+
+TEST_P(NetworkTest, AConvertedForkGetsNoLaterCommitThatThePoolHasToo) {
+  const RepositoryId team = Fork(id_, "team");
+  git().Run("cd work && git checkout -q " + commits_[2] + " && git commit -q --allow-empty -m own");
+  ASSERT_OK(world_.Push("work", "HEAD", "team", "refs/heads/main", "^" + commits_[2]));
+  const RepositoryId fork = Fork(team, "fork");
+  Push(3, "refs/heads/secret", 2, "team");
+  ASSERT_OK(world_.Do([&](auto& txn) { return txn.MergePacks(team, {.all = true}).status(); }));
+  Push(3, "refs/heads/secret", 2);
+  const RepositoryId pool = Made([&](auto& txn) { return txn.JoinNetwork(id_); });
+  for (const RepositoryId& id : {fork, team}) Made([&](auto& txn) { return txn.JoinNetwork(id); });
+  for (const RepositoryId& id : {id_, team})
+    ASSERT_OK(SetRef(id, "refs/heads/secret", refs::RefValue::Absent()));
+  ASSERT_OK(TryRepack(pool));
+  ASSERT_FALSE(Exists(3));
+
+  EXPECT_FALSE(Exists(3, "fork"));
+  ExpectSound({team, fork});
+}
+
+TEST_P(NetworkTest, AMemberCopiesNothingThatItsBorrowersHaveAmongThemselves) {
+  const RepositoryId source = Fork(id_, "source");
+  Push(4, "refs/heads/fix", 2, "source");
+  ASSERT_OK(SetRef(source, "refs/heads/fix", refs::RefValue::Absent()));
+  std::vector<RepositoryId> all;
+  const auto with_borrowers = [&](const std::string& path) {
+    all.push_back(Fork(source, path));
+    all.push_back(Fork(all.back(), path + "-fork"));
+    // The fork brings its own c3 and c4, which its history and its own fork then name.
+    Push(4, "refs/heads/fix", 2, path + "-fork");
+    all.push_back(Fork(all.back(), path + "-forks-fork"));
+    return all[all.size() - 3];
+  };
+  const RepositoryId unlinked = with_borrowers("unlinked"), joined = with_borrowers("joined");
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(store().ref_history()->KeepObjects(txn, unlinked));
+    return txn.UnlinkAlternate(unlinked, source);
+  }));
+  for (const RepositoryId& id : {id_, joined}) Made([&](auto& txn) { return txn.JoinNetwork(id); });
+
+  EXPECT_FALSE(Exists(4, "unlinked"));
+  EXPECT_FALSE(Exists(4, "joined"));
+  ExpectSound(all);
 }
 
 TEST_P(NetworkTest, SiblingsSeeNothingOfAMemberThatDoesNotShare) {

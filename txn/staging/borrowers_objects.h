@@ -1,0 +1,26 @@
+// Tells what the borrowers of a repository would still have if it lost its pools. The repository
+// must not copy such an object for them, because it would then serve it. Private to txn/. Not
+// thread-safe.
+#ifndef REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
+#define REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
+
+#include <set>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+// Removes from `objects` those that `user` has itself, or borrows from one of `borrowers`, as the
+// transaction leaves their packs and links. Does nothing unless `user` is among `borrowers`.
+// Declares the packs that it relies on as read. With a bucket the snapshot may advance.
+absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValidator& validator,
+                                    StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+                                    const RepositoryId& user, std::vector<ObjectId>* objects);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
