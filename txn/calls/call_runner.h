@@ -19,6 +19,7 @@ inline bool HoldsSnapshot(const ActiveCall& call, const StagedChanges& changes) 
 inline absl::Status ReportCallError(absl::Status error, const ActiveCall& call,
                                     TransactionValidator* validator, StagedChanges* changes,
                                     const RepositoryId* subject) {
+  changes->NoteFailedCall();
   const bool holds_snapshot = HoldsSnapshot(call, *changes);
   // Run() confirms only the error that its body returns. After Begin() there is no later chance.
   if (holds_snapshot && call.is_deciding() && !changes->is_attempt)

@@ -59,9 +59,9 @@ absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const
   parts.state->registry()->AddGitWait(wait);
   const absl::Cleanup remove = [&] { parts.state->registry()->RemoveGitWait(wait); };
   // The call's own hold ends with the transaction, which Git may outlast.
-  const FileHold files(
-      parts.state->registry(), std::move(ids),
-      {HoldOwner::kTransaction, HoldStrength::kFiles, parts.changes->snapshot_lsn});
+  FileHold files(parts.state->registry(), std::move(ids),
+                 {HoldOwner::kTransaction, HoldStrength::kFiles, parts.changes->snapshot_lsn});
+  files.BindTo(parts.changes->id, HoldEnd::kAbort);
   auto result = WaitAtRest(parts, needs_snapshot, [&] {
     return StreamGit(parts, command, std::move(input), timeout, sink);
   });

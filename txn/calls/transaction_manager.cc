@@ -160,6 +160,7 @@ CommitResult TransactionManager::RunWithRetries(
       result.status = std::move(aborted);
       return result;
     }
+    if (call.memo != nullptr && call.memo->has_spoiled_step) return result;
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
       if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {

@@ -159,6 +159,8 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
 absl::Status WriteDirectories::HoldParts() {
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> ids, WithVisiblePools(*state_, *changes_, ids_));
   hold_ = FileHold(state_->registry(), std::move(ids), {HoldOwner::kTransaction, HoldStrength::kFiles, lsn_});
+  // A view may serve a download, which outlasts the snapshot.
+  hold_.BindTo(changes_->id, validator_ == nullptr ? HoldEnd::kAbort : HoldEnd::kSnapshotEnd);
   return HoldPacksOf(*state_, *changes_, ids_);
 }
 
@@ -283,6 +285,7 @@ FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& argum
   static constexpr absl::string_view kWords[] = {"fsck", "fsck-objects", "--batch-all-objects", "pack-redundant"};
   if (absl::c_find_first_of(arguments, kWords) == arguments.end()) return FileHold();
   FileHold hold(state_->registry(), hold_.repositories(), {HoldOwner::kTransaction, HoldStrength::kFiles, wal::Lsn::Zero()});
+  hold.BindTo(changes_->id, HoldEnd::kAbort);
   for (const RepositoryId& id : hold.repositories()) {
     // This waits for a deletion that has already begun.
     if (const auto live = state_->FindState(id)) {
@@ -329,7 +332,9 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   limited.cancellation = either.get_token();
   objects::RunLimits within = limits;
   within.timeout = TimeLeft(changes_->limit, limits.timeout);
-  return objects::RunGit(limited, objects::TextSource(std::move(input)), within);
+  auto result = objects::RunGit(limited, objects::TextSource(std::move(input)), within);
+  if (!result.ok() || result->exit_code != 0) changes_->NoteFailedCall();
+  return result;
 }
 
 }  // namespace repotxn::txn

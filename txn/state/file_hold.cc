@@ -28,7 +28,17 @@ FileHold& FileHold::operator=(FileHold&& other) noexcept {
 
 // The pin goes last, because that wakes those who wait to evict.
 FileHold::~FileHold() {
-  if (state_.registry != nullptr) state_.registry->Release(state_.repositories, state_.terms);
+  if (state_.bound) {
+    state_.registry->ReleaseBound(*state_.bound);
+  } else if (state_.registry != nullptr) {
+    state_.registry->Release(state_.repositories, state_.terms);
+  }
+}
+
+void FileHold::BindTo(const TransactionId& id, HoldEnd end) {
+  REPOTXN_DCHECK(!state_.bound);
+  if (state_.repositories.empty()) return;
+  state_.bound = state_.registry->Bind(id, {state_.repositories, state_.terms, end});
 }
 
 void FileHold::SetPin(std::shared_ptr<const void> pin) {

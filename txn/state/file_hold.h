@@ -4,6 +4,7 @@
 #define REPOTXN_TXN_STATE_FILE_HOLD_H_
 
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -32,6 +33,9 @@ class FileHold {
 
   // Completes a hold of files on the disk with the result of PackGate::Hold().
   void SetPin(std::shared_ptr<const void> pin);
+  // Lets a hold of repositories end with the transaction `id`, even if the host never returns to
+  // destroy it. Whoever reads under it must then expect missing packs, and discard the result.
+  void BindTo(const TransactionId& id, HoldEnd end);
   // For several owners, and for the public calls. The result points to lsn().
   std::shared_ptr<const wal::Lsn> Share() &&;
 
@@ -45,6 +49,7 @@ class FileHold {
     HoldTerms terms;
     std::vector<RepositoryId> repositories;  // Empty for the whole store.
     std::shared_ptr<const void> pin;
+    std::optional<SnapshotRegistry::BoundKey> bound;
   };
 
   State state_;

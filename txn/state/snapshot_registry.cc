@@ -54,6 +54,29 @@ void SnapshotRegistry::Release(absl::Span<const RepositoryId> ids, const HoldTer
   const storage::MutexLock lock(&mutex_);
   if (terms.owner == HoldOwner::kSnapshot) return Drop(terms.since, &readers_);
   if (ids.empty()) DropHold({std::nullopt, terms.owner, terms.strength}, terms.since);
+  DropHolds(ids, terms);
+}
+
+SnapshotRegistry::BoundKey SnapshotRegistry::Bind(const TransactionId& id, BoundHold hold) {
+  const storage::MutexLock lock(&mutex_);
+  return bound_holds_.emplace(BoundKey(id, ++last_bound_hold_), std::move(hold)).first->first;
+}
+
+void SnapshotRegistry::ReleaseBound(const BoundKey& key) {
+  const storage::MutexLock lock(&mutex_);
+  if (const auto bound = bound_holds_.extract(key)) DropHolds(bound.mapped().ids, bound.mapped().terms);
+}
+
+void SnapshotRegistry::EndBoundHolds(const TransactionId& id, bool is_aborted) {
+  for (auto next = bound_holds_.lower_bound({id, 0}); next != bound_holds_.end() && next->first.first == id;) {
+    const auto bound = next++;
+    if (!is_aborted && bound->second.end == HoldEnd::kAbort) continue;
+    DropHolds(bound->second.ids, bound->second.terms);
+    bound_holds_.erase(bound);
+  }
+}
+
+void SnapshotRegistry::DropHolds(absl::Span<const RepositoryId> ids, const HoldTerms& terms) {
   for (const RepositoryId& id : ids) DropHold({id, terms.owner, terms.strength}, terms.since);
 }
 
@@ -110,6 +133,7 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
+  EndBoundHolds(life->id(), life->is_aborted_);
 }
 
 bool SnapshotRegistry::Close(TransactionLife* life) {
@@ -208,12 +232,20 @@ std::vector<SnapshotRegistry::Ended> SnapshotRegistry::Interrupt(const Transacti
                                                                  const absl::Status& why) {
   std::vector<Ended> ended;
   const storage::MutexLock lock(&mutex_);
+  bool is_in_call = false;
   for (auto it = open_.begin(); it != open_.end();) {
     TransactionLife* const life = *it++;
-    if (life->id() != id || !life->Interrupt(why)) continue;
+    if (life->id() != id) continue;
+    life->is_aborted_ = true;
+    if (!life->Interrupt(why)) {
+      is_in_call = true;
+      continue;
+    }
     ended.push_back(Ended{id, life->is_attempt()});
     Unlink(life);
   }
+  // A staged pack can precede the snapshot, and a download can outlast it.
+  if (!is_in_call) EndBoundHolds(id, /*is_aborted=*/true);
   for (const auto& wait : git_waits_) {
     if (wait->life->id() == id) wait->life->children_.End(why);
   }

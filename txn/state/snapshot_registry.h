@@ -47,6 +47,9 @@ class ScopedSnapshot;
 // For the released calls; see HoldStrength.
 enum class Held : bool { kFiles, kObjects };
 
+// When a hold that is bound to a transaction ends at the latest.
+enum class HoldEnd : bool { kAbort, kSnapshotEnd };
+
 class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
  public:
   // `committed`: the store's committed LSN; outlives the registry.
@@ -100,7 +103,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // Ends those with the oldest snapshot, when that is before the newest committed LSN. `why` is asked for the reason.
   std::vector<Ended> EndOldest(absl::FunctionRef<absl::Status(wal::Lsn snapshot)> why)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  // Ends the transaction `id`, now or with its call that is under way.
+  // Ends the transaction `id` and the holds that are bound to it, now or with its call that is under way.
   std::vector<Ended> Interrupt(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
 
   struct Use {
@@ -142,6 +145,17 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void HoldRepositories(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_LOCKS_EXCLUDED(mutex_);
   // No `ids` stand for the whole store.
   void Release(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A bound hold is released once: by its FileHold, or by the end of its transaction.
+  using BoundKey = std::pair<TransactionId, uint64_t>;
+  struct BoundHold {
+    std::vector<RepositoryId> ids;
+    HoldTerms terms;
+    HoldEnd end;
+  };
+  BoundKey Bind(const TransactionId& id, BoundHold hold) ABSL_LOCKS_EXCLUDED(mutex_);
+  void ReleaseBound(const BoundKey& key) ABSL_LOCKS_EXCLUDED(mutex_);
+  void EndBoundHolds(const TransactionId& id, bool is_aborted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void DropHolds(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropHold(const HoldKey& key, wal::Lsn since) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveTo(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -164,6 +178,8 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   std::atomic<uint64_t> merged_lsn_{0};  // It rises under the mutex.
   std::vector<std::shared_ptr<GitWait>> git_waits_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
+  std::map<BoundKey, BoundHold> bound_holds_ ABSL_GUARDED_BY(mutex_);  // They are counted in holds_.
+  uint64_t last_bound_hold_ ABSL_GUARDED_BY(mutex_) = 0;
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);

@@ -128,6 +128,7 @@ class TransactionLife {
 
   // Of the registry, guarded by its mutex.
   bool is_registered_ = false;
+  bool is_aborted_ = false;
   wal::Lsn registered_lsn_;
   std::optional<wal::Lsn> files_lsn_;
   std::list<TransactionLife*>::iterator place_;

@@ -190,6 +190,10 @@ TEST_P(HostWaitsTest, WritersGoOn) {
   const absl::Status status = WaitWith([&] {
     Overwrite(20);
     EXPECT_LT(store().Metrics().overlay_bytes, 1 << 19);
+    if (GetParam() != "write snapshot") return;
+    // Nobody could abort it any more, since it is no longer listed.
+    Merge(own_);
+    EXPECT_EQ(PacksOf(own_), 1);
   });
   // A push is retried.
   EXPECT_EQ(status.code(), t_ == nullptr ? Code::kOk : Code::kAborted) << status;
@@ -199,11 +203,34 @@ TEST_P(HostWaitsTest, AnAbortFreesWhatItHolds) {
   const absl::Status status = WaitWith([&] {
     Write(other_, "newer");
     Prune(other_);
+    Write(own_, "newer");
+    Prune(own_);
     for (const txn::OpenTransaction& open : store().activity()->OpenTransactions())
       EXPECT_TRUE(IsOutside() || store().activity()->Abort(open.id, "").ok());
     EXPECT_EQ(PacksOf(other_), 1);
+    EXPECT_TRUE(IsOutside() || PacksOf(own_) == 1) << PacksOf(own_);
   });
   EXPECT_EQ(status.ok(), IsOutside()) << status;
+}
+
+class EndedStepTest : public ::testing::Test, protected SlowPeerWorld {};
+
+TEST_F(EndedStepTest, AVerdictFromAFailedReadIsNotReplayed) {
+  for (const bool reads_late : {false, true}) {
+    int steps = 0;
+    const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(t.RunOnce("ask", [&] {
+        ++steps;
+        Overwrite(20);
+        EXPECT_TRUE(!reads_late || absl::IsAborted(t.ReadFile(own_, "config").status()));
+        return absl::OkStatus();
+      }));
+      return t.PutFile(own_, "description", {"allowed"});
+    });
+    EXPECT_EQ(result.status.code(), reads_late ? Code::kAborted : Code::kOk) << result.status;
+    EXPECT_EQ(result.attempts, reads_late ? 1 : 2);
+    EXPECT_EQ(steps, 1);
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(Places, HostWaitsTest,
