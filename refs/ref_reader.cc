@@ -19,7 +19,7 @@ namespace {
 // packing in between, so the bound is for form's sake.
 constexpr int kRoundsMax = 8;
 
-// Whether two looks at a name saw the same file. A file is replaced by rename, never written to.
+// Whether two looks at a name saw the same file. Only a loose ref is ever written in place.
 bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b) {
   return a.inode == b.inode && a.size == b.size && a.modified == b.modified;
 }

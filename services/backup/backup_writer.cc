@@ -197,7 +197,7 @@ class BackupPass {
     const auto file = view.OpenForRead(found.path);
     if (storage::HasVanished(file.status())) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(file.status());
-    // The name may belong to another file by now. A file is replaced, never changed in place.
+    // The name may belong to another file by now. No file changes in place during a backup.
     REPOTXN_ASSIGN_OR_RETURN(item.file.size, (*file)->Size());
     ++result_.info.files;
     if (is_bulk) return CopyBulkFile(**file, std::move(item));
