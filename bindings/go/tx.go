@@ -164,12 +164,14 @@ func (tx *Tx) Abort() {
 func (tx *Tx) Confirm() error { return tx.confirm(tx.locked) }
 
 func (tx *Tx) confirm(lock func(func() error) error) error {
-	// Once the context has ended, the call does not wait.
-	if tx.store != nil && tx.store.enterConfirm(tx.ctx) {
-		defer tx.store.leaveConfirm()
-	}
 	// Run also needs it after an Abort or the end of the context, which call would refuse.
-	return lock(func() error { return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c))) })
+	return lock(func() error {
+		// Once the context has ended, the call does not wait.
+		if tx.store != nil && tx.store.enterConfirm(tx.ctx) {
+			defer tx.store.leaveConfirm()
+		}
+		return inContext(tx.ctx, takeError(C.repotxn_tx_confirm(tx.c)))
+	})
 }
 
 // A CommitResult holds the results of Commit.
