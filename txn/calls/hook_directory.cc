@@ -91,7 +91,7 @@ class HookCopy final : public HookDirectory {
       REPOTXN_ASSIGN_OR_RETURN(request.since, context_.snapshots->LinkInto(live_.get(), original_));
       // The refs may need a pool that was linked after the push took its own hold.
       REPOTXN_ASSIGN_OR_RETURN(hold_, context_.state->Hold({live_->id()}, request));
-      hold_.BindTo(pushed_->transaction_id(), HoldEnd::kAbort);
+      hold_.BindTo(pushed_->transaction_id(), HoldEnd::kLoss);
       REPOTXN_RETURN_IF_ERROR(context_.snapshots->MakeObjectsOnly(*live_, copy_));
     }
     REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));

@@ -77,7 +77,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
     HoldRequest request{owner, {use, options.limit}};
     if (!options.keeps_replaced_packs) request.since = kCurrentFiles;
     REPOTXN_ASSIGN_OR_RETURN(FileHold hold, state_->Hold({live->id()}, request));
-    hold.BindTo(id, HoldEnd::kAbort);
+    hold.BindTo(id, HoldEnd::kLoss);
     context.links_from = hold.repositories();
     context.packs = std::move(hold).Share();
     context.are_links_doubtful = [this, repository = live->id()] {

@@ -67,10 +67,10 @@ void SnapshotRegistry::ReleaseBound(const BoundKey& key) {
   if (const auto bound = bound_holds_.extract(key)) DropHolds(bound.mapped().ids, bound.mapped().terms);
 }
 
-void SnapshotRegistry::EndBoundHolds(const TransactionId& id, bool is_aborted) {
+void SnapshotRegistry::EndBoundHolds(const TransactionId& id, HoldEnd reached) {
   for (auto next = bound_holds_.lower_bound({id, 0}); next != bound_holds_.end() && next->first.first == id;) {
     const auto bound = next++;
-    if (!is_aborted && bound->second.end == HoldEnd::kAbort) continue;
+    if (bound->second.end > reached) continue;
     DropHolds(bound->second.ids, bound->second.terms);
     bound_holds_.erase(bound);
   }
@@ -133,7 +133,9 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
-  EndBoundHolds(life->id(), life->is_aborted_);
+  if (bound_holds_.empty()) return;
+  const bool is_lost = !life->is_attempt() && !life->CheckNotEnded().ok();
+  EndBoundHolds(life->id(), life->is_aborted_ ? HoldEnd::kAbort : is_lost ? HoldEnd::kLoss : HoldEnd::kSnapshotEnd);
 }
 
 bool SnapshotRegistry::Close(TransactionLife* life) {
@@ -245,7 +247,7 @@ std::vector<SnapshotRegistry::Ended> SnapshotRegistry::Interrupt(const Transacti
     Unlink(life);
   }
   // A staged pack can precede the snapshot, and a download can outlast it.
-  if (!is_in_call) EndBoundHolds(id, /*is_aborted=*/true);
+  if (!is_in_call) EndBoundHolds(id, HoldEnd::kAbort);
   for (const auto& wait : git_waits_) {
     if (wait->life->id() == id) wait->life->children_.End(why);
   }

@@ -48,7 +48,11 @@ class ScopedSnapshot;
 enum class Held : bool { kFiles, kObjects };
 
 // When a hold that is bound to a transaction ends at the latest.
-enum class HoldEnd : bool { kAbort, kSnapshotEnd };
+enum class HoldEnd : uint8_t {
+  kSnapshotEnd,
+  kLoss,  // The store has ended the transaction, and no retry follows. It is then no longer listed for an abort.
+  kAbort,
+};
 
 class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
  public:
@@ -154,7 +158,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   };
   BoundKey Bind(const TransactionId& id, BoundHold hold) ABSL_LOCKS_EXCLUDED(mutex_);
   void ReleaseBound(const BoundKey& key) ABSL_LOCKS_EXCLUDED(mutex_);
-  void EndBoundHolds(const TransactionId& id, bool is_aborted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void EndBoundHolds(const TransactionId& id, HoldEnd reached) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropHolds(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropHold(const HoldKey& key, wal::Lsn since) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveTo(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);

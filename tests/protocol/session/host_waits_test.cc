@@ -190,7 +190,7 @@ TEST_P(HostWaitsTest, WritersGoOn) {
   const absl::Status status = WaitWith([&] {
     Overwrite(20);
     EXPECT_LT(store().Metrics().overlay_bytes, 1 << 19);
-    if (GetParam() != "write snapshot") return;
+    if (GetParam() != "write snapshot" && GetParam() != "pack source") return;
     // Nobody could abort it any more, since it is no longer listed.
     Merge(own_);
     EXPECT_EQ(PacksOf(own_), 1);
