@@ -429,8 +429,9 @@ class Transaction {
   auto Call(Body body);  // Defined in txn/calls/call_runner.h.
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // Like ObjectExists() in `id`, but an unlink also copies those objects that `user` would lose. That is `id` or one of its `borrowers`.
+  // Forks mostly name the same objects, so those that are kept or absent join `settled`, and are skipped in later calls.
   absl::Status KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
-                              const std::vector<ObjectId>& objects);
+                              const std::vector<ObjectId>& objects, std::set<ObjectId>* settled);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);

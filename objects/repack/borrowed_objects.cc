@@ -26,11 +26,12 @@ using storage::StorePath;
 struct Kept {
   std::unique_ptr<ObjectSet> own;
   std::unique_ptr<ObjectSet> borrowed;
+  const absl::flat_hash_set<ObjectId>* never_borrowed = nullptr;
 
   // The empty tree as well: Git's own check wants it to be there once something names it.
   absl::StatusOr<bool> Holds(const ObjectId& oid) const {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));
-    if (is_own) return true;
+    if (is_own || never_borrowed->contains(oid)) return is_own;
     return borrowed->Holds(oid);
   }
 };
@@ -46,6 +47,7 @@ absl::StatusOr<Kept> OpenKept(storage::FileSystem& fs, const BorrowedObjects& re
   std::sort(directories.begin(), directories.end());
   directories.erase(std::unique(directories.begin(), directories.end()), directories.end());
   Kept kept;
+  kept.never_borrowed = &request.never_borrowed;
   REPOTXN_ASSIGN_OR_RETURN(
       kept.own, ObjectSet::Open(fs, {request.objects, request.snapshot / "objects"}, options.format,
                                 options.is_condemned));

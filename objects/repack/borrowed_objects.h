@@ -21,6 +21,7 @@
 
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "objects/repack/object_packing.h"
 #include "storage/file_system.h"
@@ -43,6 +44,8 @@ struct BorrowedObjects {
   std::vector<ObjectId> tips;
   // More object directories that stay within reach. Their alternates files are not followed.
   std::vector<storage::StorePath> kept = {};
+  // Those directories do not count for these objects.
+  absl::flat_hash_set<ObjectId> never_borrowed = {};
 };
 
 // Writes all objects that `request` needs and would not have any more.

@@ -79,16 +79,19 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
 }
 
 absl::Status Transaction::KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
-                                         const std::vector<ObjectId>& objects) {
+                                         const std::vector<ObjectId>& objects, std::set<ObjectId>* settled) {
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     std::vector<ObjectId> present;
     for (const ObjectId& oid : objects) {
+      if (settled->contains(oid)) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
       if (exists) present.push_back(oid);
+      if (!exists) settled->insert(oid);
     }
     REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(*state_, *validator_, changes_.get(), borrowers, user, &present));
     for (const ObjectId& oid : present) changes_->repositories.at(id).needed_objects.push_back(oid);
+    settled->insert(present.begin(), present.end());
     return absl::OkStatus();
   });
 }

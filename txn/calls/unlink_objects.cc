@@ -323,9 +323,8 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   request.tips.insert(request.tips.end(), left.others.begin(), left.others.end());
   // The remaining pools do not know that the member gives those objects up. A concurrent prune or a
   // later unlink there would take them away, so the copy must not rely on these pools.
-  if (!left.packs.empty() && !REPOTXN_PLANT("check.unlink_other_pools")) {
-    REPOTXN_ASSIGN_OR_RETURN(request.kept, LastingDirectories(*changes, {member->id}));
-  }
+  if (kept.size() > 1 && !REPOTXN_PLANT("check.unlink_other_pools"))
+    request.never_borrowed.insert(left.others.begin(), left.others.end());
   auto options = OptionsForCopy(committed, *changes, member->format());
   options.is_condemned = [&, is_removed = options.is_condemned](const storage::StorePath& file) {
     return is_removed(file) ||

@@ -313,12 +313,13 @@ absl::Status RefHistory::KeepObjects(Transaction& transaction, const RepositoryI
   REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
   REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers,
                            state_->BorrowersOf(id, transaction.snapshot_lsn()));
-  std::set<RepositoryId> users = borrowers;
-  users.insert(id);
+  std::vector<RepositoryId> users = {id};
+  users.insert(users.end(), borrowers.begin(), borrowers.end());
+  std::set<ObjectId> settled;
   for (const RepositoryId& user : users) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
                              HistoryRoots(*table_, {user}, table_->ObjectsKeptSince()));
-    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectsFor(id, borrowers, user, roots));
+    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectsFor(id, borrowers, user, roots, &settled));
   }
   return absl::OkStatus();
 }

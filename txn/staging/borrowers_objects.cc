@@ -15,8 +15,7 @@
 namespace repotxn::txn {
 namespace {
 
-// `user` and those of `borrowers` that it borrows from. An unlink or a join declares these links
-// as read when it lists the borrowers.
+// `user` and those of `borrowers` that it borrows from.
 absl::StatusOr<std::vector<RepositoryId>> ChainAmong(CommittedState& committed,
                                                      const StagedChanges& changes,
                                                      const std::set<RepositoryId>& borrowers,
@@ -78,6 +77,8 @@ absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValida
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainAmong(committed, *changes, borrowers, user));
   for (const RepositoryId& id : chain) {
     if (objects->empty()) break;
+    // The user keeps these objects only while it borrows from `id`.
+    if (id != user) changes->reads.links_to_pools.push_back(id);
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, changes->snapshot_lsn));
     const StagedRepository* const staged = changes->Find(id);
     if (!row && staged == nullptr) continue;

@@ -16,7 +16,7 @@ namespace repotxn::txn {
 
 // Removes from `objects` those that `user` has itself, or borrows from one of `borrowers`, as the
 // transaction leaves their packs and links. Does nothing unless `user` is among `borrowers`.
-// Declares the packs that it relies on as read. With a bucket the snapshot may advance.
+// Declares the packs and links that it relies on as read. With a bucket the snapshot may advance.
 absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValidator& validator,
                                     StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                     const RepositoryId& user, std::vector<ObjectId>* objects);

@@ -42,7 +42,7 @@ class ObjectLinker {
 
   absl::Status Run() {
     REPOTXN_ASSIGN_OR_RETURN(excepted_, LastingDirectories(*changes_, request_.except));
-    if (request_.only != nullptr) unlinked_ = *request_.only;
+    if (request_.only != nullptr) unlinked_ = request_.only->needed;
     std::map<RepositoryId, std::vector<ObjectId>> loose;
     for (const RepositoryId& id : request_.from) {
       // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
@@ -122,7 +122,8 @@ class ObjectLinker {
     bool is_wanted = true;
     std::vector<ObjectId> brought;
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
-      is_wanted = is_wanted && request_.only->contains(oid);
+      is_wanted = is_wanted &&
+                  (request_.only->needed.contains(oid) || request_.only->adjacent.contains(oid));
       if (is_wanted && unlinked_.contains(oid)) brought.push_back(oid);
       return absl::OkStatus();
     }));

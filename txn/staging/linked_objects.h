@@ -15,6 +15,13 @@
 
 namespace repotxn::txn {
 
+struct UsedObjects {
+  absl::flat_hash_set<ObjectId> needed;
+  // What those lead to in the repositories that stay within reach, without going back in history.
+  // A pushed pack has copies of some, as the bases of its deltas.
+  absl::flat_hash_set<ObjectId> adjacent;
+};
+
 struct LinkedObjects {
   // The repositories whose objects are wanted, each before those that it borrows from. Objects that
   // were committed after the snapshot may come along.
@@ -25,8 +32,9 @@ struct LinkedObjects {
   bool with_staged = false;
   // Whether the snapshot may advance meanwhile (txn/staging/long_step.h).
   bool is_long_step = false;
-  // If set, no other objects are wanted, and these are copied out of packs that have others too.
-  const absl::flat_hash_set<ObjectId>* only = nullptr;
+  // If set, only the needed objects are wanted. They are copied out of a pack that also has objects
+  // which are neither needed nor adjacent.
+  const UsedObjects* only = nullptr;
   // With `only`: a repository that borrows from all of `from`, in whose name Git makes that copy.
   std::shared_ptr<RepositoryState> borrower = nullptr;
 };

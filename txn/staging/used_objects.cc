@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_split.h"
+#include "objects/format/raw_commit.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
@@ -38,12 +39,71 @@ absl::Status AddParentsOfCuts(CommittedState& committed, StagedChanges* changes,
   return absl::OkStatus();
 }
 
+class UseWalk {
+ public:
+  UseWalk(const objects::ObjectSet& offered, const objects::ObjectSet& kept,
+          objects::ObjectLookup& lookup, ObjectFormat format, const storage::WaitLimit& limit)
+      : offered_(offered), kept_(kept), lookup_(lookup), format_(format), limit_(limit) {}
+
+  absl::Status Run(const std::vector<ObjectId>& roots) {
+    for (const ObjectId& root : roots) REPOTXN_RETURN_IF_ERROR(Reach(root, /*is_root=*/true));
+    while (!unread_.empty()) {
+      REPOTXN_RETURN_IF_ERROR(limit_.Check());
+      const ObjectId oid = unread_.back();
+      unread_.pop_back();
+      REPOTXN_RETURN_IF_ERROR(Read(oid));
+    }
+    return absl::OkStatus();
+  }
+  UsedObjects Take() { return std::move(found_); }
+
+ private:
+  absl::Status Reach(const ObjectId& oid, bool is_root) {
+    if (found_.needed.contains(oid) || found_.adjacent.contains(oid)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, kept_.Holds(oid));
+    // A root may be a borrower's, which the repository itself does not reach.
+    if (is_kept && is_root) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_offered, offered_.Holds(oid));
+    if (!is_kept && !is_offered) return absl::OkStatus();
+    (is_kept ? found_.adjacent : found_.needed).insert(oid);
+    unread_.push_back(oid);
+    return absl::OkStatus();
+  }
+
+  absl::Status Read(const ObjectId& oid) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, lookup_.Type(oid));
+    if (type == objects::ObjectType::kBlob) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto object, lookup_.ReadAtMost(oid, objects::kLinkingBytesMax));
+    // The kept history may be long, so the walk enters only the tree of its first commit.
+    if (type == objects::ObjectType::kCommit && found_.adjacent.contains(oid)) {
+      objects::RawCommit commit;
+      REPOTXN_RETURN_IF_ERROR(
+          objects::ParseRawCommit(object.content, format_, &commit, [](const ObjectId&) {}));
+      return Reach(commit.tree, /*is_root=*/false);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto links,
+                             objects::ParseObjectLinks(type, object.content, format_));
+    for (const ObjectId& link : links) REPOTXN_RETURN_IF_ERROR(Reach(link, /*is_root=*/false));
+    return absl::OkStatus();
+  }
+
+  const objects::ObjectSet& offered_;
+  const objects::ObjectSet& kept_;
+  objects::ObjectLookup& lookup_;
+  const ObjectFormat format_;
+  const storage::WaitLimit& limit_;
+  UsedObjects found_;
+  std::vector<ObjectId> unread_;
+};
+
 }  // namespace
 
-absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
-    CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-    const HistoryTable& history, StagedChanges* changes, const std::set<RepositoryId>& users,
-    const std::set<RepositoryId>& borrowers, const LinkedObjects& request, ObjectFormat format) {
+absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
+                                            TransactionValidator& validator, ObjectStager& stager,
+                                            const HistoryTable& history, StagedChanges* changes,
+                                            const std::set<RepositoryId>& users,
+                                            const std::set<RepositoryId>& borrowers,
+                                            const LinkedObjects& request, ObjectFormat format) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
@@ -51,15 +111,18 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
   sources.reserve(request.from.size());
   for (const RepositoryId& id : request.from)
     sources.push_back(layout::RepositoryDirectory(id) / "objects");
-  std::vector<ObjectId> open;
+  absl::flat_hash_set<ObjectId> remembered;
   for (const RepositoryId& user : users) {
     REPOTXN_ASSIGN_OR_RETURN(
         auto roots,
         HistoryRoots(history, {user}, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+    // Forks mostly remember the same objects.
+    std::erase_if(roots, [&](const ObjectId& oid) { return remembered.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(
         DropObjectsOfBorrowers(committed, validator, changes, borrowers, user, &roots));
-    open.insert(open.end(), roots.begin(), roots.end());
+    remembered.insert(roots.begin(), roots.end());
   }
+  std::vector<ObjectId> open(remembered.begin(), remembered.end());
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
                                                   format, sources, &unused, &open, borrowers));
@@ -74,35 +137,9 @@ absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
   const auto lookup = LookupOver(committed, directories, format, is_removed);
   REPOTXN_RETURN_IF_ERROR(AddParentsOfCuts(committed, changes, request.except, *lookup, &open));
 
-  absl::flat_hash_set<ObjectId> used;
-  std::vector<ObjectId> unread;
-  const auto reach = [&](const std::vector<ObjectId>& ids) -> absl::Status {
-    for (const ObjectId& oid : ids) {
-      if (used.contains(oid)) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_offered, offered->Holds(oid));
-      if (!is_offered) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, kept->Holds(oid));
-      if (!is_kept) unread.push_back(*used.insert(oid).first);
-    }
-    return changes->limit.Check();
-  };
-  const auto walk = [&]() -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(reach(open));
-    while (!unread.empty()) {
-      const ObjectId oid = unread.back();
-      unread.pop_back();
-      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, lookup->Type(oid));
-      if (type == objects::ObjectType::kBlob) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const auto object,
-                               lookup->ReadAtMost(oid, objects::kLinkingBytesMax));
-      REPOTXN_ASSIGN_OR_RETURN(const auto links,
-                               objects::ParseObjectLinks(type, object.content, format));
-      REPOTXN_RETURN_IF_ERROR(reach(links));
-    }
-    return absl::OkStatus();
-  };
-  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, walk));
-  return used;
+  UseWalk walk(*offered, *kept, *lookup, format, changes->limit);
+  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] { return walk.Run(open); }));
+  return walk.Take();
 }
 
 }  // namespace repotxn::txn

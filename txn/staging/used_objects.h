@@ -6,7 +6,6 @@
 #include <set>
 #include <vector>
 
-#include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/linked_objects.h"
@@ -16,10 +15,12 @@ namespace repotxn::txn {
 // The committed objects of `request.from` that `request.except` lack, and that the committed refs,
 // objects or ref history of `users` lead to. Those of them that are `borrowers` do not lead to what
 // they have among themselves. The snapshot may advance. kDataLoss: one is damaged.
-absl::StatusOr<absl::flat_hash_set<ObjectId>> FindUsedObjects(
-    CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-    const HistoryTable& history, StagedChanges* changes, const std::set<RepositoryId>& users,
-    const std::set<RepositoryId>& borrowers, const LinkedObjects& request, ObjectFormat format);
+absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
+                                            TransactionValidator& validator, ObjectStager& stager,
+                                            const HistoryTable& history, StagedChanges* changes,
+                                            const std::set<RepositoryId>& users,
+                                            const std::set<RepositoryId>& borrowers,
+                                            const LinkedObjects& request, ObjectFormat format);
 
 }  // namespace repotxn::txn
 

@@ -96,6 +96,35 @@ TEST_P(NetworkTest, AConvertedForkGetsNoLaterCommitThatThePoolHasToo) {
   ExpectSound({team, fork});
 }
 
+TEST_P(NetworkTest, AConvertedForkLinksAPackWhoseOtherObjectsItReaches) {
+  const RepositoryId team = Fork(id_, "team");
+  // Like the base of a delta, c2 comes along although the root has it.
+  Push(4, "refs/heads/main", 1, "team");
+  const RepositoryId fork = Fork(team, "fork");
+  for (const RepositoryId& id : {id_, fork}) Made([&](auto& txn) { return txn.JoinNetwork(id); });
+  ExpectSound({team, fork});
+  const auto inode = [&](const RepositoryId& id) {
+    return git().Run("stat -c %i " + GitStore::Directory(id) + "/objects/pack/*.pack");
+  };
+  EXPECT_EQ(inode(fork), inode(team));
+}
+
+TEST_P(NetworkTest, KeepObjectsLosesToAnUnlinkFromTheBorrowerThatItReliesOn) {
+  Push(4, "refs/heads/fix", 2);
+  DeleteRef("refs/heads/fix");
+  const RepositoryId member = Fork(id_, "member"), between = Fork(member, "between");
+  Push(4, "refs/other/fix", 2, "between");
+  const RepositoryId user = Fork(between, "user");
+  ASSERT_OK(world_.Do([&](auto& txn) { return txn.LinkAlternate(user, member); }));
+  for (const refs::RefValue& value : {refs::RefValue::Object(Oid(4)), refs::RefValue::Absent()})
+    ASSERT_OK(SetRef(user, "refs/heads/fix", value));
+
+  const auto keeper = store().Begin({}).value();
+  ASSERT_OK(store().ref_history()->KeepObjects(*keeper, member));
+  ASSERT_OK(world_.Do([&](auto& txn) { return txn.UnlinkAlternate(user, between); }));
+  EXPECT_THAT(keeper->Extend(), StatusIs(StatusCode::kAborted));
+}
+
 TEST_P(NetworkTest, AMemberCopiesNothingThatItsBorrowersHaveAmongThemselves) {
   const RepositoryId source = Fork(id_, "source");
   Push(4, "refs/heads/fix", 2, "source");
