@@ -9,6 +9,8 @@ using storage::FileKind;
 
 // What a disk writes at once.
 constexpr int64_t kSectorBytes = 512;
+// A loose ref with SHA-256.
+constexpr int64_t kRefBytesMax = 65;
 
 void GrowTo(std::string& data, int64_t size) {
   if (static_cast<int64_t>(data.size()) < size) data.resize(static_cast<size_t>(size), '\0');
@@ -16,7 +18,7 @@ void GrowTo(std::string& data, int64_t size) {
 
 }  // namespace
 
-CrashState::CrashState(const CrashOptions& options) : options_(options), random_(options.seed) {
+CrashState::CrashState(const CrashOptions& options) : options_(options), random_(options.seed), tears_(options.seed) {
   // Few, half or most of the changes: each finds other faults.
   static constexpr uint64_t kPercents[] = {10, 50, 90};
   keep_percent_ = kPercents[random_.Below(3)];
@@ -138,6 +140,8 @@ void CrashState::ApplyData(const PendingChange& change, bool keep) {
 
 void CrashState::WritePieces(MemoryInode& copy, const PendingChange& change, bool keep) {
   const int64_t end = change.offset + static_cast<int64_t>(change.bytes.size());
+  const bool may_tear_bytes = options_.survival == CrashSurvival::kRandom && change.offset == 0 &&
+                              end <= kRefBytesMax && end == std::ssize(copy.durable_data);
   for (int64_t at = change.offset; at < end;) {
     const int64_t next = std::min(end, (at / kSectorBytes + 1) * kSectorBytes);
     const bool keep_piece =
@@ -147,6 +151,10 @@ void CrashState::WritePieces(MemoryInode& copy, const PendingChange& change, boo
       copy.durable_data.replace(static_cast<size_t>(at), static_cast<size_t>(next - at),
                                 change.bytes, static_cast<size_t>(at - change.offset),
                                 static_cast<size_t>(next - at));
+    } else if (may_tear_bytes) {
+      // The overwrite of a loose ref must not rely on the disk, so a part of it may still arrive.
+      const size_t arrived = tears_.Below(change.bytes.size());
+      copy.durable_data.replace(0, arrived, change.bytes, 0, arrived);
     }
     at = next;
   }

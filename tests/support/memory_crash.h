@@ -38,7 +38,7 @@ class CrashState {
   void Settle(const InodePtr& directory);
 
   const CrashOptions options_;
-  SeededRandom random_;
+  SeededRandom random_, tears_;
   uint64_t keep_percent_ = 50;  // of kRandom
   std::map<const MemoryInode*, InodePtr> copies_;
   // Size of a file as the kept size changes left it; its bytes may go beyond.

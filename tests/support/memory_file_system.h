@@ -2,7 +2,7 @@
 //
 // What a crash may take (strict profile):
 //   * data of a file is pending until the file is synced: any subset survives, writes torn at 512
-//   bytes, the size
+//     bytes (or at any byte, if one overwrites a whole file as small as a ref), the size
 //     without the data (zeroes) and the data without the size;
 //   * a name (create, link, symlink, mkdir, remove, rmdir, rename) is pending until the directory
 //   that holds it is

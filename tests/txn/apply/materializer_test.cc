@@ -145,7 +145,6 @@ TEST_F(MaterializerTest, OverwritesOnlyARefThatNobodyElseCanRead) {
   EXPECT_TRUE(has_replaced);
 }
 
-// The disk's model tears writes only between sectors.
 TEST_F(MaterializerTest, RepairsAnOverwriteThatIsTornAtAnyByte) {
   for (size_t torn = 0; torn <= 40; ++torn) {
     ASSERT_TRUE(Set("x", 1).committed());
