@@ -10,6 +10,8 @@
 
 #include "absl/strings/str_format.h"
 #include "protocol/server.h"
+#include "services/export.h"
+#include "services/import.h"
 #include "storage/os/descriptor.h"
 #include "tests/txn/slow_peer_world.h"
 #include "txn/activity.h"
@@ -48,8 +50,9 @@ class HostWaitsTest : public ::testing::TestWithParam<std::string>, protected Sl
   // around it.
   absl::Status WaitWith(std::function<void()> meanwhile) {
     meanwhile_ = std::move(meanwhile);
-    absl::Status status =
-        GetParam().starts_with("push ") ? WaitInPush(GetParam().substr(5)) : WaitInCall();
+    absl::Status status = GetParam().starts_with("push ") ? WaitInPush(GetParam().substr(5))
+                          : GetParam() == "import"        ? WaitInImport()
+                                                          : WaitInCall();
     EXPECT_EQ(meanwhile_, nullptr);
     return status;
   }
@@ -97,6 +100,18 @@ class HostWaitsTest : public ::testing::TestWithParam<std::string>, protected Sl
                    },
                    {});
          }},
+        {"fsck warnings",
+         [&] {
+           const std::string pack = world_.git().Run(
+               "cd work && printf 'object %s\\ntype commit\\ntag t\\n\\n' $(git rev-parse ours) |\n"
+               "git hash-object -w -t tag --literally --stdin | git pack-objects -q --stdout");
+           return store()
+               .StageObjects(t.id(), Path("own"), world_.format())
+               .value()
+               ->IndexPack(objects::TextSource(pack),
+                           {.fsck_objects = true,
+                            .on_fsck_warnings = [this](absl::string_view) { EXPECT_OK(Wait()); }});
+         }},
         {"merge",
          [&] {
            return txn::Merge(t, own_, Oid("ours"), Oid("theirs"),
@@ -112,6 +127,27 @@ class HostWaitsTest : public ::testing::TestWithParam<std::string>, protected Sl
     };
     REPOTXN_RETURN_IF_ERROR(places.at(GetParam())());
     return ReadOther(t);
+  }
+
+  absl::Status WaitInImport() {
+    std::string stream;
+    {
+      REPOTXN_ASSIGN_OR_RETURN(const auto exported, txn::OpenExport(store(), Path("own"), {}));
+      const txn::ByteSource source = exported->source();
+      std::string piece(4096, '\0');
+      while (const size_t size = source(absl::MakeSpan(piece)).value())
+        stream.append(piece, 0, size);
+    }
+    const auto also_stage = [this](txn::Transaction& t, const RepositoryId&) -> absl::Status {
+      if (!meanwhile_) return absl::OkStatus();
+      REPOTXN_RETURN_IF_ERROR(Wait());
+      return ReadOther(t);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const txn::ImportReport report,
+                             store().imports()->Import(Path("copy"), objects::TextSource(stream),
+                                                       {.also_stage = also_stage}));
+    return report.verdict == txn::ImportVerdict::kImported ? absl::OkStatus()
+                                                           : absl::UnknownError("not imported");
   }
 
   std::string PushedPack() {
@@ -237,11 +273,11 @@ INSTANTIATE_TEST_SUITE_P(Places, HostWaitsTest,
                          ::testing::Values("between calls", "between pages", "between updates",
                                            "write snapshot", "RunOnce", "nested RunOnce",
                                            "blob sink", "blob source", "Git input", "Git output",
-                                           "pack source", "merge", "rebase", "push authorize",
-                                           "push policy", "push before_commit", "push pre-receive",
-                                           "push update", "push proc-receive",
-                                           "push reference-transaction", "push post-receive",
-                                           "push post-update"));
+                                           "pack source", "fsck warnings", "import", "merge",
+                                           "rebase", "push authorize", "push policy",
+                                           "push before_commit", "push pre-receive", "push update",
+                                           "push proc-receive", "push reference-transaction",
+                                           "push post-receive", "push post-update"));
 
 }  // namespace
 }  // namespace repotxn::testing
