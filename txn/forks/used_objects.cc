@@ -1,4 +1,4 @@
-#include "txn/staging/used_objects.h"
+#include "txn/forks/used_objects.h"
 
 #include <map>
 #include <memory>
@@ -10,10 +10,10 @@
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "storage/status_macros.h"
+#include "txn/forks/borrower_needs.h"
+#include "txn/forks/borrowers_objects.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
-#include "txn/staging/borrower_needs.h"
-#include "txn/staging/borrowers_objects.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 

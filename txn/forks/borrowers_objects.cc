@@ -1,4 +1,4 @@
-#include "txn/staging/borrowers_objects.h"
+#include "txn/forks/borrowers_objects.h"
 
 #include <string>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "txn/staging/borrower_needs.h"
+#include "txn/forks/borrower_needs.h"
 
 #include <algorithm>
 #include <memory>
@@ -11,7 +11,7 @@
 #include "objects/read/object_set.h"
 #include "objects/read/pack_table.h"
 #include "storage/status_macros.h"
-#include "txn/staging/borrowers_objects.h"
+#include "txn/forks/borrowers_objects.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"

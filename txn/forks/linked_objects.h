@@ -1,6 +1,6 @@
 // Gives a repository the packs of others as hard links. Private to txn/. Not thread-safe.
-#ifndef REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_
-#define REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_
+#ifndef REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
+#define REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
 
 #include <string>
 #include <vector>
@@ -47,4 +47,4 @@ absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator&
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_
+#endif  // REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_

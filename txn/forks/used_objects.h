@@ -1,14 +1,14 @@
 // Finds what repositories use of the alternates that they are about to lose. Private to txn/. Not
 // thread-safe.
-#ifndef REPOTXN_TXN_STAGING_USED_OBJECTS_H_
-#define REPOTXN_TXN_STAGING_USED_OBJECTS_H_
+#ifndef REPOTXN_TXN_FORKS_USED_OBJECTS_H_
+#define REPOTXN_TXN_FORKS_USED_OBJECTS_H_
 
 #include <set>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "txn/forks/linked_objects.h"
 #include "txn/history/history_table.h"
-#include "txn/staging/linked_objects.h"
 
 namespace repotxn::txn {
 
@@ -24,4 +24,4 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_USED_OBJECTS_H_
+#endif  // REPOTXN_TXN_FORKS_USED_OBJECTS_H_

@@ -1,8 +1,8 @@
 // Tells what the borrowers of a repository would still have if it lost its pools. The repository
 // must not copy such an object for them, because it would then serve it. Private to txn/. Not
 // thread-safe.
-#ifndef REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
-#define REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
+#ifndef REPOTXN_TXN_FORKS_BORROWERS_OBJECTS_H_
+#define REPOTXN_TXN_FORKS_BORROWERS_OBJECTS_H_
 
 #include <set>
 #include <vector>
@@ -23,4 +23,4 @@ absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValida
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_BORROWERS_OBJECTS_H_
+#endif  // REPOTXN_TXN_FORKS_BORROWERS_OBJECTS_H_

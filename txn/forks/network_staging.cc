@@ -1,4 +1,4 @@
-#include "txn/staging/network_staging.h"
+#include "txn/forks/network_staging.h"
 
 #include <algorithm>
 #include <set>
@@ -12,6 +12,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
+#include "txn/forks/used_objects.h"
 #include "txn/read_only.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
@@ -20,7 +21,6 @@
 #include "txn/staging/long_step.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/used_objects.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/usability.h"
 

@@ -5,8 +5,8 @@
 //
 // One object serves one call of a transaction, which must outlive it. Unless Keep() is called, the
 // destructor takes back all that it has staged. Not thread-safe.
-#ifndef REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
-#define REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
+#ifndef REPOTXN_TXN_FORKS_NETWORK_STAGING_H_
+#define REPOTXN_TXN_FORKS_NETWORK_STAGING_H_
 
 #include <cstdint>
 #include <map>
@@ -18,8 +18,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "txn/forks/linked_objects.h"
 #include "txn/history/history_table.h"
-#include "txn/staging/linked_objects.h"
 #include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {
@@ -112,4 +112,4 @@ class NetworkStaging {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
+#endif  // REPOTXN_TXN_FORKS_NETWORK_STAGING_H_

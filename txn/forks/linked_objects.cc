@@ -1,4 +1,4 @@
-#include "txn/staging/linked_objects.h"
+#include "txn/forks/linked_objects.h"
 
 #include <map>
 #include <memory>
