@@ -64,7 +64,7 @@ absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
     if (unused == 0) continue;
     found.packs.insert(pack.name);
     REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t) {
-      if (own.fates[*own.Find(oid)] != Fate::kBorrowed) found.others.push_back(oid);
+      (own.fates[*own.Find(oid)] == Fate::kBorrowed ? found.copies : found.others).push_back(oid);
       return absl::OkStatus();
     }));
   }

@@ -19,6 +19,7 @@ namespace repotxn::objects {
 struct UnusedCopies {
   std::set<std::string> packs;   // Each has at least one.
   std::vector<ObjectId> others;  // All objects of these packs that are no unused copies.
+  std::vector<ObjectId> copies;  // The rest. An own object outside `packs` may still name one.
 };
 
 // Looks in `packs` of `request.objects`. A copy is in use if `request.tips` lead to it, or an own

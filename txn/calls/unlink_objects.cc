@@ -323,8 +323,10 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   request.tips.insert(request.tips.end(), left.others.begin(), left.others.end());
   // The remaining pools do not know that the member gives those objects up. A concurrent prune or a
   // later unlink there would take them away, so the copy must not rely on these pools.
-  if (kept.size() > 1 && !REPOTXN_PLANT("check.unlink_other_pools"))
+  if (kept.size() > 1 && !REPOTXN_PLANT("check.unlink_other_pools")) {
     request.never_borrowed.insert(left.others.begin(), left.others.end());
+    request.never_borrowed.insert(left.copies.begin(), left.copies.end());
+  }
   auto options = OptionsForCopy(committed, *changes, member->format());
   options.is_condemned = [&, is_removed = options.is_condemned](const storage::StorePath& file) {
     return is_removed(file) ||

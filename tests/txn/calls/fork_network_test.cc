@@ -125,6 +125,50 @@ TEST_P(NetworkTest, KeepObjectsLosesToAnUnlinkFromTheBorrowerThatItReliesOn) {
   EXPECT_THAT(keeper->Extend(), StatusIs(StatusCode::kAborted));
 }
 
+// The member has c3 as its pool does, and only a loose commit names it. Its second link leads to
+// the same pool.
+class LooseCommitTest : public NetworkTest {
+ protected:
+  void SetUp() override {
+    AddPackOfC3(id_, "r");
+    member_ = NetworkFork(id_, "member");
+    second_ = NetworkFork(id_, "second");
+    pool_ = PoolOf(id_).value_or(RepositoryId());
+    AddPackOfC3(member_, "member");
+    ASSERT_OK(world_.Do([&](auto& txn) { return txn.LinkAlternate(member_, second_); }));
+    world_.Close();
+    git().Run(absl::StrCat("git --git-dir ", GitStore::Directory(member_),
+                           " commit-tree -m loose -p ", commits_[3], " ", commits_[2], "^{tree}"));
+    world_.Open();
+  }
+  // A ref would leave c3 in the ref history, which keeps the member's pack.
+  void AddPackOfC3(const RepositoryId& id, const std::string& path) {
+    const Pushing push = Stage(3, 2, path);
+    const auto txn = store().Begin(push.begin).value();
+    ASSERT_OK(txn->AddPack(id, push.staging));
+    ASSERT_OK(txn->Commit().status);
+  }
+  RepositoryId member_, second_, pool_;
+};
+INSTANTIATE_TEST_SUITE_P(Formats, LooseCommitTest,
+                         ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
+
+TEST_P(LooseCommitTest, ItsParentSurvivesTwoUnlinks) {
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(member_, pool_));
+    return txn.UnlinkAlternate(second_, pool_);
+  }));
+  EXPECT_TRUE(Exists(3, "member"));
+}
+
+TEST_P(LooseCommitTest, ItsParentSurvivesAnUnlinkBesideAPrune) {
+  const auto unlink = store().Begin({}).value();
+  ASSERT_OK(unlink->UnlinkAlternate(member_, pool_));
+  ASSERT_OK(TryRepack(pool_));
+  ASSERT_OK(unlink->Commit().status);
+  EXPECT_TRUE(Exists(3, "member"));
+}
+
 TEST_P(NetworkTest, AMemberCopiesNothingThatItsBorrowersHaveAmongThemselves) {
   const RepositoryId source = Fork(id_, "source");
   Push(4, "refs/heads/fix", 2, "source");
