@@ -143,6 +143,11 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
+    if (!packed.expired.empty() && !MayRemoveObjects(*changes_)) {
+      // The commit will be refused. Until then, the staged refs and packs may need what has expired.
+      repository_->has_refused_prune = true;
+      return result;
+    }
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     if (repository_->unlink_copy != nullptr) DropCopyOfUnlink(packed);
@@ -243,8 +248,7 @@ class RepackStaging {
   // Call it once the new packs are staged.
   void DropCopyOfUnlink(const objects::RepackedObjects& packed) {
     const std::string name = repository_->unlink_copy->pack_name();
-    // The commit of a repack that removes objects is refused, and until then the staged refs may need the copy.
-    if (std::ranges::count(packed.kept_packs, name) > 0 || !packed.expired.empty()) return;
+    if (std::ranges::count(packed.kept_packs, name) > 0) return;
     // A new pack may have the same name, and stands behind it.
     repository_->packs.erase(std::ranges::find(repository_->packs, name, &wal::AddPack::name));
     std::erase(repository_->more_objects, std::exchange(repository_->unlink_copy, nullptr));
@@ -426,7 +430,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
     // One: what a second one relies on may be what the first one gives up.
     for (const auto& [other, staged] : changes_->repositories) {
-      if (staged.is_repacked() || !staged.given_up_objects.empty()) {
+      if (staged.is_repacked() || !staged.given_up_objects.empty() || staged.has_refused_prune) {
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }

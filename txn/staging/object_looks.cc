@@ -41,26 +41,13 @@ bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObj
          !repository.given_up_objects.empty() || repository.has_unproved_links;
 }
 
-// What goes is judged at the snapshot: what the transaction changes itself would not be looked at.
 bool IsRepackAlone(const StagedChanges& changes) {
-  static_assert(wal::kNoteFields == 9, "Decide whether a prune may share a commit with the new field.");
-  const auto loses = [](const auto& entry) {
-    return !entry.second.given_up_objects.empty() || !entry.second.removed_objects.empty();
-  };
-  if (std::none_of(changes.repositories.begin(), changes.repositories.end(), loses)) return true;
+  bool loses = false;
   for (const auto& [id, repository] : changes.repositories) {
-    const bool is_changed = repository.created || repository.is_removed || repository.alternates ||
-                            repository.has_new_objects() || !repository.files.empty() || repository.refs.has_changes();
-    if (is_changed) return false;
-    for (const wal::Operation& operation : repository.operations) {
-      // These two record how packs were made.
-      if (std::holds_alternative<wal::PutKey>(operation) || std::holds_alternative<wal::DeleteKey>(operation)) continue;
-      if (!std::holds_alternative<wal::RemovePack>(operation) && !std::holds_alternative<wal::ReplaceDerived>(operation)) {
-        return false;
-      }
-    }
+    if (repository.has_refused_prune) return false;
+    loses |= !repository.given_up_objects.empty() || !repository.removed_objects.empty();
   }
-  return true;
+  return !loses || MayRemoveObjects(changes);
 }
 
 absl::Status Gone(const ObjectId& oid) {
@@ -113,6 +100,25 @@ std::set<std::string> Without(const std::set<std::string>& all, const std::set<s
 
 }  // namespace
 
+// What goes is judged at the snapshot: what the transaction changes itself would not be looked at.
+bool MayRemoveObjects(const StagedChanges& changes) {
+  static_assert(wal::kNoteFields == 9, "Decide whether a prune may share a commit with the new field.");
+  if (REPOTXN_PLANT("check.prune_alone")) return true;
+  for (const auto& [id, repository] : changes.repositories) {
+    const bool is_changed = repository.created || repository.is_removed || repository.alternates ||
+                            repository.has_new_objects() || !repository.files.empty() || repository.refs.has_changes();
+    if (is_changed) return false;
+    for (const wal::Operation& operation : repository.operations) {
+      // These two record how packs were made.
+      if (std::holds_alternative<wal::PutKey>(operation) || std::holds_alternative<wal::DeleteKey>(operation)) continue;
+      if (!std::holds_alternative<wal::RemovePack>(operation) && !std::holds_alternative<wal::ReplaceDerived>(operation)) {
+        return false;
+      }
+    }
+  }
+  return true;
+}
+
 absl::Status ObjectLooks::Take() {
   if (rounds_ == 0) REPOTXN_RETURN_IF_ERROR(TakeFirst());
   ObjectRemoval* const removal = changes_->removal.get();
@@ -145,7 +151,7 @@ absl::Status ObjectLooks::Take() {
 
 absl::Status ObjectLooks::TakeFirst() {
   commit_->objects_checked = changes_->first_snapshot_lsn;
-  if (!IsRepackAlone(*changes_) && !REPOTXN_PLANT("check.prune_alone")) {
+  if (!IsRepackAlone(*changes_)) {
     return absl::FailedPreconditionError(
         "a transaction that removes objects cannot make other changes to repositories");
   }

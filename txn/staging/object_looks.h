@@ -63,6 +63,9 @@ struct ObjectRemoval {
   std::function<absl::StatusOr<std::vector<ObjectId>>(const std::set<RepositoryId>&, wal::Lsn)> history_roots;
 };
 
+// Whether a repack that drops objects could commit together with the other `changes`.
+bool MayRemoveObjects(const StagedChanges& changes);
+
 class ObjectLooks {
  public:
   // `commit` is filled with what the critical section asks. Both must outlive the calls of Take().

@@ -86,6 +86,8 @@ struct StagedRepository {
   std::shared_ptr<StagedObjects> unlink_copy;
   // What lookups had found and an unlink takes away. Later calls still see it, and only what they use is committed.
   std::shared_ptr<StagedObjects> spare_objects;
+  // A repack would have removed objects after other changes. It has staged nothing, and the commit is refused.
+  bool has_refused_prune = false;
 
   template <typename Operation>
   bool has_operation() const {
