@@ -111,7 +111,11 @@ void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node) {
   // Another node's consumer may be too new to be listed here. DropConsumer() asks etcd.
   if (is_self && std::ranges::count(node->store()->ListConsumers(), name, &txn::ConsumerInfo::name) == 0) return;
   const absl::StatusOr<bool> is_former = node->members()->IsFormer(former);
-  const absl::Status dropped = is_former.value_or(false) ? node->store()->DropConsumer(name) : is_former.status();
+  if (!is_former.ok()) {
+    storage::LogWarning(absl::StrCat("keeping consumer ", name, ": cannot tell whether its node was removed: ", is_former.status().message()));
+  }
+  if (!is_former.value_or(false)) return;
+  const absl::Status dropped = node->store()->DropConsumer(name);
   if (dropped.ok() || absl::IsNotFound(dropped)) return;
   storage::LogWarning(absl::StrCat("cannot drop consumer ", name, " of a removed node: ", dropped.message()));
 }

@@ -115,7 +115,8 @@ class ClusterNode final : public ClusterRole {
   void CloseTunnel() override { tunnel_.Close(); }
   void GiveLogAway(absl::Duration patience) override { api_.GiveLogAway(patience); }
   absl::Status Stop() override {
-    if (!node_->is_member()) DropEventsFileOf(node_->options().self, node_.get());
+    // This asks etcd, because is_member() lags behind a removal.
+    DropEventsFileOf(node_->options().self, node_.get());
     return node_->Stop();
   }
 
