@@ -143,11 +143,6 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
-    if (!packed.expired.empty() && !MayRemoveObjects(*changes_)) {
-      // The commit will be refused. Until then, the staged refs and packs may need what has expired.
-      repository_->has_refused_prune = true;
-      return result;
-    }
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
     if (repository_->unlink_copy != nullptr) DropCopyOfUnlink(packed);
@@ -248,7 +243,8 @@ class RepackStaging {
   // Call it once the new packs are staged.
   void DropCopyOfUnlink(const objects::RepackedObjects& packed) {
     const std::string name = repository_->unlink_copy->pack_name();
-    if (std::ranges::count(packed.kept_packs, name) > 0) return;
+    // The commit of a repack that removes objects is refused, and until then the staged refs may need the copy.
+    if (std::ranges::count(packed.kept_packs, name) > 0 || !packed.expired.empty()) return;
     // A new pack may have the same name, and stands behind it.
     repository_->packs.erase(std::ranges::find(repository_->packs, name, &wal::AddPack::name));
     std::erase(repository_->more_objects, std::exchange(repository_->unlink_copy, nullptr));
@@ -391,6 +387,7 @@ class RepackStaging {
     if (!packed.expired.empty()) {
       removal_->objects.insert(packed.expired.begin(), packed.expired.end());
       repository_->removed_objects = std::move(packed.expired);
+      repository_->sees_removed_objects = !MayRemoveObjects(*changes_);
       changes_->removal = std::move(removal_);
     }
     return absl::OkStatus();
@@ -430,7 +427,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
     // One: what a second one relies on may be what the first one gives up.
     for (const auto& [other, staged] : changes_->repositories) {
-      if (staged.is_repacked() || !staged.given_up_objects.empty() || staged.has_refused_prune) {
+      if (staged.is_repacked() || !staged.given_up_objects.empty()) {
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }

@@ -92,7 +92,7 @@ bool ChangesNothing(const StagedChanges& changes) {
   for (const auto& [id, repository] : changes.repositories) {
     if (repository.created || !repository.operations.empty() || !repository.packs.empty() ||
         !repository.files.empty() || repository.has_new_objects() ||
-        repository.refs.has_changes() || repository.has_refused_prune) {
+        repository.refs.has_changes()) {
       return false;
     }
   }

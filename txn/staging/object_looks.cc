@@ -42,12 +42,10 @@ bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObj
 }
 
 bool IsRepackAlone(const StagedChanges& changes) {
-  bool loses = false;
-  for (const auto& [id, repository] : changes.repositories) {
-    if (repository.has_refused_prune) return false;
-    loses |= !repository.given_up_objects.empty() || !repository.removed_objects.empty();
-  }
-  return !loses || MayRemoveObjects(changes);
+  const auto loses = [](const auto& entry) {
+    return !entry.second.given_up_objects.empty() || !entry.second.removed_objects.empty();
+  };
+  return std::ranges::none_of(changes.repositories, loses) || MayRemoveObjects(changes);
 }
 
 absl::Status Gone(const ObjectId& oid) {

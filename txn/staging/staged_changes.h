@@ -86,8 +86,9 @@ struct StagedRepository {
   std::shared_ptr<StagedObjects> unlink_copy;
   // What lookups had found and an unlink takes away. Later calls still see it, and only what they use is committed.
   std::shared_ptr<StagedObjects> spare_objects;
-  // A repack would have removed objects after other changes. It has staged nothing, and the commit is refused.
-  bool has_refused_prune = false;
+  // Its prune came after other changes, which may need `removed_objects`, so later calls still read the old packs.
+  // The commit is refused unless those changes are taken back.
+  bool sees_removed_objects = false;
 
   template <typename Operation>
   bool has_operation() const {

@@ -280,7 +280,10 @@ std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes)
   if (REPOTXN_PLANT("check.unlink_after_removal")) return files;
   for (const auto& [id, repository] : changes.repositories) {
     for (const wal::Operation& operation : repository.operations) {
-      if (const auto* const removal = std::get_if<wal::RemovePack>(&operation))
+      const auto* const removal = std::get_if<wal::RemovePack>(&operation);
+      if (removal == nullptr) continue;
+      if (!repository.sees_removed_objects ||
+          absl::c_linear_search(repository.left_packs, removal->name))
         files.push_back(layout::PackFile(id, removal->name, objects::PathKind::kPack));
     }
   }

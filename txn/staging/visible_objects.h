@@ -57,8 +57,8 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 // object of the snapshot.
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
                                                             const StagedChanges& changes);
-// The `.pack` files that the transaction removes. Whatever stays of their objects is in a staged
-// pack or in a pool.
+// The `.pack` files that the transaction removes and no longer reads. Whatever stays of their
+// objects is in a staged pack or in a pool.
 std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes);
 // Adds those packs to `is_condemned`.
 objects::ObjectLookup::CondemnedPredicate OrStagedRemoval(
