@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "objects/format/size_thresholds.h"
 #include "objects/read/object_links.h"
@@ -12,6 +13,7 @@
 #include "objects/read/pack_table.h"
 #include "storage/status_macros.h"
 #include "txn/forks/borrowers_objects.h"
+#include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"
@@ -29,18 +31,24 @@ class NeedsOfBorrower {
                   const objects::ObjectSet& own)
       : state_(state), validator_(validator), stager_(stager), changes_(changes), own_(own) {}
 
-  absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, WatchedUser* watched,
+  absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, bool skips_staged_removals, WatchedUser* watched,
                        std::vector<ObjectId>* needs) {
     // Borrowers are held one at a time, because together they may exceed the disk.
     const auto take = [&] { return state_->Hold({borrower->id()}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}}); };
     REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, state_->gate() != nullptr ? validator_->RunLongStep(changes_, take) : take());
     storage::FileSystem& fs = *state_->file_system();
     const storage::StorePath objects = borrower->directory() / "objects";
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> packs, ListPacks(*state_, borrower->id()));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, ListPacks(*state_, borrower->id()));
     watched->live = borrower;
     watched->packs.insert(packs.begin(), packs.end());
     watched->refs_seen = changes_->snapshot_lsn;
-    const objects::ObjectPackingOptions options = PackingOptions(*state_, borrower->format(), changes_->limit);
+    objects::ObjectPackingOptions options = PackingOptions(*state_, borrower->format(), changes_->limit);
+    if (skips_staged_removals && changes_->Find(borrower->id()) != nullptr) {
+      options.is_condemned = OrStagedRemoval(std::move(options.is_condemned), *changes_);
+      std::erase_if(packs, [&](const std::string& name) {
+        return options.is_condemned(layout::PackFile(borrower->id(), name, objects::PathKind::kPack));
+      });
+    }
     REPOTXN_ASSIGN_OR_RETURN(const auto theirs,
                              objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.is_condemned));
     // Its table takes longer to set up than a small fork to read.
@@ -110,7 +118,7 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
-                                     const std::set<RepositoryId>& keepers) {
+                                     const std::set<RepositoryId>* keepers) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
                                                                     RemovedAtSnapshot(committed, *changes)));
@@ -119,14 +127,14 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
     if (!row) continue;  // purged, or created by this transaction
     std::vector<ObjectId> needs;
     const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, *own)
-                                       .Collect(committed.OpenState(borrower, *row), &(*watched)[borrower], &needs);
+                                       .Collect(committed.OpenState(borrower, *row), keepers != nullptr, &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
       changes->reads.files.push_back({borrower, ""});
       REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
     }
     REPOTXN_RETURN_IF_ERROR(collected);
-    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, keepers, borrower, &needs));
+    if (keepers != nullptr) REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, *keepers, borrower, &needs));
     tips->insert(tips->end(), needs.begin(), needs.end());
   }
   std::sort(tips->begin(), tips->end());
