@@ -21,6 +21,7 @@
 #include "txn/staging/child_limits.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/object_looks.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -44,8 +45,19 @@ absl::StatusOr<std::vector<ObjectId>> PredecessorsOf(ObjectView& source, const O
   return objects::ParseCommitParents(object.content, source.format());
 }
 
+// The transaction's prune, if `id` can still read what it removes. Otherwise null.
+absl::StatusOr<const ObjectRemoval*> UnseenPruneOf(const TransactionParts& parts,
+                                                   const RepositoryId& id) {
+  const ObjectRemoval* const prune = parts.changes->removal.get();
+  if (prune == nullptr || !ReadsDroppedObjects(*parts.changes, *parts.changes->Find(prune->id)))
+    return nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(*parts.state, parts.changes).Chain(id));
+  return absl::c_linear_search(chain, prune->id) ? prune : nullptr;
+}
+
 absl::StatusOr<MissingHistory> FindMissingHistory(ObjectView& source, ObjectView& target,
-                                                  const std::vector<ObjectId>& tips) {
+                                                  const std::vector<ObjectId>& tips,
+                                                  const ObjectRemoval* prune) {
   const absl::flat_hash_set<ObjectId> is_tip(tips.begin(), tips.end());
   absl::flat_hash_set<ObjectId> seen;
   std::vector<ObjectId> open;
@@ -63,11 +75,11 @@ absl::StatusOr<MissingHistory> FindMissingHistory(ObjectView& source, ObjectView
     open.pop_back();
     // This makes the commit check that the target still has the object.
     absl::Status present = target.Require(oid).status();
-    if (present.ok()) {
+    if (!present.ok() && !absl::IsNotFound(present)) return present;
+    if (present.ok() && (prune == nullptr || !prune->objects.contains(oid))) {
       absl::StrAppend(&boundary, "^", oid.ToHex(), "\n");
       continue;
     }
-    if (!absl::IsNotFound(present)) return present;
     if (is_tip.contains(oid)) absl::StrAppend(&missing.revisions, oid.ToHex(), "\n");
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, objects::MustExist(source.Info(oid)));
     if (info.type == objects::ObjectType::kCommit) ++missing.commits;
@@ -142,7 +154,9 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
             "cannot copy commits from a ", ObjectFormatName(source.format()), " repository to a ",
             ObjectFormatName(target.format()), " one: expected the same object format"));
       }
-      REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing, FindMissingHistory(source, target, tips));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectRemoval* const prune, UnseenPruneOf(parts, to));
+      REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing,
+                               FindMissingHistory(source, target, tips, prune));
       if (!missing.revisions.empty() && !REPOTXN_PLANT("check.copy_commits"))
         REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
       // The source and the target may see the tips only among the same spare objects.

@@ -141,6 +141,7 @@ class RepackStaging {
     request_.snapshot = staged_->directory();
     if (repository_->unlink_copy != nullptr) REPOTXN_RETURN_IF_ERROR(AddCopyOfUnlink());
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
+    if (joined_ != nullptr) REPOTXN_RETURN_IF_ERROR(KeepCopyOfUnlink());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
@@ -238,6 +239,20 @@ class RepackStaging {
     }
     const storage::StorePath committed = std::exchange(request_.objects, joined_->directory() / "objects");
     return objects::BorrowFrom(fs_, request_.snapshot, {committed, request_.objects});
+  }
+
+  // The unlink has also copied for staged refs, which are not among the tips. What it has brought in is therefore no garbage.
+  absl::Status KeepCopyOfUnlink() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto copy,
+                             objects::ObjectSet::Open(fs_, {repository_->unlink_copy->directory() / "objects"}, live_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> copied, objects::ObjectSet::Cursor(copy.get()).Next(copy->count()));
+    PacksOf own(&fs_, *live_, committed_packs_);
+    for (const ObjectId& oid : copied) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool was_own, own.Contains(oid));
+      if (!was_own && !std::ranges::binary_search(request_.expiring, oid)) request_.unexpiring.push_back(oid);
+    }
+    std::ranges::sort(request_.unexpiring);
+    return absl::OkStatus();
   }
 
   // Call it once the new packs are staged.
@@ -381,13 +396,14 @@ class RepackStaging {
     }
     REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed_, changes_, repository_, removal_->removed_packs));
     // Git believes it about commits that are gone; those that are given up may go elsewhere later.
-    if (!packed.expired.empty() || !packed.borrowed.empty())
+    if (!packed.expired.empty() || !packed.borrowed.empty()) {
       REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(committed_, changes_, repository_));
+      repository_->drops_after_changes = !MayRemoveObjects(*changes_);
+    }
     repository_->given_up_objects = std::move(packed.borrowed);
     if (!packed.expired.empty()) {
       removal_->objects.insert(packed.expired.begin(), packed.expired.end());
       repository_->removed_objects = std::move(packed.expired);
-      repository_->sees_removed_objects = !MayRemoveObjects(*changes_);
       changes_->removal = std::move(removal_);
     }
     return absl::OkStatus();

@@ -86,9 +86,8 @@ struct StagedRepository {
   std::shared_ptr<StagedObjects> unlink_copy;
   // What lookups had found and an unlink takes away. Later calls still see it, and only what they use is committed.
   std::shared_ptr<StagedObjects> spare_objects;
-  // Its prune came after other changes, which may need `removed_objects`, so later calls still read the old packs.
-  // The commit is refused unless those changes are taken back.
-  bool sees_removed_objects = false;
+  // Its repack has removed or given up objects after other changes. See ReadsDroppedObjects().
+  bool drops_after_changes = false;
 
   template <typename Operation>
   bool has_operation() const {

@@ -16,6 +16,7 @@
 #include "txn/format/lost_race.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/object_looks.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/usability.h"
@@ -279,11 +280,11 @@ std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes)
   std::vector<storage::StorePath> files;
   if (REPOTXN_PLANT("check.unlink_after_removal")) return files;
   for (const auto& [id, repository] : changes.repositories) {
+    const bool reads_old_packs = ReadsDroppedObjects(changes, repository);
     for (const wal::Operation& operation : repository.operations) {
       const auto* const removal = std::get_if<wal::RemovePack>(&operation);
       if (removal == nullptr) continue;
-      if (!repository.sees_removed_objects ||
-          absl::c_linear_search(repository.left_packs, removal->name))
+      if (!reads_old_packs || absl::c_linear_search(repository.left_packs, removal->name))
         files.push_back(layout::PackFile(id, removal->name, objects::PathKind::kPack));
     }
   }
