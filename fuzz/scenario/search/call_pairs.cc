@@ -17,6 +17,9 @@ constexpr RaceShape kPairInNewRepository = {"pair", "SETUP; T1 CALL; T1 NEW-RIVA
 // What the first call has found must still be usable after the second.
 constexpr RaceShape kPairAndUse = {
     "pair and a use", "SETUP; T1 CALL; T1 RIVAL; T1 set-ref B refs/tags/w c4; T1 commit"};
+// Refs must stay whole inside the transaction, even if its commit is going to be refused.
+constexpr RaceShape kPairAndRead = {
+    "pair and a read", "SETUP; T1 CALL; T1 RIVAL; T1 resolve B refs/heads/main; T1 commit"};
 
 // Whether it changes links, or moves objects between packs.
 bool Rearranges(const Move& move) {
@@ -33,6 +36,10 @@ bool IsAboutPacks(const Move& move) {
 
 bool Unlinks(const Move& move) {
   return move.info().verb == Verb::kUnlink && move.prediction.is_ok();
+}
+
+bool HasRepack(const SmallRace& pair) {
+  return pair.call->info().verb == Verb::kRepack || pair.rival->info().verb == Verb::kRepack;
 }
 
 std::string ActorOf(const Move& move) {
@@ -70,6 +77,10 @@ class PairLister {
     // An unlink must see what the unlink of a borrower or a lender has given up.
     if (Unlinks(first) && Unlinks(second))
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
+    if (place == "far-copies") {
+      if (HasRepack(pair) && (Unlinks(first) || Unlinks(second))) AddWithRead(pair);
+      return;
+    }
     if (!fits(first) || !fits(second) || !(Rearranges(first) || Rearranges(second))) return;
     if (!pair.needs_git()) return AddIfNew(pair, place, first.kind, second.kind);
     // A run with Git takes ten times as long.
@@ -91,6 +102,7 @@ class PairLister {
         IsAboutPacks(first) && IsAboutPacks(second) && first.prediction.is_ok();
     if (is_on_packs && Rearranges(first) && Rearranges(second) && second.prediction.is_ok()) {
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
+      if (HasRepack(pair)) AddWithRead(pair);
     } else if (is_on_packs && (Rearranges(first) || Rearranges(second)) &&
                (!pair.needs_git() || Unlinks(first) || Unlinks(second))) {
       AddIfNew(pair, place, first.kind, second.kind, ActorOf(first), ActorOf(second),
@@ -125,6 +137,12 @@ class PairLister {
   }
 
  private:
+  void AddWithRead(SmallRace pair) {
+    pair.shape = &kPairAndRead;
+    AddIfNew(pair, "read", pair.fixture->name, Format(pair.call->modelled),
+             Format(pair.rival->modelled));
+  }
+
   template <typename... Parts>
   void AddIfNew(const SmallRace& pair, const Parts&... parts) {
     if (classes_.insert(absl::StrJoin(std::tie(parts...), "|")).second) pairs_.push_back({pair});

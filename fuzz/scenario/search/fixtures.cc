@@ -202,6 +202,11 @@ std::vector<FixtureSpec> PairFixtureSpecs() {
            "push A c2 thin; push A c4 full; set-ref A refs/heads/main c2; merge A all;"
            "fork-network A B b; set-sharing A on; share-packs A; link B C",
            {"B", "C", kNetworkLetter}),
+      // A repack of B leaves its objects to D, which it sees only through A.
+      spec("far-copies",
+           "create D d; fork D A a; fork A B b; push B c2 full; set-ref B refs/heads/main c2;"
+           "push D c3 full",
+           {"B", "A", "D"}),
   };
 }
 
