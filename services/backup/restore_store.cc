@@ -93,8 +93,10 @@ class StoreAssembler {
   absl::StatusOr<RestoreReport> Run(const RestorePlan& wanted, DirectorySession* session) {
     REPOTXN_ASSIGN_OR_RETURN(
         offloader_, cache::Offloader::Open(options_.bucket, options_.control.cancellation));
-    absl::Cleanup abandon = [this] {
-      if (offloader_ != nullptr)
+    // With Cancel() instead of this flag, GCC 12 warns of an uninitialized capture.
+    bool keeps_packs = false;
+    const absl::Cleanup abandon = [this, &keeps_packs] {
+      if (!keeps_packs && offloader_ != nullptr)
         WarnOnFailure("cannot delete the packs of the unfinished restore", offloader_->Abandon());
     };
     REPOTXN_RETURN_IF_ERROR(output_->Begin());
@@ -126,7 +128,7 @@ class StoreAssembler {
     if (offloader_ != nullptr)
       REPOTXN_RETURN_IF_ERROR(offloader_->Finish(output_->work(), report_.lsn));
     // After a failure from here on the store may be complete, and need them.
-    std::move(abandon).Cancel();
+    keeps_packs = true;
     REPOTXN_RETURN_IF_ERROR(output_->Finish());
     return std::move(report_);
   }
