@@ -20,6 +20,8 @@ ScopedSettings::ScopedSettings(const Scenario& scenario) {
       .has_small_cache = HasOption(scenario, "small-cache"),
       .checks_rest = !HasOption(scenario, "no-rest"),
       .format = HasOption(scenario, "sha256") ? ObjectFormat::kSha256 : ObjectFormat::kSha1};
+  // Git's check needs the evicted packs, which the last checks download.
+  current_settings.checks_rest |= current_settings.has_bucket;
   if (current_settings.escalates_early) early_escalation_.emplace("locks.escalate_early");
 }
 
