@@ -131,7 +131,7 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
                                                   member.format(), directories, &unused, &roots,
-                                                  &users));
+                                                  users, /*skips_staged_removals=*/true));
   return roots;
 }
 

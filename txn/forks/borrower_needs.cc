@@ -118,7 +118,7 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
-                                     const std::set<RepositoryId>* keepers) {
+                                     const std::set<RepositoryId>& keepers, bool skips_staged_removals) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
                                                                     RemovedAtSnapshot(committed, *changes)));
@@ -127,14 +127,14 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
     if (!row) continue;  // purged, or created by this transaction
     std::vector<ObjectId> needs;
     const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, *own)
-                                       .Collect(committed.OpenState(borrower, *row), keepers != nullptr, &(*watched)[borrower], &needs);
+                                       .Collect(committed.OpenState(borrower, *row), skips_staged_removals, &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
       changes->reads.files.push_back({borrower, ""});
       REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
     }
     REPOTXN_RETURN_IF_ERROR(collected);
-    if (keepers != nullptr) REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, *keepers, borrower, &needs));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, keepers, borrower, &needs));
     tips->insert(tips->end(), needs.begin(), needs.end());
   }
   std::sort(tips->begin(), tips->end());

@@ -25,14 +25,13 @@ namespace repotxn::txn {
 
 // Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
 // `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
-// The caller holds the repositories of `directories`.
-// A change of links passes `keepers`. What one of them borrows from another is then left out too, and so are the packs that the
-// transaction removes. The caller accounts for staged packs.
+// The caller holds the repositories of `directories`. What one of `keepers` borrows from another of them is left out too.
+// `skips_staged_removals` ignores the packs that the transaction removes. The caller must then scan the staged packs that replace them.
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
                                      ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
-                                     const std::set<RepositoryId>* keepers = nullptr);
+                                     const std::set<RepositoryId>& keepers = {}, bool skips_staged_removals = false);
 
 }  // namespace repotxn::txn
 

@@ -32,7 +32,8 @@ bool HasStagedUses(const StagedRepository* repository) {
   return repository != nullptr &&
          (repository->created || repository->alternates || repository->has_new_objects() ||
           !repository->packs.empty() || repository->refs.has_new_objects() ||
-          repository->has_seen_objects() || repository->has_operation<wal::SetPath>());
+          repository->has_seen_objects() || repository->has_operation<wal::SetPath>() ||
+          !repository->given_up_objects.empty());
 }
 
 // The number of links in the longest chain from `id`.

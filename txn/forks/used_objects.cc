@@ -125,7 +125,7 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
   std::vector<ObjectId> open(remembered.begin(), remembered.end());
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
-                                                  format, sources, &unused, &open, &borrowers));
+                                                  format, sources, &unused, &open, borrowers));
 
   const auto is_removed = RemovedAtSnapshot(committed, *changes);
   REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(*changes, request.except));

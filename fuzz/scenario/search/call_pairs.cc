@@ -20,6 +20,9 @@ constexpr RaceShape kPairAndUse = {
 // Refs must stay whole inside the transaction, even if its commit is going to be refused.
 constexpr RaceShape kPairAndRead = {
     "pair and a read", "SETUP; T1 CALL; T1 RIVAL; T1 resolve B refs/heads/main; T1 commit"};
+// A fork takes committed packs, whatever the calls have replaced. The push gives a merge its work.
+constexpr RaceShape kPairAndFork = {
+    "pair and a fork", "SETUP; push B blob full; T1 CALL; T1 RIVAL; T1 fork B Y y; T1 commit"};
 
 // Whether it changes links, or moves objects between packs.
 bool Rearranges(const Move& move) {
@@ -78,10 +81,12 @@ class PairLister {
     if (Unlinks(first) && Unlinks(second))
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
     if (place == "far-copies") {
-      if (HasRepack(pair) && (Unlinks(first) || Unlinks(second))) AddWithRead(pair);
+      if (HasRepack(pair) && (Unlinks(first) || Unlinks(second))) AddAs(kPairAndRead, pair);
       return;
     }
     if (!fits(first) || !fits(second) || !(Rearranges(first) || Rearranges(second))) return;
+    if (place == "half-converted" && !pair.needs_git() && Rearranges(first) && Rearranges(second))
+      AddAs(kPairAndFork, pair);
     if (!pair.needs_git()) return AddIfNew(pair, place, first.kind, second.kind);
     // A run with Git takes ten times as long.
     if (Unlinks(first) || Unlinks(second)) {
@@ -102,7 +107,8 @@ class PairLister {
         IsAboutPacks(first) && IsAboutPacks(second) && first.prediction.is_ok();
     if (is_on_packs && Rearranges(first) && Rearranges(second) && second.prediction.is_ok()) {
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
-      if (HasRepack(pair)) AddWithRead(pair);
+      if (HasRepack(pair)) AddAs(kPairAndRead, pair);
+      AddAs(kPairAndFork, pair);
     } else if (is_on_packs && (Rearranges(first) || Rearranges(second)) &&
                (!pair.needs_git() || Unlinks(first) || Unlinks(second))) {
       AddIfNew(pair, place, first.kind, second.kind, ActorOf(first), ActorOf(second),
@@ -137,9 +143,9 @@ class PairLister {
   }
 
  private:
-  void AddWithRead(SmallRace pair) {
-    pair.shape = &kPairAndRead;
-    AddIfNew(pair, "read", pair.fixture->name, Format(pair.call->modelled),
+  void AddAs(const RaceShape& shape, SmallRace pair) {
+    pair.shape = &shape;
+    AddIfNew(pair, shape.name, pair.fixture->name, Format(pair.call->modelled),
              Format(pair.rival->modelled));
   }
 
