@@ -15,6 +15,7 @@
 #include "services/bucket_cache.h"
 #include "storage/status_macros.h"
 #include "txn/bucket_options.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::admin {
 namespace {

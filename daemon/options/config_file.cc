@@ -215,7 +215,7 @@ absl::StatusOr<std::vector<Setting>> ParseConfig(absl::string_view text,
       continue;
     }
     REPOTXN_ASSIGN_OR_RETURN(Setting setting, ParseSettingLine(number, line, switches));
-    if (setting.value == "\\") {
+    if (absl::string_view(setting.value) == "\\") {
       const absl::string_view next = ++i < lines.size() ? StripSpaces(lines[i]) : "";
       if (IsBlankOrComment(next) || next == "\\" || ContainsAny(next, {"=", ": "})) {
         return ConfigError(number, "expected only the value on the line after a backslash");

@@ -18,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "gtest/gtest.h"
 #include "storage/object_id.h"
 #include "storage/posix_file_system.h"
 #include "tests/support/overwrite.h"

@@ -69,7 +69,7 @@ TEST_F(CoreRacesTest, HasEveryShapeAndEachReadInTheBasicOnes) {
   for (const auto& list : {FixedShapes(), PausedShapes()}) {
     for (const RaceShape& shape : list) EXPECT_TRUE(shapes.contains(&shape)) << shape.steps;
   }
-  for (const Subject subject : {Subject::kPaths, Subject::kFiles, Subject::kRefs, Subject::kKeys}) {
+  for (const Subject subject : {Subject::kPaths, Subject::kFile, Subject::kRefs, Subject::kKeys}) {
     for (const Verb verb : CallsAbout(subject, /*with_git=*/false)) {
       for (const RaceShape* shape : shapes) {
         if (!shape->is_basic || InfoOf(verb).kind != VerbKind::kRead) continue;

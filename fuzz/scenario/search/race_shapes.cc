@@ -221,7 +221,7 @@ class RaceWriter {
     for (int i = 0; i < 4; ++i) {
       const std::string name = absl::StrCat(top, "w", i, bottom);
       Step more{step.slot, reads ? kReadRef : kSetRef, {letter, "refs/heads/" + name, "c1"}};
-      if (SubjectOf(step.verb) == Subject::kFiles)
+      if (SubjectOf(step.verb) == Subject::kFile)
         more = {step.slot, reads ? kReadFile : kPutFile, {letter, "w/" + name, "x"}};
       if (SubjectOf(step.verb) == Subject::kKeys)
         more = {step.slot, reads ? kGetKey : kPutKey, {step.arguments[0], name, "x"}};

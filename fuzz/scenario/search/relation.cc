@@ -30,7 +30,7 @@ Subject SubjectOf(Argument argument) {
       return Subject::kPaths;
     case kFile:
     case kDirectory:
-      return Subject::kFiles;
+      return Subject::kFile;
     case kRef:
     case kRefPrefix:
       return Subject::kRefs;

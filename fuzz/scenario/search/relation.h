@@ -11,7 +11,7 @@
 namespace repotxn::scenario {
 
 // The kinds of item that an argument can name.
-enum class Subject : uint8_t { kNone, kPaths, kFiles, kRefs, kKeys, kObjects };
+enum class Subject : uint8_t { kNone, kPaths, kFile, kRefs, kKeys, kObjects };
 Subject SubjectOf(Argument argument);
 // The subject of the first argument that has one.
 Subject SubjectOf(Verb verb);

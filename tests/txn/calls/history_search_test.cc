@@ -67,7 +67,9 @@ TEST_P(HistorySearchTest, AgreesWithGitOnBothSidesOfTheBound) {
       return has_graph ? t.WriteDerivedIndexes(id_).status() : absl::OkStatus();
     }));
     ASSERT_OK(world_.store().Materialize());
-    const auto t = world_.store().Begin({.access = txn::Access::kReadOnly}).value();
+    txn::BeginOptions read_only;
+    read_only.access = txn::Access::kReadOnly;
+    const auto t = world_.store().Begin(read_only).value();
     for (size_t i = 0; i < 48; ++i) {
       const size_t distance = i < 36 ? i % 9 : i < 46 ? txn::kNearCommitsMax + i - 42 : 900;
       const size_t older = random_.Below(commits_.size() - distance);

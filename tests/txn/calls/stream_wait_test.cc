@@ -240,7 +240,9 @@ TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
 TEST_F(OldTransactionTest, ADownloadKeepsNothingOfAnotherRepository) {
   const ObjectId blob = Write(own_, std::string((4 << 20) + 1, 'x'));
   Write(other_, "secret");
-  t_ = store().Begin({.access = txn::Access::kReadOnly}).value();
+  txn::BeginOptions read_only;
+  read_only.access = txn::Access::kReadOnly;
+  t_ = store().Begin(read_only).value();
   Write(other_, "newer");
   Prune(other_);
   EXPECT_EQ(PacksOf(other_), 2);
@@ -293,7 +295,9 @@ TEST_F(OldTransactionTest, LooseRefsArePackedOnceSnapshotsHaveCostAsMuch) {
 
 TEST_F(OldTransactionTest, AKeptViewOutlastsNeitherItsPackNorItsSnapshot) {
   const ObjectId secret = Write(own_, "secret");
-  t_ = store().Begin({.access = txn::Access::kReadOnly}).value();
+  txn::BeginOptions read_only;
+  read_only.access = txn::Access::kReadOnly;
+  t_ = store().Begin(read_only).value();
   ASSERT_OK_AND_ASSIGN(auto* const git, t_->Objects(own_));
   EXPECT_OK(git->ReadBlob(secret));
   const ObjectId newer = Write(own_, "newer");
