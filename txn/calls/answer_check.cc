@@ -33,6 +33,10 @@ absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validato
   return refusal;
 }
 
+absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes) {
+  return changes.write_snapshots.empty() ? absl::OkStatus() : changes.life->CheckNotEnded();
+}
+
 CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,
                                  RequestFreshness* freshness, absl::string_view request_id,
                                  const TransactionId& id) {

@@ -20,6 +20,10 @@ absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& 
 absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validator,
                             const StagedChanges& changes, bool holds_snapshot);
 
+// The reason if the store has ended a transaction that has a write snapshot. Its packs are no
+// longer held, so whatever the host's own Git process has concluded there may be false.
+absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes);
+
 // "Not committed" speaks for every call with the same ids, and another owner may have committed
 // one. Returns that outcome then, or kUnknown if this node cannot tell. Any argument may be empty.
 CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,

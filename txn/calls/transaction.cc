@@ -571,6 +571,10 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
       ++changes_->memo->running_steps;
       const absl::Cleanup leave = [memo = changes_->memo] { --memo->running_steps; };
       it = results.insert_or_assign(key, action()).first;
+      if (absl::Status lost = CheckWriteSnapshotsAreWhole(*changes_); !lost.ok()) {
+        changes_->memo->has_spoiled_step = true;
+        return lost;
+      }
     }
     *result = it->second;
     return absl::OkStatus();

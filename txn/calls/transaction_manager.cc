@@ -276,6 +276,8 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   if (result.status.ok() || changes->result) {
     result = changes->result ? *changes->result : (*transaction)->Commit();
   } else {
+    const absl::Status lost = CheckWriteSnapshotsAreWhole(*changes);
+    if (!lost.ok() && !absl::IsAborted(result.status)) result.status = lost;
     // The store's own bodies also stage changes without a call of the transaction.
     result.status = ReportRefusal(**transaction, result.status);
     NoteLossInBody(result.status, changes);

@@ -269,6 +269,35 @@ TEST_F(EndedStepTest, AVerdictFromAFailedReadIsNotReplayed) {
   }
 }
 
+// The host's own Git process misses packs, although no call of the transaction fails.
+TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
+  struct Row {
+    bool is_step, is_ended;
+    Code verdict, result;
+    int hooks;
+  };
+  for (const Row& row : {Row{true, true, Code::kPermissionDenied, Code::kAborted, 1},
+                         Row{true, true, Code::kOk, Code::kAborted, 1},
+                         Row{true, false, Code::kPermissionDenied, Code::kPermissionDenied, 1},
+                         Row{true, false, Code::kOk, Code::kOk, 1},
+                         Row{false, true, Code::kPermissionDenied, Code::kOk, 2},
+                         Row{false, false, Code::kPermissionDenied, Code::kPermissionDenied, 1}}) {
+    int hooks = 0;
+    const auto hook = [&] {
+      if (++hooks > 1) return absl::OkStatus();
+      if (row.is_ended) Overwrite(20);
+      return absl::Status(row.verdict, "the hook's verdict");
+    };
+    const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(t.OpenWriteSnapshot({own_}, {}).status());
+      REPOTXN_RETURN_IF_ERROR(row.is_step ? t.RunOnce("hook", hook) : hook());
+      return t.PutFile(own_, "description", {"allowed"});
+    });
+    EXPECT_EQ(result.status.code(), row.result) << row.is_step << row.is_ended << result.status;
+    EXPECT_EQ(hooks, row.hooks);
+  }
+}
+
 INSTANTIATE_TEST_SUITE_P(Places, HostWaitsTest,
                          ::testing::Values("between calls", "between pages", "between updates",
                                            "write snapshot", "RunOnce", "nested RunOnce",
