@@ -53,6 +53,23 @@ absl::StatusOr<std::set<RepositoryId>> UsersOfMember(CommittedState& committed,
   return users;
 }
 
+// Adds the objects of `lost` that the packs in the directory of `staging` name.
+absl::Status AddLinksOfPacks(storage::FileSystem& fs, const StagedObjects& staging,
+                             ObjectFormat format, const objects::ObjectSet& lost,
+                             std::set<ObjectId>* named) {
+  const storage::StorePath packs = staging.directory() / objects::kPackDirectory;
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto names, objects::ListPackNames(fs, packs, [](absl::string_view) { return false; }));
+  const auto add = [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
+    return AddThoseIn(lost, links, named);
+  };
+  for (const std::string& name : names) {
+    REPOTXN_RETURN_IF_ERROR(
+        objects::VisitPackLinks(fs, packs, name, format, objects::ShallowCommits(), add));
+  }
+  return absl::OkStatus();
+}
+
 // Adds the objects of `lost` that the staged refs and packs of `user` name, or that it must keep.
 absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user,
                            const objects::ObjectSet& lost, std::set<ObjectId>* uses) {
@@ -70,7 +87,10 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
                                 [&](const ObjectId&, objects::ObjectType,
                                     absl::Span<const ObjectId> links) { return add(links); }));
   }
-  return absl::OkStatus();
+  // The repositories from which it took these packs may no longer be among the users.
+  return user.pooled_packs == nullptr
+             ? absl::OkStatus()
+             : AddLinksOfPacks(fs, *user.pooled_packs, user.format(), lost, uses);
 }
 
 // The same for each of `users`, who are `member` and its borrowers.
@@ -113,8 +133,14 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   for (const RepositoryId& user : users) {
     // A ref or a pack that is committed after the snapshot may name more.
     if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &changes->reads);
-    if (const StagedRepository* const staged = changes->Find(user))
-      REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost, staged->found_objects, found));
+    const StagedRepository* const staged = changes->Find(user);
+    if (staged == nullptr) continue;
+    REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost, staged->found_objects, found));
+    // What an earlier unlink has set aside must stay whole, and may rely on this link.
+    if (staged->spare_objects != nullptr) {
+      REPOTXN_RETURN_IF_ERROR(
+          AddLinksOfPacks(fs, *staged->spare_objects, staged->format(), *lost, found));
+    }
   }
   REPOTXN_RETURN_IF_ERROR(
       AddStagedUsesOfAll(committed, validator, changes, member.id, users, *lost, &staged_uses));
