@@ -160,7 +160,9 @@ absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<R
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, CommittedChain(user));
   std::set<RepositoryId> borrowers = users;
   for (const RepositoryId& id : chain) borrowers.erase(id);
-  const auto used = FindUsedObjects(committed_, validator_, stager_, history_, changes_, users,
+  // A new fork does not inherit its source's ref history.
+  const HistoryTable* const history = to->is_fork ? nullptr : &history_;
+  const auto used = FindUsedObjects(committed_, validator_, stager_, history, changes_, users,
                                     borrowers, request, to->format());
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
   request.only = &*used;

@@ -100,7 +100,7 @@ class UseWalk {
 
 absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
                                             TransactionValidator& validator, ObjectStager& stager,
-                                            const HistoryTable& history, StagedChanges* changes,
+                                            const HistoryTable* history, StagedChanges* changes,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
                                             const LinkedObjects& request, ObjectFormat format) {
@@ -113,9 +113,10 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
     sources.push_back(layout::RepositoryDirectory(id) / "objects");
   absl::flat_hash_set<ObjectId> remembered;
   for (const RepositoryId& user : users) {
+    if (history == nullptr) break;
     REPOTXN_ASSIGN_OR_RETURN(
         auto roots,
-        HistoryRoots(history, {user}, history.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+        HistoryRoots(*history, {user}, history->ObjectsKeptSince(absl::InfiniteDuration()), {}));
     // Forks mostly remember the same objects.
     std::erase_if(roots, [&](const ObjectId& oid) { return remembered.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(
