@@ -23,6 +23,9 @@ constexpr RaceShape kPairAndRead = {
 // A fork takes committed packs, whatever the calls have replaced. The push gives a merge its work.
 constexpr RaceShape kPairAndFork = {
     "pair and a fork", "SETUP; push B blob full; T1 CALL; T1 RIVAL; T1 fork B Y y; T1 commit"};
+// The rival commits first, and may take away an object that only the member's own ref still needs.
+constexpr RaceShape kUnlinkAndRival = {
+    "unlink and a rival", "SETUP; set-ref A refs/heads/main c1; T1 CALL; RIVAL; T1 commit"};
 
 // Whether it changes links, or moves objects between packs.
 bool Rearranges(const Move& move) {
@@ -80,6 +83,8 @@ class PairLister {
     // An unlink must see what the unlink of a borrower or a lender has given up.
     if (Unlinks(first) && Unlinks(second))
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
+    // An unlink must not rely on a second link for the objects that it leaves behind.
+    if (place == "two-ways" && Unlinks(first) && HasRepack(pair)) AddAs(kUnlinkAndRival, pair);
     if (place == "far-copies") {
       if (HasRepack(pair) && (Unlinks(first) || Unlinks(second))) AddAs(kPairAndRead, pair);
       return;
