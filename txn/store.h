@@ -386,7 +386,7 @@ class Store {
   // Whether this node is the one to read a replicated consumer. Call it before handling each entry, and every 250 ms or so
   // after an error. The node keeps its claim until ReleaseConsumer(), or until it has been unreachable, stalled or without the
   // sequencer for `lease`, which must be positive. It also loses the claim if entries wait and its reader has made no call for
-  // `lease`, plus twice the time that the last entry took. Always OK for a consumer that is not replicated.
+  // `lease`, plus twice the time of its slowest recent entry. Always OK for a consumer that is not replicated.
   // Errors: kFailedPrecondition another node reads it; kUnavailable this node cannot now.
   absl::Status ClaimConsumer(absl::string_view name, absl::Duration lease);
   // Publishes the position, and lets another node claim the consumer at once.
