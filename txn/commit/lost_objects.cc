@@ -25,16 +25,21 @@ std::optional<LostRace> LostObjects::Find(const User& repository, const ObjectId
                                           wal::Lsn since) {
   // If a former lender still has the object, a repack of that lender is a bystander.
   std::optional<LostRace> race = FindUnlink(repository, oid);
-  if (!race) race = FindPrune(repository, oid, since);
-  return race && !Sees(repository.id, oid).value_or(true) ? race : std::nullopt;
+  if (!race) race = FindRemoval(repository, oid, since, /*is_in_pool=*/false);
+  if (!race || repository.has_staged_unlink) return race;
+  return Sees(repository.id, oid).value_or(true) ? std::nullopt : race;
 }
 
 std::optional<LostRace> LostObjects::FindPrune(const User& repository, const ObjectId& oid,
                                                wal::Lsn since) {
-  LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
   // A repack that leaves an object to a pool takes it only from a transaction that unlinks that
   // pool.
-  const bool is_in_pool = Sees(repository.id, oid).value_or(false);
+  return FindRemoval(repository, oid, since, Sees(repository.id, oid).value_or(false));
+}
+
+std::optional<LostRace> LostObjects::FindRemoval(const User& repository, const ObjectId& oid,
+                                                 wal::Lsn since, bool is_in_pool) {
+  LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
   for (const RepositoryId& lender : repository.lenders) {
     const auto live = state_.FindState(lender);
     if (live == nullptr) continue;

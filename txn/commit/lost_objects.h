@@ -23,6 +23,8 @@ class LostObjects {
     RepositoryId id;
     // The repository itself, and all others in which its objects were looked for.
     std::set<RepositoryId> lenders;
+    // The transaction removes one of their links, so the committed links show more than it sees.
+    bool has_staged_unlink = false;
   };
 
   LostObjects(CommittedState* state, CommitPipeline* pipeline, wal::Lsn snapshot)
@@ -35,6 +37,8 @@ class LostObjects {
   std::optional<LostRace> FindPrune(const User& repository, const ObjectId& oid, wal::Lsn since);
 
  private:
+  std::optional<LostRace> FindRemoval(const User& repository, const ObjectId& oid, wal::Lsn since,
+                                      bool is_in_pool);
   absl::StatusOr<bool> Sees(const RepositoryId& id, const ObjectId& oid);
   bool WasPrunedAt(wal::Lsn lsn, const ObjectId& oid);
   std::optional<LostRace> FindUnlink(const User& repository, const ObjectId& oid);

@@ -108,7 +108,12 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
     return false;
   LostObjects lost(state_, pipeline_, changes.snapshot_lsn);
   const auto user = [&](const RepositoryId& id) {
-    return LostObjects::User{id, LendersOf(*state_, changes, id)};
+    LostObjects::User made{id, LendersOf(*state_, changes, id)};
+    made.has_staged_unlink = absl::c_any_of(made.lenders, [&](const RepositoryId& lender) {
+      const StagedRepository* const staged = changes.Find(lender);
+      return staged != nullptr && staged->has_operation<wal::UnlinkAlternate>();
+    });
+    return made;
   };
   std::optional<LostRace> race = TakeLostRace(error);
   if (race && race->rule == locks::ConflictRule::kObjectRemoved) {
