@@ -356,7 +356,7 @@ class Transaction {
   // result, errors included, to every later call with the same `step`. For what reaches outside: asking a policy server,
   // running a hook. `action` returns absl::Status or an absl::StatusOr of something that can be copied, and may use the
   // transaction; what it reads there is declared in this play alone, so read again what the decision rests on. If the
-  // store ends the transaction during the step, it kills the step's Git processes. If a write snapshot is open then, or one of the
+  // store ends the transaction during the step, it kills the step's Git processes. If a write snapshot is uncaptured, or one of the
   // step's calls fails, Run fails with kAborted instead of retrying. Outside of Run: once a transaction. kInvalidArgument: the
   // step had a result of another type.
   template <typename Action>

@@ -298,6 +298,20 @@ TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
   }
 }
 
+TEST_F(EndedStepTest, ACapturedWriteSnapshotCostsNoRetry) {
+  const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(auto* const snapshot, t.OpenWriteSnapshot({own_}, {}));
+    REPOTXN_RETURN_IF_ERROR(t.Capture(snapshot).status());
+    REPOTXN_RETURN_IF_ERROR(t.RunOnce("ask", [&] {
+      Overwrite(20);
+      return absl::OkStatus();
+    }));
+    return t.PutFile(own_, "description", {"allowed"});
+  });
+  EXPECT_OK(result.status);
+  EXPECT_EQ(result.attempts, 2);
+}
+
 INSTANTIATE_TEST_SUITE_P(Places, HostWaitsTest,
                          ::testing::Values("between calls", "between pages", "between updates",
                                            "write snapshot", "RunOnce", "nested RunOnce",
