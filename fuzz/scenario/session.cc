@@ -154,18 +154,6 @@ std::string Session::Stage(Slot& slot, const Call& call) {
   return recorder_.WordFor(staged);
 }
 
-// A step that ran while the store took a write snapshot away can be neither trusted nor repeated.
-static bool HasSpoiledStep(const TransactionRecord* record) {
-  if (record == nullptr) return false;
-  int uncaptured = 0;
-  for (const Call& call : record->calls) {
-    if (call.verb == Verb::kOnce && call.result == "too-old") return uncaptured > 0;
-    if (call.result.starts_with("ok") && call.verb == Verb::kSnapshot) ++uncaptured;
-    if (call.result.starts_with("ok") && call.verb == Verb::kCapture) --uncaptured;
-  }
-  return false;
-}
-
 std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt attempt) {
   TransactionRecord* record = nullptr;
   bool commits = true;
@@ -195,8 +183,7 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
     return commits ? absl::OkStatus() : absl::UnavailableError("the body has given up");
   });
   if (std::ssize(conflicts) > options.retries_max ||
-      (absl::IsAborted(result.status) && result.attempts <= options.retries_max &&
-       !HasSpoiledStep(record)))
+      (absl::IsAborted(result.status) && result.attempts <= options.retries_max))
     recorder_.Report(
         {"limit ignored", commit.line, absl::StrCat("Run made ", result.attempts, " attempts")});
   if (!commits) return std::nullopt;

@@ -7,6 +7,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/calls/answer_check.h"
 #include "txn/staging/child_limits.h"
 #include "txn/stored_objects.h"
 
@@ -37,9 +38,26 @@ absl::Status AwaitCallback(const TransactionParts& parts,
              : absl::OkStatus();
 }
 
+absl::Status AwaitStep(SnapshotRegistry* registry, OutcomeTable* outcomes, StagedChanges* changes,
+                       absl::FunctionRef<void()> step) {
+  REPOTXN_DCHECK(changes->memo != nullptr);
+  const auto wait = std::make_shared<SnapshotRegistry::GitWait>(
+      SnapshotRegistry::GitWait{changes->life.get(), changes->record, {}});
+  registry->AddGitWait(wait);
+  ++changes->memo->running_steps;
+  const absl::Cleanup leave = [&, memo = changes->memo] {
+    --memo->running_steps;
+    registry->RemoveGitWait(wait);
+  };
+  const HostWait waiting(outcomes, changes, /*needs_snapshot=*/!changes->is_attempt);
+  step();
+  const bool has_kept_holds = changes->is_attempt && changes->record->CheckNotAborted().ok();
+  return has_kept_holds ? absl::OkStatus() : CheckWriteSnapshotsAreWhole(*changes);
+}
+
 absl::Status EndWithNextStream(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  REPOTXN_DCHECK(parts.changes->access == Access::kReadOnly);
+  REPOTXN_DCHECK(parts.changes->access == Access::kReadOnly && !parts.changes->is_attempt);
   parts.changes->ends_with_stream = true;
   return absl::OkStatus();
 }

@@ -20,12 +20,19 @@ absl::StatusOr<size_t> AwaitSource(const TransactionParts& parts, const ByteSour
 absl::Status AwaitCallback(const TransactionParts& parts,
                            absl::FunctionRef<absl::Status()> callback);
 
+// Runs a step of RunOnce(), whose result a retry will use. So in Store::Run() its Git processes and
+// the packs of write snapshots outlast the attempt, and only an abort takes them. Fails with the
+// reason if a write snapshot may have lost packs.
+absl::Status AwaitStep(SnapshotRegistry* registry, OutcomeTable* outcomes, StagedChanges* changes,
+                       absl::FunctionRef<void()> step);
+
 // Gives `bytes` to `sink`. The call must not read its snapshot afterwards.
 absl::Status AwaitSink(const TransactionParts& parts, const ByteSink& sink,
                        absl::string_view bytes);
 
 // StreamGit() on the objects of `id`. If the call `needs_snapshot` afterwards, the end of the
-// transaction kills Git and fails this. Otherwise only an abort does.
+// transaction fails this, and kills Git unless an outer wait spares it. Otherwise only an abort
+// does.
 absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const RepositoryId& id,
                                             bool needs_snapshot, const objects::GitCommand& command,
                                             objects::InputSource input, absl::Duration timeout,

@@ -1,6 +1,7 @@
 #include "storage/log.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_committer.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/staging/object_stager.h"
@@ -13,7 +14,6 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
@@ -567,14 +567,8 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
     auto it = results.find(key);
     // The action may have steps of its own, so nothing is held over it.
     if (it == results.end()) {
-      const HostWait wait(outcomes_, changes_.get(), /*needs_snapshot=*/true);
-      ++changes_->memo->running_steps;
-      const absl::Cleanup leave = [memo = changes_->memo] { --memo->running_steps; };
-      it = results.insert_or_assign(key, action()).first;
-      if (absl::Status lost = CheckWriteSnapshotsAreWhole(*changes_); !lost.ok()) {
-        changes_->memo->has_spoiled_step = true;
-        return lost;
-      }
+      const auto run = [&] { it = results.insert_or_assign(key, action()).first; };
+      REPOTXN_RETURN_IF_ERROR(AwaitStep(state_->registry(), outcomes_, changes_.get(), run));
     }
     *result = it->second;
     return absl::OkStatus();

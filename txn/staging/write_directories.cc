@@ -332,9 +332,7 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   limited.cancellation = either.get_token();
   objects::RunLimits within = limits;
   within.timeout = TimeLeft(changes_->limit, limits.timeout);
-  auto result = objects::RunGit(limited, objects::TextSource(std::move(input)), within);
-  if (!result.ok() || result->exit_code != 0) changes_->NoteFailedCall();
-  return result;
+  return objects::RunGit(limited, objects::TextSource(std::move(input)), within);
 }
 
 }  // namespace repotxn::txn

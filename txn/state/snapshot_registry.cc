@@ -14,6 +14,10 @@ namespace {
 
 constexpr size_t kSpareNodesMax = 1024;
 
+bool HasWait(const std::vector<std::shared_ptr<SnapshotRegistry::GitWait>>& waits, const TransactionLife* life) {
+  return std::ranges::any_of(waits, [life](const auto& wait) { return wait->life == life; });
+}
+
 }  // namespace
 
 SnapshotRegistry::Counts::iterator SnapshotRegistry::PlaceOf(wal::Lsn lsn, Counts* counts) {
@@ -112,6 +116,8 @@ void SnapshotRegistry::AddGitWait(std::shared_ptr<GitWait> wait) {
 void SnapshotRegistry::RemoveGitWait(const std::shared_ptr<GitWait>& wait) {
   const storage::MutexLock lock(&mutex_);
   std::erase(git_waits_, wait);
+  const TransactionLife* const life = wait->life;
+  if (life->is_attempt() && !life->is_registered_ && !HasWait(git_waits_, life)) EndBoundHolds(life->id(), HoldEnd::kSnapshotEnd);
 }
 
 std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const TransactionId& id) const {
@@ -134,6 +140,8 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   life->is_registered_ = false;
   if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
   if (bound_holds_.empty()) return;
+  // The retry will rely on what a step finds in a write snapshot, so RemoveGitWait() ends these holds.
+  if (life->is_attempt() && !life->is_aborted_ && HasWait(git_waits_, life)) return;
   const bool is_lost = !life->is_attempt() && !life->CheckNotEnded().ok();
   EndBoundHolds(life->id(), life->is_aborted_ ? HoldEnd::kAbort : is_lost ? HoldEnd::kLoss : HoldEnd::kSnapshotEnd);
 }

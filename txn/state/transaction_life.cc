@@ -87,7 +87,7 @@ void TransactionLife::AdvanceHolds(wal::Lsn lsn) {
 
 void TransactionLife::EndFor(const absl::Status& why) {
   end_ = asked_.ok() ? why : asked_;  // I2
-  if (waits_ == 0 || waits_needing_snapshot_ > 0) children_.End(end_);
+  if (waits_needing_snapshot_ == waits_) children_.End(end_);
 }
 
 bool TransactionLife::End(const absl::Status& why) {

@@ -2,6 +2,7 @@
 // writers.
 #include <fcntl.h>
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <string>
@@ -269,15 +270,15 @@ TEST_F(EndedStepTest, AVerdictFromAFailedReadIsNotReplayed) {
   }
 }
 
-// The host's own Git process misses packs, although no call of the transaction fails.
+// Outside a step, the host's own Git process misses packs, although no call fails.
 TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
   struct Row {
     bool is_step, is_ended;
     Code verdict, result;
     int hooks;
   };
-  for (const Row& row : {Row{true, true, Code::kPermissionDenied, Code::kAborted, 1},
-                         Row{true, true, Code::kOk, Code::kAborted, 1},
+  for (const Row& row : {Row{true, true, Code::kPermissionDenied, Code::kPermissionDenied, 1},
+                         Row{true, true, Code::kOk, Code::kOk, 1},
                          Row{true, false, Code::kPermissionDenied, Code::kPermissionDenied, 1},
                          Row{true, false, Code::kOk, Code::kOk, 1},
                          Row{false, true, Code::kPermissionDenied, Code::kOk, 2},
@@ -296,6 +297,105 @@ TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
     EXPECT_EQ(result.status.code(), row.result) << row.is_step << row.is_ended << result.status;
     EXPECT_EQ(hooks, row.hooks);
   }
+}
+
+TEST_F(EndedStepTest, AWriteSnapshotKeepsItsPacksUntilTheStepEnds) {
+  for (const bool opens_in_step : {false, true}) {
+    const std::string content = absl::StrCat("old ", opens_in_step);
+    Write(own_, content);
+    const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
+      const bool is_first = t.previous_conflict().ok();
+      txn::WriteSnapshot* snapshot = nullptr;
+      if (!opens_in_step) snapshot = t.OpenWriteSnapshot({own_}, {}).value();
+      REPOTXN_RETURN_IF_ERROR(t.RunOnce("hook", [&]() -> absl::Status {
+        if (opens_in_step) snapshot = t.OpenWriteSnapshot({own_}, {}).value();
+        Overwrite(20);
+        EXPECT_LT(store().Metrics().overlay_bytes, 1 << 19);
+        Write(own_, "newer");
+        Prune(own_);
+        EXPECT_GT(PacksOf(own_), 1);
+        REPOTXN_ASSIGN_OR_RETURN(const auto shown,
+                                 snapshot->Run(snapshot->Command(own_, {"cat-file", "-p", "t"})));
+        EXPECT_EQ(shown.output, content);
+        // A command's own failure is a verdict like any other.
+        REPOTXN_ASSIGN_OR_RETURN(const auto absent,
+                                 snapshot->Run(snapshot->Command(own_, {"cat-file", "-p", "u"})));
+        EXPECT_NE(absent.exit_code, 0);
+        return absl::OkStatus();
+      }));
+      EXPECT_TRUE(!is_first || PacksOf(own_) == 1);
+      return t.PutFile(own_, "description", {content});
+    });
+    EXPECT_OK(result.status);
+    EXPECT_EQ(result.attempts, 2);
+  }
+}
+
+TEST_F(EndedStepTest, APackIsStillReceivedAndTheRetryCommitsIt) {
+  const std::string pack = world_.git().Run(
+      "git init -q --bare --object-format=sha256 from\n"
+      "seq 300000 | git -C from hash-object -w --stdin |\n"
+      "git -C from pack-objects -q --compression=0 --stdout");
+  const ObjectId sent = world_.git().Oid("seq 300000 | git -C from hash-object --stdin");
+  txn::RunOptions options;
+  options.begin.transaction_id = store().NewTransactionId();
+  const std::shared_ptr<txn::ObjectStaging> staging =
+      store().StageObjects(options.begin.transaction_id, Path("own"), world_.format()).value();
+  const auto receive = [&]() -> absl::Status {
+    const auto rest = objects::TextSource(pack);
+    int reads = 0;
+    const auto source = [&](absl::Span<char> out) {
+      // By then the pack is known to be large, and Git has been started.
+      if (++reads == 400) Overwrite(20);
+      return rest(out.first(std::min<size_t>(out.size(), 4096)));
+    };
+    REPOTXN_RETURN_IF_ERROR(staging->IndexPack(source, {}));
+    return staging->Seal();
+  };
+  const txn::CommitResult result = store().Run(options, [&](txn::Transaction& t) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(t.RunOnce("receive", receive));
+    REPOTXN_RETURN_IF_ERROR(t.AddPack(own_, staging));
+    return t.UpdateRef(own_, {.name = Ref("refs/tags/s"), .value = refs::RefValue::Object(sent)});
+  });
+  EXPECT_OK(result.status);
+  EXPECT_EQ(result.attempts, 2);
+}
+
+TEST_F(EndedStepTest, AnAbortReachesAStepThatHasOutlastedItsAttempt) {
+  const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(auto* const snapshot, t.OpenWriteSnapshot({own_}, {}));
+    const absl::Status verdict = t.RunOnce("hook", [&] {
+      Overwrite(20);
+      Write(own_, "newer");
+      Write(own_, "newest");
+      Prune(own_);
+      EXPECT_GT(PacksOf(own_), 1);
+      EXPECT_OK(store().activity()->Abort(t.id(), ""));
+      EXPECT_EQ(PacksOf(own_), 1);
+      EXPECT_EQ(objects::RunGit(snapshot->Command(own_, {"version"}), nullptr, {}).status().code(),
+                Code::kCancelled);
+      return absl::PermissionDeniedError("the hook has missed a pack");
+    });
+    EXPECT_NE(verdict.code(), Code::kPermissionDenied);
+    return verdict;
+  });
+  EXPECT_EQ(result.status.code(), Code::kCancelled) << result.status;
+}
+
+// No retry could use the result, so nothing is kept for the step.
+TEST_F(EndedStepTest, OutsideRunAStepEndsWithItsTransaction) {
+  t_ = store().Begin({}).value();
+  txn::WriteSnapshot* const snapshot = t_->OpenWriteSnapshot({own_}, {}).value();
+  const absl::Status verdict = t_->RunOnce("hook", [&] {
+    Overwrite(20);
+    Write(own_, "newer");
+    Write(own_, "newest");
+    Prune(own_);
+    EXPECT_EQ(PacksOf(own_), 1);
+    EXPECT_EQ(snapshot->Run(snapshot->Command(own_, {"version"})).status().code(), Code::kAborted);
+    return absl::PermissionDeniedError("the hook has missed a pack");
+  });
+  EXPECT_EQ(verdict.code(), Code::kAborted) << verdict;
 }
 
 TEST_F(EndedStepTest, ACapturedWriteSnapshotCostsNoRetry) {

@@ -159,7 +159,7 @@ TEST_P(StreamWaitTest, GivesWayAtTheMemoryLimit) {
 
 TEST_P(StreamWaitTest, GivesWayInsideAnotherCallbackToo) {
   const auto stream = [&] { return Stream([&] { Overwrite(20); }); };
-  EXPECT_EQ(t_->RunOnce("stream", stream).ok(), GetParam() == kSmallBlob);
+  EXPECT_EQ(t_->RunOnce("stream", stream).ok(), GetParam() <= kCommand);
   EXPECT_EQ(store().Metrics().transactions_ended_too_old, 1);
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }
