@@ -56,12 +56,12 @@ absl::Status ReportIfLostRace(Store& store, const RefusedRequest& request) {
     std::optional<LostRace> race;
     if (!request.refs.empty() && repository.live->changed_lsn() > request.began_at)
       race = FindMovedRef(store, request);
+    const auto lenders = LendersOf(*parts.state, *parts.changes, repository.id);
     for (const ObjectId& oid :
          absl::MakeConstSpan(request.objects).subspan(0, kRefusedObjectsMax)) {
       if (race) break;
       race = LostObjects(parts.state, pipeline, reader->snapshot_lsn())
-                 .Find({repository.id, LendersOf(*parts.state, *parts.changes, repository.id)}, oid,
-                       request.began_at);
+                 .Find({repository.id, lenders, lenders}, oid, request.began_at);
       if (race) refusal = objects::WithDetail(refusal, "oid", oid.ToHex());
     }
     if (!race) return absl::OkStatus();

@@ -23,10 +23,14 @@ std::optional<ObjectId> ObjectNamedBy(const absl::Status& error) {
 
 std::optional<LostRace> LostObjects::Find(const User& repository, const ObjectId& oid,
                                           wal::Lsn since) {
-  // If a former lender still has the object, a repack of that lender is a bystander.
   std::optional<LostRace> race = FindUnlink(repository, oid);
   if (!race) race = FindRemoval(repository, oid, since, /*is_in_pool=*/false);
-  if (!race || repository.has_staged_unlink) return race;
+  if (!race) return race;
+  // Sees() follows the committed links, which after a staged unlink show too much.
+  absl::Status failure;
+  for (const RepositoryId& member : state_.ChainOf(repository.id, snapshot_, &failure)) {
+    if (!repository.chain.contains(member)) return race;
+  }
   return Sees(repository.id, oid).value_or(true) ? std::nullopt : race;
 }
 
@@ -47,6 +51,8 @@ std::optional<LostRace> LostObjects::FindRemoval(const User& repository, const O
     const wal::Lsn last_loss =
         is_in_pool ? std::max(last_prune, live->objects_given_up()) : last_prune;
     if (last_loss <= since) continue;
+    // If a former lender still has the object, a repack of that lender is a bystander.
+    if (!repository.chain.contains(lender) && Sees(lender, oid).value_or(false)) continue;
     // A merge also removes packs, so the prune is the entry that removed the last one with the
     // object.
     wal::Lsn removal;
@@ -80,7 +86,8 @@ std::optional<LostRace> LostObjects::FindUnlink(const User& repository, const Ob
     absl::Status changed = pipeline_.CheckReadsSince(links, snapshot_);
     if (std::optional<LostRace> race = TakeLostRace(&changed)) return race;
     // The link went between the indexing of a pack and the snapshot.
-    if (std::ranges::count(chain, lender) == 0)
+    if (repository.pack_lenders.contains(lender) && std::ranges::count(chain, lender) == 0 &&
+        !repository.chain.contains(lender))
       return LostRace{locks::ConflictRule::kEntryWritten,
                       locks::LockKey::Entry(repository.id, kAlternates)};
   }

@@ -23,8 +23,10 @@ class LostObjects {
     RepositoryId id;
     // The repository itself, and all others in which its objects were looked for.
     std::set<RepositoryId> lenders;
-    // The transaction removes one of their links, so the committed links show more than it sees.
-    bool has_staged_unlink = false;
+    // Those that it reaches through the links of the snapshot, as the transaction has changed them.
+    std::set<RepositoryId> chain;
+    // Those against which its staged packs were indexed, possibly before the snapshot.
+    std::set<RepositoryId> pack_lenders = {};
   };
 
   LostObjects(CommittedState* state, CommitPipeline* pipeline, wal::Lsn snapshot)

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
@@ -29,6 +31,23 @@ wal::Lsn FirstLookAtObjects(const StagedChanges& changes) {
       first = std::min(first, repository.objects->links_checked());
   }
   return first;
+}
+
+// LinkGraph::Chain(), but it declares no reads, and ends at links that cannot be read.
+std::set<RepositoryId> StagedChainOf(CommittedState& committed, const StagedChanges& changes,
+                                     const RepositoryId& id) {
+  std::set<RepositoryId> chain;
+  for (std::vector<RepositoryId> left = {id}; !left.empty();) {
+    const RepositoryId next = left.back();
+    left.pop_back();
+    if (!chain.insert(next).second) continue;
+    const StagedRepository* const staged = changes.Find(next);
+    const auto pools = staged != nullptr && staged->alternates
+                           ? *staged->alternates
+                           : committed.AlternatesOf(next, changes.snapshot_lsn);
+    if (pools.ok()) left.insert(left.end(), pools->begin(), pools->end());
+  }
+  return chain;
 }
 
 // Whether the object that `error` is marked to have lost was gone before the transaction began.
@@ -108,11 +127,12 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
     return false;
   LostObjects lost(state_, pipeline_, changes.snapshot_lsn);
   const auto user = [&](const RepositoryId& id) {
-    LostObjects::User made{id, LendersOf(*state_, changes, id)};
-    made.has_staged_unlink = absl::c_any_of(made.lenders, [&](const RepositoryId& lender) {
-      const StagedRepository* const staged = changes.Find(lender);
-      return staged != nullptr && staged->has_operation<wal::UnlinkAlternate>();
-    });
+    LostObjects::User made{id, LendersOf(*state_, changes, id),
+                           StagedChainOf(*state_, changes, id)};
+    const StagedRepository* const staged = changes.Find(id);
+    if (staged == nullptr) return made;
+    for (const StagedObjects* const staging : staged->stagings())
+      made.pack_lenders.insert(staging->links_from().begin(), staging->links_from().end());
     return made;
   };
   std::optional<LostRace> race = TakeLostRace(error);

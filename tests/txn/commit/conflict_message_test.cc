@@ -127,6 +127,37 @@ const std::map<std::string, RaceMove>& RaceMoves() {
   return moves;
 }
 
+TEST(ConflictMessageTest, WhatItsOwnUnlinkGaveUpIsLostToNobody) {
+  for (const bool relinks : {false, true}) {
+    RaceScene s;
+    RepositoryId sibling;
+    ObjectId theirs;
+    s.Win([&](txn::Transaction& t) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(sibling, t.ForkRepository(s.app, Path("team/sibling"), {}));
+      return t.LinkAlternate(s.pool, s.app);
+    });
+    s.Win([&](txn::Transaction& t) -> absl::Status {
+      theirs = t.Objects(s.app).value()->WriteBlob("theirs").value();
+      REPOTXN_RETURN_IF_ERROR(s.Tag(t, s.app, "v2", theirs));
+      return t.UnlinkAlternate(s.pool, s.app);
+    });
+    const auto t = s.store().Begin({}).value();
+    ASSERT_OK(t->UnlinkAlternate(s.fork, s.app));
+    if (relinks) {
+      ASSERT_OK(t->UnlinkAlternate(sibling, s.app));
+      ASSERT_OK(t->LinkAlternate(s.pool, sibling));
+    }
+    auto* const objects = t->Objects(relinks ? s.pool : s.fork).value();
+    ASSERT_OK(objects->ReadBlob(s.kept));
+    for (const bool is_pruned : {false, true}) {
+      if (is_pruned) s.Win([&](auto& rival) { return RaceMoves().at("prune")(s, rival); });
+      const absl::Status read = objects->ReadBlob(theirs).status();
+      EXPECT_THAT(read, StatusIs(absl::StatusCode::kNotFound)) << relinks << is_pruned;
+      EXPECT_EQ(read.message(), absl::StrCat("object ", theirs.ToHex(), " does not exist"));
+    }
+  }
+}
+
 TEST(ConflictMessageTest, EveryRuleSaysWhatWasLostWhereAndToWhom) {
   using enum locks::ConflictRule;
   const struct {
