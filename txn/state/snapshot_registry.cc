@@ -275,6 +275,10 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
     use.snapshot_lsn = wait->life->registered_lsn_;
     use.streamed.insert(use.streamed.end(), wait->repositories.begin(), wait->repositories.end());
   }
+  for (const auto& [key, bound] : bound_holds_) {
+    const auto use = uses.find(key.first);
+    if (use != uses.end()) use->second.streamed.insert(use->second.streamed.end(), bound.ids.begin(), bound.ids.end());
+  }
   return uses;
 }
 

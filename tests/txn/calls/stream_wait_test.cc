@@ -237,6 +237,19 @@ TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
   EXPECT_OK(txn::RunGit(*t_, other_, {"version"}, {.output = sink}));
 }
 
+TEST_F(OldTransactionTest, IsNamedForThePacksOfItsWriteSnapshot) {
+  const auto idle = store().Begin({}).value();
+  t_ = store().Begin({}).value();
+  ASSERT_OK(t_->OpenWriteSnapshot({other_}, {}));
+  clock_.Advance(absl::Seconds(5));
+  for (int i = 0; i < 98; ++i) Write(other_, absl::StrCat(i));
+  Merge(other_);
+  EXPECT_FALSE(IsNamed());
+  Write(other_, "last");
+  Merge(other_);
+  EXPECT_TRUE(IsNamed());
+}
+
 TEST_F(OldTransactionTest, ADownloadKeepsNothingOfAnotherRepository) {
   const ObjectId blob = Write(own_, std::string((4 << 20) + 1, 'x'));
   Write(other_, "secret");
