@@ -1,11 +1,9 @@
 #include "txn/calls/answer_check.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/staging/write_directories.h"
 
 namespace repotxn::txn {
 
@@ -36,9 +34,7 @@ absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validato
 }
 
 absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes) {
-  const bool are_done = std::ranges::all_of(changes.write_snapshots,
-                                            [](const auto& each) { return each->is_captured(); });
-  return are_done ? absl::OkStatus() : changes.life->CheckNotEnded();
+  return changes.write_snapshots.empty() ? absl::OkStatus() : changes.life->CheckNotEnded();
 }
 
 CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,

@@ -44,6 +44,8 @@ void TransactionLife::LeaveWait(bool needs_snapshot) {
   --waits_;
   if (needs_snapshot) --waits_needing_snapshot_;
   REPOTXN_DCHECK(0 <= waits_needing_snapshot_ && waits_needing_snapshot_ <= waits_);
+  // The wait that has spared the children is over, and the outer ones cannot use their results.
+  if (!end_.ok() && waits_ > 0 && waits_needing_snapshot_ == waits_) children_.End(end_);
 }
 
 absl::Status TransactionLife::CheckNotEnded() const {

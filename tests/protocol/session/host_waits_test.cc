@@ -276,12 +276,14 @@ TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
     bool is_step, is_ended;
     Code verdict, result;
     int hooks;
+    bool is_captured = false;
   };
   for (const Row& row : {Row{true, true, Code::kPermissionDenied, Code::kPermissionDenied, 1},
                          Row{true, true, Code::kOk, Code::kOk, 1},
                          Row{true, false, Code::kPermissionDenied, Code::kPermissionDenied, 1},
                          Row{true, false, Code::kOk, Code::kOk, 1},
                          Row{false, true, Code::kPermissionDenied, Code::kOk, 2},
+                         Row{false, true, Code::kPermissionDenied, Code::kOk, 2, true},
                          Row{false, false, Code::kPermissionDenied, Code::kPermissionDenied, 1}}) {
     int hooks = 0;
     const auto hook = [&] {
@@ -290,7 +292,8 @@ TEST_F(EndedStepTest, AVerdictFromALostWriteSnapshotIsNoAnswer) {
       return absl::Status(row.verdict, "the hook's verdict");
     };
     const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
-      REPOTXN_RETURN_IF_ERROR(t.OpenWriteSnapshot({own_}, {}).status());
+      REPOTXN_ASSIGN_OR_RETURN(auto* const snapshot, t.OpenWriteSnapshot({own_}, {}));
+      if (row.is_captured) REPOTXN_RETURN_IF_ERROR(t.Capture(snapshot).status());
       REPOTXN_RETURN_IF_ERROR(row.is_step ? t.RunOnce("hook", hook) : hook());
       return t.PutFile(own_, "description", {"allowed"});
     });
@@ -386,8 +389,15 @@ TEST_F(EndedStepTest, AnAbortReachesAStepThatHasOutlastedItsAttempt) {
 TEST_F(EndedStepTest, OutsideRunAStepEndsWithItsTransaction) {
   t_ = store().Begin({}).value();
   txn::WriteSnapshot* const snapshot = t_->OpenWriteSnapshot({own_}, {}).value();
+  std::function<void()> meanwhile;
+  const auto sink = [&](absl::string_view) {
+    if (meanwhile) std::exchange(meanwhile, nullptr)();
+    return absl::OkStatus();
+  };
   const absl::Status verdict = t_->RunOnce("hook", [&] {
-    Overwrite(20);
+    // A download survives, but must not spare later processes.
+    meanwhile = [&] { Overwrite(20); };
+    EXPECT_OK(txn::RunGit(*t_, own_, {"version"}, {.output = sink}));
     Write(own_, "newer");
     Write(own_, "newest");
     Prune(own_);
