@@ -25,12 +25,7 @@ std::optional<LostRace> LostObjects::Find(const User& repository, const ObjectId
                                           wal::Lsn since) {
   std::optional<LostRace> race = FindUnlink(repository, oid);
   if (!race) race = FindRemoval(repository, oid, since, /*is_in_pool=*/false);
-  if (!race) return race;
-  // Sees() follows the committed links, which after a staged unlink show too much.
-  absl::Status failure;
-  for (const RepositoryId& member : state_.ChainOf(repository.id, snapshot_, &failure)) {
-    if (!repository.chain.contains(member)) return race;
-  }
+  if (!race || repository.has_staged_unlink) return race;
   return Sees(repository.id, oid).value_or(true) ? std::nullopt : race;
 }
 
@@ -78,7 +73,10 @@ std::optional<LostRace> LostObjects::FindUnlink(const User& repository, const Ob
   constexpr const char* kAlternates = "objects/info/alternates";
   if (state_.unlinks() == 0) return std::nullopt;
   absl::Status failure;
-  const std::vector<RepositoryId> chain = state_.ChainOf(repository.id, snapshot_, &failure);
+  // The transaction may have found the object before or after its own change of a link.
+  std::set<RepositoryId> chain = repository.chain;
+  for (const RepositoryId& member : state_.ChainOf(repository.id, snapshot_, &failure))
+    chain.insert(member);
   for (const RepositoryId& lender : repository.lenders) {
     if (!failure.ok() || lender == repository.id || !Sees(lender, oid).value_or(false)) continue;
     locks::DeclaredReads links;
@@ -86,8 +84,7 @@ std::optional<LostRace> LostObjects::FindUnlink(const User& repository, const Ob
     absl::Status changed = pipeline_.CheckReadsSince(links, snapshot_);
     if (std::optional<LostRace> race = TakeLostRace(&changed)) return race;
     // The link went between the indexing of a pack and the snapshot.
-    if (repository.pack_lenders.contains(lender) && std::ranges::count(chain, lender) == 0 &&
-        !repository.chain.contains(lender))
+    if (repository.pack_lenders.contains(lender) && !chain.contains(lender))
       return LostRace{locks::ConflictRule::kEntryWritten,
                       locks::LockKey::Entry(repository.id, kAlternates)};
   }

@@ -27,6 +27,8 @@ class LostObjects {
     std::set<RepositoryId> chain;
     // Those against which its staged packs were indexed, possibly before the snapshot.
     std::set<RepositoryId> pack_lenders = {};
+    // The transaction removes one of their links, so the committed links show more than it sees.
+    bool has_staged_unlink = false;
   };
 
   LostObjects(CommittedState* state, CommitPipeline* pipeline, wal::Lsn snapshot)

@@ -129,6 +129,10 @@ bool TransactionValidator::MarkLostObject(const StagedChanges& changes, absl::St
   const auto user = [&](const RepositoryId& id) {
     LostObjects::User made{id, LendersOf(*state_, changes, id),
                            StagedChainOf(*state_, changes, id)};
+    made.has_staged_unlink = absl::c_any_of(made.lenders, [&](const RepositoryId& lender) {
+      const StagedRepository* const staged = changes.Find(lender);
+      return staged != nullptr && staged->has_operation<wal::UnlinkAlternate>();
+    });
     const StagedRepository* const staged = changes.Find(id);
     if (staged == nullptr) return made;
     for (const StagedObjects* const staging : staged->stagings())

@@ -277,7 +277,9 @@ absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses
   }
   for (const auto& [key, bound] : bound_holds_) {
     const auto use = uses.find(key.first);
-    if (use != uses.end()) use->second.streamed.insert(use->second.streamed.end(), bound.ids.begin(), bound.ids.end());
+    // Has() would take any other hold for one since the snapshot, and blame the wrong transaction.
+    if (use == uses.end() || bound.terms.owner != HoldOwner::kTransaction || bound.terms.since != use->second.snapshot_lsn) continue;
+    use->second.streamed.insert(use->second.streamed.end(), bound.ids.begin(), bound.ids.end());
   }
   return uses;
 }

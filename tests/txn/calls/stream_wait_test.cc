@@ -239,6 +239,7 @@ TEST_F(OldTransactionTest, IsNamedFromAHundredPacksOn) {
 
 TEST_F(OldTransactionTest, IsNamedForThePacksOfItsWriteSnapshot) {
   const auto idle = store().Begin({}).value();
+  clock_.Advance(absl::Seconds(1));
   t_ = store().Begin({}).value();
   ASSERT_OK(t_->OpenWriteSnapshot({other_}, {}));
   clock_.Advance(absl::Seconds(5));
@@ -247,6 +248,9 @@ TEST_F(OldTransactionTest, IsNamedForThePacksOfItsWriteSnapshot) {
   EXPECT_FALSE(IsNamed());
   Write(other_, "last");
   Merge(other_);
+  EXPECT_TRUE(IsNamed());
+  // This hold of the older transaction keeps none of those packs.
+  const auto staging = store().StageObjects(idle->id(), Path("other"), world_.format()).value();
   EXPECT_TRUE(IsNamed());
 }
 
