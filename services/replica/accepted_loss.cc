@@ -20,6 +20,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/replica/log_restore.h"
 #include "storage/base/checksum.h"
+#include "services/replica/take_restored_log.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
@@ -127,7 +128,7 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
                                    loss.entries.size() + loss.trimmed_entries, " entries after LSN ",
                                    views[self].committed.lsn.value()));
   loss.is_accepted = true;
-  REPOTXN_RETURN_IF_ERROR(replica_->TakeOver());
+  REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_));
   return loss;
 }
 

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "services/replica/take_restored_log.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
@@ -170,10 +171,16 @@ absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& no
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName newest, wal::NewestReplica(rows, views, nodes));
   REPOTXN_RETURN_IF_ERROR(wal::PlanRestore(rows, views, newest, nodes).status());
-  if (newest == replica_->log()->self()) return RunHere(asked);
+  const auto with_present_owner = [this](absl::StatusOr<RestoredLog> restored) {
+    if (!restored.ok() || restored->owner.IsNone()) return restored;
+    if (const auto record = replica_->log()->ReadRecord(); record.ok() && *record) restored->owner = (*record)->owner;
+    return restored;
+  };
+  if (newest == replica_->log()->self()) return with_present_owner(RunHere(asked));
   REPOTXN_ASSIGN_OR_RETURN(const std::string reply, link_->Call(newest, kRestoreMethod, EncodeNodes(asked), {}, {}, kRestoreTimeout));
   if (reply.size() != 17) return absl::DataLossError("malformed response from a node");
-  return RestoredLog{reply[16] != 0 ? newest : wal::NodeName(), wal::Lsn(wal::Load64(reply, 0)), wal::Lsn(wal::Load64(reply, 8))};
+  return with_present_owner(
+      RestoredLog{reply[16] != 0 ? newest : wal::NodeName(), wal::Lsn(wal::Load64(reply, 0)), wal::Lsn(wal::Load64(reply, 8))});
 }
 
 absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>& nodes) {
@@ -195,7 +202,7 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
                                 views.at(self).committed.lsn.value()));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows now, replica_->log()->ReadRows());
   const absl::Status may_own = wal::CheckMayOwn(now, views);
-  if (may_own.ok()) REPOTXN_RETURN_IF_ERROR(replica_->TakeOver());  // 4
+  if (may_own.ok()) REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_));  // 4
   return RestoredLog{may_own.ok() ? self : wal::NodeName(), before, now.head->position.lsn};
 }
 

@@ -53,6 +53,17 @@ class AcceptedLossTest : public ::testing::Test {
   std::unique_ptr<txn::LogRestore> restore_, other_;
 };
 
+TEST_F(AcceptedLossTest, IsReportedAsAcceptedIfTheClaimAfterItIsLost) {
+  CommitWithoutNode2();
+  LoseOthers();
+  nodes_.replica(2).SetClaimCheck([](const auto&...) { return absl::AbortedError("another node took ownership first"); });
+  ASSERT_OK_AND_ASSIGN(const AcceptedLoss told, Accept());
+
+  ASSERT_OK_AND_ASSIGN(const AcceptedLoss accepted, Accept(told.digest));
+
+  EXPECT_TRUE(accepted.is_accepted);
+}
+
 TEST_F(AcceptedLossTest, TellsWhatIsLostAndGoesOnOnceThatIsConfirmed) {
   CommitWithoutNode2();
   LoseOthers();

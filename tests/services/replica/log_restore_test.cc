@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "tests/txn/replicas.h"
@@ -87,6 +88,30 @@ TEST_F(LogRestoreTest, GivesTheSequencerWhatAnyNodeKnows) {
   ASSERT_THAT(nodes_.replica(1).TakeOver(), IsOk());
   Set(1, "old", 5);
   ExpectEverywhere("refs/heads/again c4\nrefs/heads/new c2\nrefs/heads/newest c3\nrefs/heads/old c5\n");
+}
+
+// Once the rows are back, any node may win the log. A second call would find nothing to restore.
+TEST_F(LogRestoreTest, SucceedsIfAnotherNodeTakesTheRestoredLogFirst) {
+  nodes_.replica(0).SetClaimCheck([this](const auto&...) {
+    std::thread([this] { EXPECT_OK(nodes_.replica(1).TakeOver()); }).join();
+    return absl::FailedPreconditionError("the members know of a later owner");
+  });
+  Set(0, "new", 2);
+  GoBack();
+
+  ASSERT_OK_AND_ASSIGN(const RestoredLog restored, Run(2));
+
+  EXPECT_EQ(restored.owner, nodes_.names()[1]);
+  Set(1, "again", 3);
+  ExpectEverywhere("refs/heads/again c3\nrefs/heads/new c2\nrefs/heads/old c1\n");
+}
+
+TEST_F(LogRestoreTest, FailsIfNobodyTakesTheRestoredLog) {
+  nodes_.replica(0).SetClaimCheck([](const auto&...) { return absl::UnavailableError("the members do not answer"); });
+  Set(0, "new", 2);
+  GoBack();
+
+  EXPECT_THAT(Run(2), StatusIs(absl::StatusCode::kUnavailable));
 }
 
 // A file of some size travels as payload, and who has it is forgotten with the rows.
