@@ -19,8 +19,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica/log_restore.h"
-#include "storage/base/checksum.h"
 #include "services/replica/take_restored_log.h"
+#include "storage/base/checksum.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
@@ -123,12 +123,13 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
     return absl::AbortedError("the log advanced concurrently");
   }
   REPOTXN_RETURN_IF_ERROR(replica_->PrepareCut(views[self].committed));
-  REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, wal::PlanLoss(rows, views, self, gone)));
+  const wal::RestorePlan plan = wal::PlanLoss(rows, views, self, gone);
+  REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, plan));
   storage::LogWarning(absl::StrCat("an operator accepted the loss of ", loss.nodes.size(), " nodes and ",
                                    loss.entries.size() + loss.trimmed_entries, " entries after LSN ",
                                    views[self].committed.lsn.value()));
   loss.is_accepted = true;
-  REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_));
+  REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_, plan.record.epoch));
   return loss;
 }
 

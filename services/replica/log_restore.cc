@@ -173,7 +173,9 @@ absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& no
   REPOTXN_RETURN_IF_ERROR(wal::PlanRestore(rows, views, newest, nodes).status());
   const auto with_present_owner = [this](absl::StatusOr<RestoredLog> restored) {
     if (!restored.ok() || restored->owner.IsNone()) return restored;
-    if (const auto record = replica_->log()->ReadRecord(); record.ok() && *record) restored->owner = (*record)->owner;
+    if (const auto record = replica_->log()->ReadRecord(); record.ok() && *record && !(*record)->owner.IsNone()) {
+      restored->owner = (*record)->owner;
+    }
     return restored;
   };
   if (newest == replica_->log()->self()) return with_present_owner(RunHere(asked));
@@ -202,8 +204,10 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
                                 views.at(self).committed.lsn.value()));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows now, replica_->log()->ReadRows());
   const absl::Status may_own = wal::CheckMayOwn(now, views);
-  if (may_own.ok()) REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_));  // 4
-  return RestoredLog{may_own.ok() ? self : wal::NodeName(), before, now.head->position.lsn};
+  if (absl::IsFailedPrecondition(may_own)) return absl::AbortedError("the etcd sequencer rows changed concurrently");
+  if (may_own.ok()) REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_, plan.record.epoch));  // 4
+  // The present head may have the entries of a new owner.
+  return RestoredLog{may_own.ok() ? self : wal::NodeName(), before, std::max(before, views.at(self).committed.lsn)};
 }
 
 }  // namespace repotxn::txn

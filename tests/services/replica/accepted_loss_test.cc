@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -56,7 +57,16 @@ class AcceptedLossTest : public ::testing::Test {
 TEST_F(AcceptedLossTest, IsReportedAsAcceptedIfTheClaimAfterItIsLost) {
   CommitWithoutNode2();
   LoseOthers();
-  nodes_.replica(2).SetClaimCheck([](const auto&...) { return absl::AbortedError("another node took ownership first"); });
+  nodes_.replica(2).SetClaimCheck([this](wal::ReplicaRecord record, const wal::LogHead&) {
+    // Only one node is left here, so the claim of a second one is written by hand.
+    record.owner = nodes_.names()[1];
+    record.replicas.push_back(record.owner);
+    std::sort(record.replicas.begin(), record.replicas.end());
+    ++record.epoch;
+    const wal::SequencerChange claim{nodes_.replica(2).log()->keys().record(), wal::EncodeRecord(record), ""};
+    EXPECT_OK(nodes_.engine().Connect("test")->Propose({{}, {claim}, {}}, absl::Seconds(1)));
+    return absl::AbortedError("another node took ownership first");
+  });
   ASSERT_OK_AND_ASSIGN(const AcceptedLoss told, Accept());
 
   ASSERT_OK_AND_ASSIGN(const AcceptedLoss accepted, Accept(told.digest));

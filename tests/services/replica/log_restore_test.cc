@@ -114,6 +114,19 @@ TEST_F(LogRestoreTest, FailsIfNobodyTakesTheRestoredLog) {
   EXPECT_THAT(Run(2), StatusIs(absl::StatusCode::kUnavailable));
 }
 
+// The backup's record names another owner, who has won nothing.
+TEST_F(LogRestoreTest, FailsIfTheRowsGoBackAgain) {
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  Set(1, "new", 2);
+  GoBack();
+  nodes_.replica(1).SetClaimCheck([this](const auto&...) {
+    GoBack();
+    return absl::AbortedError("log ownership changed concurrently");
+  });
+
+  EXPECT_THAT(Run(2), StatusIs(absl::StatusCode::kAborted));
+}
+
 // A file of some size travels as payload, and who has it is forgotten with the rows.
 TEST_F(LogRestoreTest, BringsPayloadThatOnlyOldRowsNamed) {
   const auto put = nodes_.world(0).store().Run({}, [&](txn::Transaction& txn) {
