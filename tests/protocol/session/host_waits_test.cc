@@ -367,7 +367,7 @@ TEST_F(EndedStepTest, APackIsStillReceivedAndTheRetryCommitsIt) {
 TEST_F(EndedStepTest, AnAbortReachesAStepThatHasOutlastedItsAttempt) {
   const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(auto* const snapshot, t.OpenWriteSnapshot({own_}, {}));
-    const absl::Status verdict = t.RunOnce("hook", [&] {
+    absl::Status verdict = t.RunOnce("hook", [&] {
       Overwrite(20);
       Write(own_, "newer");
       Write(own_, "newest");
