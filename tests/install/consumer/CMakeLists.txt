@@ -26,7 +26,7 @@ endif()
 
 if(EXISTS ${PROJECT_SOURCE_DIR}/three_nodes.cc AND TARGET repotxn::cluster)
   add_executable(three_nodes three_nodes.cc)
-  target_link_libraries(three_nodes PRIVATE repotxn::cluster)
+  target_link_libraries(three_nodes PRIVATE repotxn::cluster repotxn::protocol)
 endif()
 
 if(TARGET repotxn::s3)
