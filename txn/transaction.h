@@ -356,9 +356,9 @@ class Transaction {
   // result, errors included, to every later call with the same `step`. For what reaches outside: asking a policy server,
   // running a hook. `action` returns absl::Status or an absl::StatusOr of something that can be copied, and may use the
   // transaction; what it reads there is declared in this play alone, so read again what the decision rests on. If the
-  // store ends the transaction during the step, it kills the step's Git processes. If a write snapshot is uncaptured, or one of the
-  // step's calls fails, Run fails with kAborted instead of retrying. Outside of Run: once a transaction. kInvalidArgument: the
-  // step had a result of another type.
+  // memory limit ends the attempt, the step keeps its Git processes and write snapshots, but its calls of the transaction fail.
+  // After such a failure Run returns kAborted instead of retrying. Outside of Run: once a transaction, and the limit kills those
+  // processes. kInvalidArgument: the step had a result of another type.
   template <typename Action>
   std::invoke_result_t<Action&> RunOnce(absl::string_view step, Action&& action) {
     using Result = std::invoke_result_t<Action&>;

@@ -13,7 +13,7 @@
 //   3  The replica with the newest entry replaces the rows, and puts those that are missing out of its own log
 //      (wal/replicated/restore_plan.h, wal/replicated/sequenced_restore.cc). It does so itself; whoever was asked passes the call on.
 //        Die here: the rows are a beginning of the log; Run() again goes on.
-//   4  It takes the log over like any node, and writes go on. Replicas that lack what is trimmed now begin with a copy; when they are
+//   4  It takes the log over, unless another node is faster, and writes go on. Replicas that lack what is trimmed now begin with a copy; when they are
 //      most of them, writes wait for that.
 //
 // Thread-safe. Lifetime: `replica` and the link must outlive it.
@@ -44,7 +44,7 @@ namespace repotxn::txn {
 inline constexpr absl::string_view kLogHoldMethod = "log.hold";
 
 struct RestoredLog {
-  wal::NodeName owner;  // who has put the rows; none: nobody may own the log before others have a copy
+  wal::NodeName owner;  // who has put the rows, or won the log since; none: nobody may own the log before others have a copy
   wal::Lsn before;      // newest entry that the backup had
   wal::Lsn head;        // newest entry now
 };

@@ -20,8 +20,8 @@ absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& 
 absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validator,
                             const StagedChanges& changes, bool holds_snapshot);
 
-// The reason if the store has ended a transaction with an uncaptured write snapshot. Its packs are
-// no longer held, so whatever the host's own Git process has concluded there may be false.
+// The reason if the store has ended a transaction with a write snapshot. Its packs may no longer be
+// held, so whatever the host's own Git process has concluded there may be false.
 absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes);
 
 // "Not committed" speaks for every call with the same ids, and another owner may have committed

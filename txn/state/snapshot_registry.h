@@ -49,7 +49,7 @@ enum class Held : bool { kFiles, kObjects };
 
 // When a hold that is bound to a transaction ends at the latest.
 enum class HoldEnd : uint8_t {
-  kSnapshotEnd,
+  kSnapshotEnd,  // In an attempt of Run, not before its last GitWait is over.
   kLoss,  // The store has ended the transaction, and no retry follows. It is then no longer listed for an abort.
   kAbort,
 };
@@ -77,7 +77,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // LSN up to which any pack may go.
   wal::Lsn RaiseMergedLsn(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // A call that waits for Git may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
+  // A wait for Git or for a step may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
   struct GitWait {
     TransactionLife* life = nullptr;
     std::shared_ptr<TransactionRecord> record;
@@ -115,7 +115,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
     std::optional<absl::Duration> idle_since;  // Unset while a call or a Git child works for it.
     // It keeps the objects of this LSN. Unset if only its wait for Git is left.
     std::optional<wal::Lsn> files_lsn = std::nullopt;
-    std::vector<RepositoryId> streamed = {};  // Its calls hold their files.
+    std::vector<RepositoryId> streamed = {};  // Its calls and write snapshots hold their files.
 
     // Whether a hold of a snapshot or a transaction can be this one's.
     bool Has(const HoldTerms& hold) const;

@@ -58,7 +58,7 @@ class TransactionLife {
   // True when the transaction was ended meanwhile and this was its last call: the owner lets its snapshot go.
   [[nodiscard]] bool LeaveCall(absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Bracket a wait of the innermost call. Unless the call `needs_snapshot` afterwards, End() spares its Git children.
+  // Bracket a wait of the innermost call. End() spares the Git children while any wait is without `needs_snapshot`.
   void EnterWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   void LeaveWait(bool needs_snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // The reason if it has ended, after which its snapshot must not be read.
