@@ -295,7 +295,8 @@ class Store {
 
   // Runs `body` in a transaction and commits, replaying the body against a fresh snapshot on kAborted: retries_max
   // times, after 10, 20, 40 ms with jitter, each when the conflicting entry is committed or failed. A body that returns
-  // an error ends the call: not committed, with that status. The transaction id is the same in every attempt. Deadline
+  // an error ends the call: not committed, with that status. But if the memory limit has ended an attempt that opened a write
+  // snapshot, Git may have missed packs there, so the body is replayed. The transaction id is the same in every attempt. Deadline
   // and cancellation of `options.begin` hold for the whole call, its pauses included.
   // With a transaction id that was used before, the body does not run and the result is the outcome of that transaction:
   // kPending while it lives, and kUnknown if the outcome has expired or cannot be read.
