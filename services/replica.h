@@ -137,7 +137,8 @@ class Replica {
   wal::ReplicaView View() const;
   // The same once nothing is under way here, and this node commits nothing until it takes the log over again.
   wal::ReplicaView Hold() ABSL_LOCKS_EXCLUDED(role_mutex_);
-  // SequencedReplicator::Restore(), on a node that is held. The format level is restored too.
+  // SequencedReplicator::Restore(), on a node that is held. The format level is restored too. An error after the first
+  // request to write the rows has an unknown outcome (storage/base/unknown_outcome.h).
   absl::Status Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) ABSL_LOCKS_EXCLUDED(role_mutex_);
 
   // Before the log is cut after `last`, whose successors' LSNs will be used again. Errors of the sequencer.

@@ -138,11 +138,13 @@ absl::StatusOr<Json> Repair(cluster::Node* node, JsonFields fields) {
 }
 
 // What an entry was about, as far as it is known: repositories by their paths, refs behind them.
-std::vector<std::string> Subjects(const wal::Manifest& manifest, txn::Transaction& txn) {
+// Without `txn`, repositories are named by their ids.
+std::vector<std::string> Subjects(const wal::Manifest& manifest, txn::Transaction* txn) {
   static_assert(wal::kNoteFields == 9, "Name what is lost with the new field.");
   std::vector<std::string> subjects;
-  const auto path_of = [&txn](const RepositoryId& id) {
-    const auto info = txn.Describe(id);
+  const auto path_of = [txn](const RepositoryId& id) {
+    if (txn == nullptr) return id.ToHex();
+    const auto info = txn->Describe(id);
     return info.ok() ? info->path : id.ToHex();
   };
   for (const wal::RefChange& change : manifest.note.ref_changes) subjects.push_back(path_of(change.id) + " " + change.name);
@@ -161,13 +163,14 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::AcceptedLoss loss, node->recovery()->AcceptLoss(gone, confirmed));
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reading, node->store()->Begin(begin));
+  // The loss may be accepted by now, so nothing here may fail the request.
+  const auto reading = node->store()->Begin(begin).value_or(nullptr);
   Json json = {{"accepted", loss.is_accepted}, {"nodes", Json::array()}, {"entries", Json::array()}};
   std::string text = absl::StrCat(loss.is_accepted ? "lost" : "would be lost", ": nodes ", Names(loss.nodes), "; ",
                                   loss.entries.size() + loss.trimmed_entries, " committed entries\n");
   for (const wal::NodeName& name : loss.nodes) json["nodes"].push_back(name.text());
   for (const txn::LostEntry& lost : loss.entries) {
-    const std::vector<std::string> subjects = lost.manifest ? Subjects(*lost.manifest, *reading) : std::vector<std::string>();
+    const std::vector<std::string> subjects = lost.manifest ? Subjects(*lost.manifest, reading.get()) : std::vector<std::string>();
     json["entries"].push_back({{"lsn", lost.lsn.value()},
                                {"transaction_id", lost.transaction_id.ToHex()},
                                {"subjects", subjects},

@@ -129,7 +129,7 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
                                    loss.entries.size() + loss.trimmed_entries, " entries after LSN ",
                                    views[self].committed.lsn.value()));
   loss.is_accepted = true;
-  REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_, plan.record.epoch));
+  REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_, plan.record.epoch).status());
   return loss;
 }
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "services/replica/take_restored_log.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
@@ -179,7 +180,11 @@ absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& no
     return restored;
   };
   if (newest == replica_->log()->self()) return with_present_owner(RunHere(asked));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string reply, link_->Call(newest, kRestoreMethod, EncodeNodes(asked), {}, {}, kRestoreTimeout));
+  const absl::StatusOr<std::string> told = link_->Call(newest, kRestoreMethod, EncodeNodes(asked), {}, {}, kRestoreTimeout);
+  if (absl::IsFailedPrecondition(told.status()) || absl::IsDataLoss(told.status())) return told.status();
+  // The link carries only a code and a message, and may have lost the answer.
+  if (!told.ok()) return storage::WithUnknownOutcome(told.status());
+  const std::string& reply = *told;
   if (reply.size() != 17) return absl::DataLossError("malformed response from a node");
   return with_present_owner(
       RestoredLog{reply[16] != 0 ? newest : wal::NodeName(), wal::Lsn(wal::Load64(reply, 0)), wal::Lsn(wal::Load64(reply, 8))});
@@ -202,12 +207,14 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
   const wal::Lsn before = rows.head ? rows.head->position.lsn : wal::Lsn::Zero();
   storage::LogInfo(absl::StrCat("etcd: restored the sequencer from LSN ", before.value(), " to LSN ",
                                 views.at(self).committed.lsn.value()));
-  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows now, replica_->log()->ReadRows());
-  const absl::Status may_own = wal::CheckMayOwn(now, views);
-  if (absl::IsFailedPrecondition(may_own)) return absl::AbortedError("the etcd sequencer rows changed concurrently");
-  if (may_own.ok()) REPOTXN_RETURN_IF_ERROR(TakeRestoredLog(*replica_, plan.record.epoch));  // 4
-  // The present head may have the entries of a new owner.
-  return RestoredLog{may_own.ok() ? self : wal::NodeName(), before, std::max(before, views.at(self).committed.lsn)};
+  // The rows are not read again, because that could fail a restore that is done.
+  const wal::LogPosition& own = views.at(self).committed;
+  const wal::LogHead head = own.lsn > plan.head.position.lsn ? wal::LogHead{own, plan.record.epoch} : plan.head;
+  bool has_owner = false;
+  if (wal::CheckMayOwn({plan.record, head, plan.trim}, views).ok()) {
+    REPOTXN_ASSIGN_OR_RETURN(has_owner, TakeRestoredLog(*replica_, plan.record.epoch));  // 4
+  }
+  return RestoredLog{has_owner ? self : wal::NodeName(), before, head.position.lsn};
 }
 
 }  // namespace repotxn::txn

@@ -8,6 +8,7 @@
 #include "services/replica/replica_role.h"
 #include "services/replica/store_copy.h"
 #include "storage/base/check.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/commit/freshness.h"
@@ -331,7 +332,10 @@ absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestoreP
   REPOTXN_RETURN_IF_ERROR(role_->levels()->Restore(present));
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner()) return absl::AbortedError("this node owns the store again");
-  return log_->Restore(seen, plan);
+  const absl::Status written = log_->Restore(seen, plan);
+  // These two codes would tell the caller of a restore that nothing has changed.
+  const bool is_like_refusal = absl::IsFailedPrecondition(written) || absl::IsDataLoss(written);
+  return storage::WithUnknownOutcome(is_like_refusal ? absl::AbortedError(written.message()) : written);
 }
 
 absl::StatusOr<ComparedReplicas> Replica::Compare(const std::vector<wal::NodeName>& nodes) {

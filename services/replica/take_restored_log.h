@@ -5,25 +5,31 @@
 #include <cstdint>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica.h"
+#include "storage/base/unknown_outcome.h"
+#include "storage/log.h"
 
 namespace repotxn::txn {
 
-// Replica::TakeOver(), but losing to another node is no error. Once the rows are back, any node may
-// claim the log, and a second restore would find nothing to do. `epoch` is that of the new rows.
-inline absl::Status TakeRestoredLog(Replica& replica, uint64_t epoch) {
+// Claims the log whose rows were just written in `epoch`, and returns whether some node owns it. A
+// failed claim is no error, because the rows are back, the nodes go on claiming, and a second call
+// would find nothing to do. kAborted, with an unknown outcome: the rows have gone back again.
+inline absl::StatusOr<bool> TakeRestoredLog(Replica& replica, uint64_t epoch) {
   const absl::Status taken = replica.TakeOver();
-  if (taken.ok()) return absl::OkStatus();
-  // The code does not tell: the members also refuse a claim that a later one has overtaken.
-  const auto record = replica.log()->ReadRecord();
-  if (record.ok() && *record && (*record)->epoch > epoch &&
-      ((*record)->owner != replica.log()->self() || replica.log()->is_owner())) {
-    return absl::OkStatus();
+  if (taken.ok()) return true;
+  if (const auto record = replica.log()->ReadRecord(); record.ok()) {
+    if (!*record || (*record)->epoch < epoch) {
+      return storage::WithUnknownOutcome(
+          absl::AbortedError("etcd lost the rows again after they were written"));
+    }
+    const bool is_mine = (*record)->owner == replica.log()->self();
+    if ((*record)->epoch > epoch && (!is_mine || replica.log()->is_owner())) return true;
   }
-  return {taken.code(), absl::StrCat("the rows were written to etcd, but this node could not take "
-                                     "the log, so check the cluster's status: ",
-                                     taken.message())};
+  storage::LogWarning(absl::StrCat(
+      "the rows were written to etcd, but this node could not take the log: ", taken.message()));
+  return false;
 }
 
 }  // namespace repotxn::txn

@@ -1,9 +1,9 @@
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "services/log_restore.h"
+#include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -54,24 +54,26 @@ class AcceptedLossTest : public ::testing::Test {
   std::unique_ptr<txn::LogRestore> restore_, other_;
 };
 
-TEST_F(AcceptedLossTest, IsReportedAsAcceptedIfTheClaimAfterItIsLost) {
+TEST_F(AcceptedLossTest, IsReportedAsAcceptedIfTheClaimAfterItFails) {
   CommitWithoutNode2();
   LoseOthers();
-  nodes_.replica(2).SetClaimCheck([this](wal::ReplicaRecord record, const wal::LogHead&) {
-    // Only one node is left here, so the claim of a second one is written by hand.
-    record.owner = nodes_.names()[1];
-    record.replicas.push_back(record.owner);
-    std::sort(record.replicas.begin(), record.replicas.end());
-    ++record.epoch;
-    const wal::SequencerChange claim{nodes_.replica(2).log()->keys().record(), wal::EncodeRecord(record), ""};
-    EXPECT_OK(nodes_.engine().Connect("test")->Propose({{}, {claim}, {}}, absl::Seconds(1)));
-    return absl::AbortedError("another node took ownership first");
-  });
+  nodes_.replica(2).SetClaimCheck([](const auto&...) { return absl::UnavailableError("the members do not answer"); });
   ASSERT_OK_AND_ASSIGN(const AcceptedLoss told, Accept());
 
   ASSERT_OK_AND_ASSIGN(const AcceptedLoss accepted, Accept(told.digest));
 
   EXPECT_TRUE(accepted.is_accepted);
+}
+
+TEST_F(AcceptedLossTest, HasAnUnknownOutcomeIfTheSequencersAnswersAreLost) {
+  CommitWithoutNode2();
+  LoseOthers();
+  ASSERT_OK_AND_ASSIGN(const AcceptedLoss told, Accept());
+  nodes_.engine().SetChances(Node(2).text(), {.answer_lost = 1000});
+
+  const absl::Status failed = Accept(told.digest).status();
+
+  EXPECT_TRUE(storage::HasUnknownOutcome(failed)) << failed;
 }
 
 TEST_F(AcceptedLossTest, TellsWhatIsLostAndGoesOnOnceThatIsConfirmed) {

@@ -5,6 +5,7 @@
 #include <thread>
 #include <vector>
 
+#include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -106,12 +107,54 @@ TEST_F(LogRestoreTest, SucceedsIfAnotherNodeTakesTheRestoredLogFirst) {
   ExpectEverywhere("refs/heads/again c3\nrefs/heads/new c2\nrefs/heads/old c1\n");
 }
 
-TEST_F(LogRestoreTest, FailsIfNobodyTakesTheRestoredLog) {
+TEST_F(LogRestoreTest, NamesNoOwnerIfNobodyTakesTheRestoredLog) {
   nodes_.replica(0).SetClaimCheck([](const auto&...) { return absl::UnavailableError("the members do not answer"); });
   Set(0, "new", 2);
   GoBack();
 
-  EXPECT_THAT(Run(2), StatusIs(absl::StatusCode::kUnavailable));
+  ASSERT_OK_AND_ASSIGN(const RestoredLog restored, Run(2));
+
+  EXPECT_TRUE(restored.owner.IsNone());
+  EXPECT_EQ(restored.head.value() - restored.before.value(), 1u);
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  ExpectEverywhere("refs/heads/new c2\nrefs/heads/old c1\n");
+}
+
+// Node 0 writes the rows, whichever node is asked.
+TEST_F(LogRestoreTest, HasAnUnknownOutcomeIfTheSequencersAnswersAreLost) {
+  Set(0, "new", 2);
+  for (const size_t asked : {size_t{0}, size_t{2}}) {
+    GoBack();
+    nodes_.engine().SetChances(Node(0).text(), {.answer_lost = 1000});
+
+    const absl::Status failed = Run(asked).status();
+
+    EXPECT_THAT(failed, StatusIs(absl::StatusCode::kUnavailable));
+    EXPECT_TRUE(storage::HasUnknownOutcome(failed)) << asked << ": " << failed;
+  }
+}
+
+TEST_F(LogRestoreTest, HasAnUnknownOutcomeIfTheRestoringNodesAnswerIsLost) {
+  Set(0, "new", 2);
+  GoBack();
+  nodes_.network().LoseAnswer(Node(2), Node(0), /*spared=*/1);
+
+  EXPECT_TRUE(storage::HasUnknownOutcome(Run(2).status()));
+
+  const absl::Status repeated = Run(2).status();
+  EXPECT_THAT(repeated, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_FALSE(storage::HasUnknownOutcome(repeated));
+}
+
+TEST_F(LogRestoreTest, IsPlainlyRefusedIfANodeIsDown) {
+  Set(0, "new", 2);
+  GoBack();
+  nodes_.network().SetDown(Node(0), true);
+
+  const absl::Status refused = Run(2).status();
+
+  EXPECT_THAT(refused, StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_FALSE(storage::HasUnknownOutcome(refused));
 }
 
 // The backup's record names another owner, who has won nothing.
@@ -235,9 +278,13 @@ TEST_F(LogRestoreTest, CanBeCalledAgainWhereverItEnded) {
     for (int i = 0; i < arriving; ++i) nodes_.engine().MeetNext("n0", ProposalFault::kNone);
     for (int i = 0; i < 2; ++i) nodes_.engine().MeetNext("n0", i == 0 ? ProposalFault::kAnswerLost : ProposalFault::kLost);
     const auto restored = Run(1);
-    // All was there after the one before, which ended in its take-over.
-    if (absl::IsFailedPrecondition(restored.status())) break;
+    // All rows have arrived, and the faults have met the claim.
+    if (restored.ok()) {
+      EXPECT_TRUE(restored->owner.IsNone());
+      break;
+    }
     ASSERT_THAT(restored, StatusIs(absl::StatusCode::kUnavailable)) << "after " << arriving;
+    EXPECT_TRUE(storage::HasUnknownOutcome(restored.status())) << "after " << arriving;
     ASSERT_LT(arriving, 10);
   }
   ASSERT_THAT(nodes_.replica(0).TakeOver(), IsOk());
