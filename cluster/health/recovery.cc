@@ -10,6 +10,7 @@
 #include "cluster/base/timeouts.h"
 #include "cluster/health/etcd_binding.h"
 #include "services/store_copy.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
 #include "wal/format/era.h"
 #include "wal/replicated/replica_view.h"
@@ -22,6 +23,14 @@ constexpr absl::string_view kCopyWithLossMethod = "node.copy_with_loss";
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
 // Newest entries whose payload is looked for.
 constexpr uint64_t kShownEntries = 20;
+
+absl::Status AskToRepair(wal::PeerLink* link, const wal::NodeName& node, absl::string_view method, const wal::NodeName& from) {
+  // The link reports a lost answer like a node that is down, and only the second has surely done nothing.
+  absl::Status reached = link->Call(node, txn::kLogViewMethod, "", {}, {}, kRecoveryTimeout).status();
+  if (absl::IsUnavailable(reached)) return reached;
+  const absl::Status asked = link->Call(node, method, from.text(), {}, {}, kRecoveryTimeout).status();
+  return absl::IsUnavailable(asked) ? storage::WithUnknownOutcome(asked) : asked;
+}
 
 }  // namespace
 
@@ -209,7 +218,9 @@ absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeNa
   absl::StatusOr<txn::RestoredLog> restored = restore_.Run(nodes, left_out);
   if (!has_moved || !absl::IsFailedPrecondition(restored.status())) return restored;
   // The etcd that they now belong to may lack nothing.
-  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
+  const absl::StatusOr<wal::DecidingRows> read = replica_->log()->ReadRows();
+  if (!read.ok()) return storage::WithUnknownOutcome(read.status());
+  const wal::DecidingRows& rows = *read;
   const auto is_ahead = [&rows](const auto& view) { return wal::IsAheadOf(rows, view.second); };
   if (!rows.record || !rows.head || absl::c_any_of(Views(nodes, nodes.size() + 1, {}), is_ahead)) return restored;
   return txn::RestoredLog{rows.record->owner, rows.head->position.lsn, rows.head->position.lsn};
@@ -223,12 +234,12 @@ bool Recovery::WasGivenUp() {
 absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/false);
   if (node == from) return absl::InvalidArgumentError("a node cannot copy its own store");
-  return link_->Call(node, kCopyMethod, from.text(), {}, {}, kRecoveryTimeout).status();
+  return AskToRepair(link_, node, kCopyMethod, from);
 }
 
 absl::Status Recovery::RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/true);
-  const absl::Status asked = link_->Call(node, kCopyWithLossMethod, from.text(), {}, {}, kRecoveryTimeout).status();
+  const absl::Status asked = AskToRepair(link_, node, kCopyWithLossMethod, from);
   // An earlier release never refuses.
   return absl::IsUnimplemented(asked) ? Repair(node, from) : asked;
 }

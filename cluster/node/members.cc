@@ -11,6 +11,7 @@
 #include "absl/strings/strip.h"
 #include "cluster/node/reader_rows.h"
 #include "storage/base/check.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -266,8 +267,10 @@ absl::StatusOr<bool> Members::Forget(const wal::ReplicaRecord& record, const wal
   } else {
     proposal.expectations.push_back({ReaderKey(keys_, node), std::nullopt});
   }
-  REPOTXN_ASSIGN_OR_RETURN(const wal::Decision decision, sequencer_->Propose(proposal, kMemberTimeout));
-  return decision.is_applied;
+  const absl::StatusOr<wal::Decision> decision = sequencer_->Propose(proposal, kMemberTimeout);
+  if (absl::IsUnavailable(decision.status())) return storage::WithUnknownOutcome(decision.status());
+  REPOTXN_RETURN_IF_ERROR(decision.status());
+  return decision->is_applied;
 }
 
 absl::Status Members::RemoveReader(const wal::ReplicaRecord& record, const wal::NodeName& node) {

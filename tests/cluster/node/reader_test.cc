@@ -3,9 +3,11 @@
 #include <optional>
 #include <string>
 
+#include "cluster/members.h"
 #include "cluster/node/reader_listing.h"
 #include "cluster/node/reader_rows.h"
 #include "cluster/node/reader_trim.h"
+#include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -60,6 +62,19 @@ TEST_F(ReaderNodeTest, IsListedBeforeItHasAStoreAndAgainAfterItWasForgotten) {
   ASSERT_OK(listing_->Renew());
   EXPECT_FALSE(listing_->Covers(first));
   EXPECT_TRUE(listing_->Covers(missed));
+}
+
+TEST_F(ReaderNodeTest, ItsRemovalHasAnUnknownOutcomeIfTheAnswerIsLost) {
+  ASSERT_OK(sequencer_->Withdraw(log().keys().node(reader_)));
+  ASSERT_OK_AND_ASSIGN(const auto link, cluster::GrpcPeerLink::Create({.name = Node(0)}));
+  cluster::Members members(options_, Node(0), sequencer_.get(), link.get());
+  members.Attach(&nodes_.replica(0));
+  nodes_.engine().MeetNext("listing", ProposalFault::kAnswerLost);
+
+  const absl::Status failed = members.Remove(reader_);
+
+  EXPECT_TRUE(storage::HasUnknownOutcome(failed)) << failed;
+  EXPECT_OK(members.Remove(reader_));
 }
 
 TEST_F(ReaderNodeTest, MayLagWhileListedButNotAfterHalfThePatienceInSilence) {
