@@ -10,6 +10,7 @@
 #include "cluster/members.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -130,7 +131,9 @@ absl::StatusOr<bool> EtcdBinding::BindAll(const wal::ReplicaViews& views) {
   std::string order;
   wal::Append64(by_etcd.begin()->first, &order);
   wal::Append64(moves_log ? epoch + 1 : 0, &order);
-  for (const wal::NodeName& node : moving) REPOTXN_RETURN_IF_ERROR(ask(node, order).status());
+  for (const wal::NodeName& node : moving) {
+    REPOTXN_RETURN_IF_ERROR(storage::WithUnknownOutcome(ask(node, order).status()));
+  }
   return true;
 }
 

@@ -29,6 +29,7 @@ absl::Status AskToRepair(wal::PeerLink* link, const wal::NodeName& node, absl::s
   absl::Status reached = link->Call(node, txn::kLogViewMethod, "", {}, {}, kRecoveryTimeout).status();
   if (absl::IsUnavailable(reached)) return reached;
   const absl::Status asked = link->Call(node, method, from.text(), {}, {}, kRecoveryTimeout).status();
+  if (absl::IsAborted(asked)) return absl::UnavailableError(asked.message());
   return absl::IsUnavailable(asked) ? storage::WithUnknownOutcome(asked) : asked;
 }
 
@@ -86,7 +87,10 @@ Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink*
     if (!request.header.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(from, wal::NodeName::Parse(request.header));
     }
-    REPOTXN_RETURN_IF_ERROR(RepairHere(from, /*accepts_loss=*/request.method == kCopyWithLossMethod));
+    const absl::Status begun = RepairHere(from, /*accepts_loss=*/request.method == kCopyWithLossMethod);
+    // AskToRepair() would take this code for a lost answer, and restores it.
+    if (absl::IsUnavailable(begun)) return absl::AbortedError(begun.message());
+    REPOTXN_RETURN_IF_ERROR(begun);
     return std::string();
   };
   link_->Serve(kCopyMethod, repair);
@@ -216,7 +220,8 @@ absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeNa
     REPOTXN_ASSIGN_OR_RETURN(has_moved, binding_->BindAll(views));
   }
   absl::StatusOr<txn::RestoredLog> restored = restore_.Run(nodes, left_out);
-  if (!has_moved || !absl::IsFailedPrecondition(restored.status())) return restored;
+  if (!has_moved || restored.ok() || absl::IsDataLoss(restored.status())) return restored;
+  if (!absl::IsFailedPrecondition(restored.status())) return storage::WithUnknownOutcome(restored.status());
   // The etcd that they now belong to may lack nothing.
   const absl::StatusOr<wal::DecidingRows> read = replica_->log()->ReadRows();
   if (!read.ok()) return storage::WithUnknownOutcome(read.status());

@@ -37,13 +37,15 @@ TEST_F(RepairTest, HasAnUnknownOutcomeIfTheAnswerIsLost) {
   EXPECT_EQ(repairs_, 2);
 }
 
-TEST_F(RepairTest, IsPlainlyRefusedIfTheNodeIsDown) {
-  nodes_.network().SetDown(Node(1), true);
+TEST_F(RepairTest, IsPlainlyRefusedIfTheSourceOrTheNodeIsDown) {
+  for (const size_t down : {2U, 1U}) {
+    nodes_.network().SetDown(Node(down), true);
 
-  const absl::Status refused = recoveries_[0]->Repair(Node(1), {});
+    const absl::Status refused = recoveries_[0]->Repair(Node(1), Node(2));
 
-  EXPECT_THAT(refused, StatusIs(absl::StatusCode::kUnavailable));
-  EXPECT_FALSE(storage::HasUnknownOutcome(refused));
+    EXPECT_THAT(refused, StatusIs(absl::StatusCode::kUnavailable)) << down;
+    EXPECT_FALSE(storage::HasUnknownOutcome(refused)) << down;
+  }
   EXPECT_EQ(repairs_, 0);
 }
 
