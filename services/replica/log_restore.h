@@ -44,7 +44,7 @@ namespace repotxn::txn {
 inline constexpr absl::string_view kLogHoldMethod = "log.hold";
 
 struct RestoredLog {
-  wal::NodeName owner;  // who has put the rows, or won the log since; none: no node could take the log yet
+  wal::NodeName owner;  // who has put the rows, or won the log since; none: that node could not take the log
   wal::Lsn before;      // newest entry that the backup had
   wal::Lsn head;        // newest entry now
 };
@@ -80,7 +80,7 @@ class LogRestore {
   //   kUnavailable         a node, or the sequencer, does not answer. Call again.
   //   kDataLoss            two logs differ; the message says which, and from where on. Nothing was changed.
   //   kAborted             somebody else changed the rows. Call again.
-  // kUnavailable and kAborted may come after rows were written. They then have the payload "repotxn/outcome".
+  // An error that may have come after rows were written has the payload "repotxn/outcome", and is neither kFailedPrecondition nor kDataLoss.
   absl::StatusOr<RestoredLog> Run(const std::vector<wal::NodeName>& nodes, const std::vector<wal::NodeName>& without);
 
   // Goes on without the nodes `gone`, and without what only they had. Tells what that is; does it when `confirmed` is the digest of
@@ -91,7 +91,7 @@ class LogRestore {
   //                        says which; the sequencer has to be restored first; or something else would be lost than was confirmed.
   //   kUnavailable         a node that is left, or the sequencer, does not answer. Call again.
   //   kAborted             somebody else changed the rows. Call again.
-  // As for Run(), the last two may come after rows were written. Success does not mean that a node owns the log already.
+  // As in Run(), a payload marks an unknown outcome. Success does not mean that a node owns the log already.
   absl::StatusOr<AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& nodes, const std::vector<wal::NodeName>& gone,
                                           absl::string_view confirmed);
 
