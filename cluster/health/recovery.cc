@@ -222,12 +222,15 @@ absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeNa
   absl::StatusOr<txn::RestoredLog> restored = restore_.Run(nodes, left_out);
   if (!has_moved || restored.ok() || absl::IsDataLoss(restored.status())) return restored;
   if (!absl::IsFailedPrecondition(restored.status())) return storage::WithUnknownOutcome(restored.status());
-  // The etcd that they now belong to may lack nothing.
+  // The etcd that they now belong to may lack nothing. It is read last, because commits may go on.
+  const wal::ReplicaViews moved = Views(nodes, nodes.size() + 1, {});
   const absl::StatusOr<wal::DecidingRows> read = replica_->log()->ReadRows();
   if (!read.ok()) return storage::WithUnknownOutcome(read.status());
   const wal::DecidingRows& rows = *read;
   const auto is_ahead = [&rows](const auto& view) { return wal::IsAheadOf(rows, view.second); };
-  if (!rows.record || !rows.head || absl::c_any_of(Views(nodes, nodes.size() + 1, {}), is_ahead)) return restored;
+  if (!rows.record || !rows.head || absl::c_any_of(moved, is_ahead)) {
+    return storage::WithUnknownOutcome(absl::AbortedError(restored.status().message()));
+  }
   return txn::RestoredLog{rows.record->owner, rows.head->position.lsn, rows.head->position.lsn};
 }
 

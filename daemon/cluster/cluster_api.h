@@ -8,6 +8,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -68,9 +69,10 @@ class ClusterApi {
   // Of members (daemon/cluster/cluster_members.cc).
   static std::vector<ClusterRoute> MemberRoutes();
   void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
-  // Calls `serve` on the owner, and forwards the request with the body `text` otherwise. If `serve` returns false, this node
-  // no longer owns the log, and the request is routed again.
-  void ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out, const std::function<bool()>& serve);
+  // Calls `serve` on the owner, and forwards the request with the body `text` otherwise. The request is routed again if `serve`
+  // has handed the log over and returns nothing, or fails because this node no longer owns it.
+  using OwnersAnswer = std::optional<absl::StatusOr<admin::Json>>;
+  void ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out, const std::function<OwnersAnswer()>& serve);
   template <MemberVerb kVerb>
   void ChangeMembers(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
 

@@ -9,6 +9,7 @@
 #include "daemon/base/error_reply.h"
 #include "daemon/cluster/cluster_api.h"
 #include "objects/git_child.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -94,13 +95,9 @@ absl::Status CheckStillWanted(const HttpRequest& request, ResponseWriter& out) {
   return absl::UnavailableError("cannot hand over: writes were still running when the request timed out");
 }
 
-// Returns false, without a reply, if the request failed because something else moved the log meanwhile.
-bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& node, ResponseWriter& out) {
-  if (absl::IsUnavailable(answer.status()) && !node.is_owner() && !cluster::WriteRouter::IsFailedTransfer(answer.status())) {
-    return false;
-  }
-  ReplyClusterJson(answer, out);
-  return true;
+// Whether the request failed because something else moved the log meanwhile.
+bool HasLogMoved(const absl::Status& status, const cluster::Node& node) {
+  return absl::IsUnavailable(status) && !node.is_owner() && !cluster::WriteRouter::IsFailedTransfer(status);
 }
 
 }  // namespace
@@ -126,14 +123,15 @@ void ClusterApi::ChangeMembers(const HttpRequest& request, const BodyReader& bod
   if (!text.ok()) return ReplyJsonError(text.status(), out);
   const auto wanted = ReadMemberRequest(kVerb, *text);
   if (!wanted.ok()) return ReplyJsonError(wanted.status(), out);
-  ServeOnOwner(request, *text, out, [&] {
+  ServeOnOwner(request, *text, out, [&]() -> OwnersAnswer {
     const absl::StatusOr<bool> leaves = MakesOwnerLeave(kVerb, *wanted, node_->members());
-    if (!leaves.ok()) return ReplyUnlessMoved(leaves.status(), *node_, out);
-    if (!*leaves) return ReplyUnlessMoved(Change(kVerb, *wanted, node_), *node_, out);
+    if (!leaves.ok()) return leaves.status();
+    if (!*leaves) return Change(kVerb, *wanted, node_);
     // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
     const auto departure = kVerb == MemberVerb::kDrain ? cluster::Departure::kDrain : cluster::Departure::kRemove;
     const absl::Status moved = router_.HandOverToDepart(departure, [&] { return CheckStillWanted(request, out); });
-    return !moved.ok() && ReplyUnlessMoved(moved, *node_, out);
+    if (moved.ok()) return std::nullopt;
+    return moved;
   });
 }
 
@@ -145,26 +143,42 @@ void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, Re
   // Here too, so that an unknown name is refused even while there is no owner.
   const auto to = node_->members()->Find(*name);
   if (!to.ok()) return ReplyJsonError(to.status(), out);
-  ServeOnOwner(request, *text, out, [&] {
+  ServeOnOwner(request, *text, out, [&]() -> absl::StatusOr<Json> {
     const auto handover = router_.HandOverWhenIdle(*to, [&] { return CheckStillWanted(request, out); });
-    if (!handover.ok()) return ReplyUnlessMoved(handover.status(), *node_, out);
-    const Json done = {{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}};
-    return ReplyUnlessMoved(done, *node_, out);
+    if (!handover.ok()) return handover.status();
+    return Json{{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}};
   });
 }
 
 void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out,
-                              const std::function<bool()>& serve) {
+                              const std::function<OwnersAnswer()>& serve) {
+  // Once an attempt may have taken effect, only a later success can replace its error.
+  absl::Status unknown;
+  const auto fail = [&](const absl::Status& error) { ReplyJsonError(unknown.ok() ? error : unknown, out); };
   for (int i = 0; i < kRoutingsMax; ++i) {
-    bool is_answered = true;
     absl::Status failure;
+    BufferedResponse held;
     const BodyReader body = objects::TextSource(text);
-    const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
-    const absl::Status routed = router_.RunOnOwner([&] { is_answered = serve(); }, forward);
-    if (!routed.ok()) return ReplyJsonError(ExplainUnrouted(failure), out);
-    if (is_answered) return;
+    const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, unknown.ok() ? out : held, &failure); };
+    bool is_here = false;
+    OwnersAnswer answer;
+    const auto serve_here = [&] {
+      is_here = true;
+      answer = serve();
+    };
+    if (!router_.RunOnOwner(serve_here, forward).ok()) return fail(ExplainUnrouted(failure));
+    if (!is_here) {
+      if (unknown.ok()) return;
+      // A response that broke off has its status, but only a part of its body.
+      const auto forwarded = admin::ParseBoundedJson(held.body(), admin::JsonFields::kDepthMax);
+      return held.status() == 200 && forwarded.ok() ? ReplyClusterJson(forwarded, out) : fail(unknown);
+    }
+    if (!answer) continue;
+    if (answer->ok()) return ReplyClusterJson(*answer, out);
+    if (storage::HasUnknownOutcome(answer->status())) unknown = answer->status();
+    if (!HasLogMoved(answer->status(), *node_)) return fail(answer->status());
   }
-  ReplyJsonError(absl::UnavailableError("ownership keeps changing; try again"), out);
+  fail(absl::UnavailableError("ownership keeps changing; try again"));
 }
 
 std::vector<ClusterRoute> ClusterApi::MemberRoutes() {
