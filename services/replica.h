@@ -137,12 +137,12 @@ class Replica {
   wal::ReplicaView View() const;
   // The same once nothing is under way here, and this node commits nothing until it takes the log over again.
   wal::ReplicaView Hold() ABSL_LOCKS_EXCLUDED(role_mutex_);
-  // SequencedReplicator::Restore(), on a node that is held. The format level is restored too. An error after the first
-  // request to write the rows has an unknown outcome (storage/base/unknown_outcome.h).
+  // SequencedReplicator::Restore(), on a node that is held. The format level is restored too. An error
+  // has an unknown outcome (storage/base/unknown_outcome.h).
   absl::Status Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) ABSL_LOCKS_EXCLUDED(role_mutex_);
 
-  // Before the log is cut after `last`, whose successors' LSNs will be used again. Errors of the sequencer.
-  absl::Status PrepareCut(const wal::LogPosition& last) { return before_cut_(last); }
+  // Before the log is cut after `last`, whose successors' LSNs will be used again. Errors of the sequencer, with an unknown outcome.
+  absl::Status PrepareCut(const wal::LogPosition& last);
   // The store calls it once, when it opens.
   void set_before_cut(std::function<absl::Status(const wal::LogPosition&)> callback) { before_cut_ = std::move(callback); }
   // TakeOver() calls `callback` with the rows that its claim has left in the sequencer, and fails with its error before this node

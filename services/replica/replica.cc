@@ -21,6 +21,13 @@ namespace {
 constexpr int kFollowedMax = 128;
 constexpr int kClaimsMax = 3;
 
+// For each step of a restore that writes to the sequencer.
+absl::Status AsPartialRestore(const absl::Status& written) {
+  // These two codes would tell the caller of a restore that nothing has changed.
+  const bool is_like_refusal = absl::IsFailedPrecondition(written) || absl::IsDataLoss(written);
+  return storage::WithUnknownOutcome(is_like_refusal ? absl::AbortedError(written.message()) : written);
+}
+
 }  // namespace
 
 Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
@@ -325,17 +332,16 @@ wal::ReplicaView Replica::Hold() {
   return View();
 }
 
+absl::Status Replica::PrepareCut(const wal::LogPosition& last) { return AsPartialRestore(before_cut_(last)); }
+
 absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) {
   // This comes first, because a restore that has put the log back cannot be repeated.
   std::vector<wal::NodeName> present;
   for (const wal::ReplicaPosition& told : plan.positions) present.push_back(told.node);
-  REPOTXN_RETURN_IF_ERROR(role_->levels()->Restore(present));
+  REPOTXN_RETURN_IF_ERROR(AsPartialRestore(role_->levels()->Restore(present)));
   const storage::MutexLock role(&role_mutex_);
-  if (log_->is_owner()) return absl::AbortedError("this node owns the store again");
-  const absl::Status written = log_->Restore(seen, plan);
-  // These two codes would tell the caller of a restore that nothing has changed.
-  const bool is_like_refusal = absl::IsFailedPrecondition(written) || absl::IsDataLoss(written);
-  return storage::WithUnknownOutcome(is_like_refusal ? absl::AbortedError(written.message()) : written);
+  if (log_->is_owner()) return AsPartialRestore(absl::AbortedError("this node owns the store again"));
+  return AsPartialRestore(log_->Restore(seen, plan));
 }
 
 absl::StatusOr<ComparedReplicas> Replica::Compare(const std::vector<wal::NodeName>& nodes) {

@@ -9,6 +9,7 @@
 #include "services/replica/log_restore.h"
 #include "services/shared/reader_pace.h"
 #include "services/shared/shared_row.h"
+#include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -436,6 +437,20 @@ TEST_F(SharedStateTest, ACutOfTheLogMovesConsumersBack) {
   owner_ = 2;
   Commit(1);
   EXPECT_EQ(Read(2), Lsns{2});
+}
+
+TEST_F(SharedStateTest, ACutThatMayHaveMovedConsumersHasAnUnknownOutcome) {
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
+  ASSERT_THAT(nodes_.FollowAll(), IsOk());
+  nodes_.Crash(0);
+  nodes_.Crash(1);
+  txn::LogRestore restore(&nodes_.replica(2), nodes_.link(2));
+  ASSERT_OK_AND_ASSIGN(const auto loss, restore.AcceptLoss(nodes_.names(), {Node(0), Node(1)}, ""));
+  nodes_.engine().SetChances(Node(2).text(), {.answer_lost = 1000});
+
+  const auto failed = restore.AcceptLoss(nodes_.names(), {Node(0), Node(1)}, loss.digest);
+
+  EXPECT_TRUE(storage::HasUnknownOutcome(failed.status())) << failed.status();
 }
 
 TEST_F(SharedStateTest, ARestoreWithoutTheNewestNodeMovesConsumersBack) {
