@@ -8,6 +8,7 @@
 #include "admin/base/json_fields.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/cluster/cluster_api.h"
+#include "daemon/cluster/rerouted_response.h"
 #include "objects/git_child.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
@@ -157,7 +158,7 @@ void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& tex
   const auto fail = [&](const absl::Status& error) { ReplyJsonError(unknown.ok() ? error : unknown, out); };
   for (int i = 0; i < kRoutingsMax; ++i) {
     absl::Status failure;
-    BufferedResponse held;
+    ReroutedResponse held(&out);
     const BodyReader body = objects::TextSource(text);
     const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, unknown.ok() ? out : held, &failure); };
     bool is_here = false;
@@ -170,8 +171,8 @@ void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& tex
     if (!is_here) {
       if (unknown.ok()) return;
       // A response that broke off has its status, but only a part of its body.
-      const auto forwarded = admin::ParseBoundedJson(held.body(), admin::JsonFields::kDepthMax);
-      return held.status() == 200 && forwarded.ok() ? ReplyClusterJson(forwarded, out) : fail(unknown);
+      const auto forwarded = admin::ParseBoundedJson(held.response().body(), admin::JsonFields::kDepthMax);
+      return held.response().status() == 200 && forwarded.ok() ? ReplyClusterJson(forwarded, out) : fail(unknown);
     }
     if (!answer) continue;
     if (answer->ok()) return ReplyClusterJson(*answer, out);
