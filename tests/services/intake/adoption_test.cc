@@ -1,10 +1,13 @@
 #include "txn/adoption.h"
 
 #include <algorithm>
+#include <atomic>
 #include <map>
 
+#include "storage/posix_file_system.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/runner/labels.h"
+#include "tests/support/seeded_random.h"
 #include "tests/txn/crash_sweep.h"
 
 REPOTXN_LABEL("GitAdoptionTest.*", kThreads);
@@ -234,6 +237,22 @@ TEST_F(AdoptionCrashTest, RefusesPathsThatAreTakenAndTheStoresOwnDirectories) {
   EXPECT_TRUE(world_.fs().Stat(kSource).ok());
 }
 
+// The first byte of a repository's id names its parent directory. Each draw here begins with the next byte, or with the
+// same one again, so that a test decides whether two repositories are neighbours.
+class FanOutRandom final : public storage::Random {
+ public:
+  void Fill(void* out, size_t size) override {
+    seeded_.Fill(out, size);
+    if (size > 0) *static_cast<uint8_t*>(out) = repeats_ ? first_byte_.load() : ++first_byte_;
+  }
+  void RepeatFirstByte() { repeats_ = true; }
+
+ private:
+  SeededRandom seeded_{1};
+  std::atomic<uint8_t> first_byte_ = 0;
+  std::atomic<bool> repeats_ = false;
+};
+
 // Goal: repositories that stock Git made, with packs, pools and holes, are taken over so that stock Git finds nothing
 // amiss afterwards. Method: a store on a real disk.
 class GitAdoptionTest : public ::testing::Test {
@@ -243,9 +262,9 @@ class GitAdoptionTest : public ::testing::Test {
     txn::StoreOptions options;
     options.create_if_missing = true;
     options.background_thread = false;
-    auto store = txn::Store::Open(git_.path() + "/store", options);
-    ASSERT_THAT(store, IsOk());
-    store_ = *std::move(store);
+    git_.Run("mkdir store");
+    ASSERT_OK_AND_ASSIGN(disk_, storage::OpenPosixFileSystem(git_.path() + "/store"));
+    ASSERT_OK_AND_ASSIGN(store_, txn::Store::Open({.file_system = disk_.get(), .random = &random_}, options));
     git_.Write("history", RandomHistory(3, 30));
     git_.Run("mkdir store/incoming && cd store/incoming && git init -q --bare -b main a.git && cd a.git && "
              "git fast-import --quiet --done < ../../../history && git repack -qad");
@@ -253,8 +272,24 @@ class GitAdoptionTest : public ::testing::Test {
   std::string DirectoryOf(const AdoptionReport& report) {
     return "store/" + txn::layout::RepositoryDirectory(report.id).text();
   }
+  void AddBorrower() {
+    git_.Run("cd store/incoming && mkdir g && git init -q --bare -b main g/member.git && "
+             "echo ../../../a.git/objects > g/member.git/objects/info/alternates && cd g/member.git && "
+             "git update-ref refs/heads/main $(echo own | git commit-tree -p $(git -C ../../a.git rev-parse main) "
+             "$(git -C ../../a.git rev-parse 'main^{tree}'))");
+  }
+  static std::pair<AdoptionReport, AdoptionReport> PoolAndMember(const std::vector<AdoptionReport>& reports) {
+    return reports[0].path == "team/a" ? std::pair(reports[0], reports[1]) : std::pair(reports[1], reports[0]);
+  }
+  // Returns the member's alternates file, once stock Git has found the whole history through it.
+  std::string CheckedAlternates(const AdoptionReport& member) {
+    git_.Run("cd " + DirectoryOf(member) + " && git fsck --full --no-progress && git rev-list --objects --quiet main");
+    return git_.Read(DirectoryOf(member) + "/objects/info/alternates");
+  }
 
   GitSandbox git_;
+  FanOutRandom random_;
+  std::unique_ptr<storage::FileSystem> disk_;
   std::unique_ptr<txn::Store> store_;
 };
 
@@ -280,10 +315,7 @@ TEST_F(GitAdoptionTest, SplitsAPackThatHoldsAnObjectWithAMissingChild) {
 
 // Pools come along: one transaction, relative links, nothing dangling.
 TEST_F(GitAdoptionTest, AdoptsATreeWhoseRepositoriesBorrowFromOneAnother) {
-  git_.Run("cd store/incoming && mkdir g && git init -q --bare -b main g/member.git && "
-           "echo ../../../a.git/objects > g/member.git/objects/info/alternates && cd g/member.git && "
-           "git update-ref refs/heads/main $(echo own | git commit-tree -p $(git -C ../../a.git rev-parse main) "
-           "$(git -C ../../a.git rev-parse 'main^{tree}'))");
+  AddBorrower();
 
   AdoptOptions dry;
   dry.dry_run = true;
@@ -296,10 +328,21 @@ TEST_F(GitAdoptionTest, AdoptsATreeWhoseRepositoriesBorrowFromOneAnother) {
   ASSERT_THAT(reports, SizeIs(2));
   for (const AdoptionReport& report : reports) EXPECT_TRUE(report.is_adopted()) << report.source;
   EXPECT_EQ(reports[0].lsn, reports[1].lsn);
-  const AdoptionReport& member = reports[0].path == "team/a" ? reports[1] : reports[0];
+  const auto [pool, member] = PoolAndMember(reports);
   EXPECT_EQ(member.path, "team/g/member");
-  git_.Run("cd " + DirectoryOf(member) + " && git fsck --full --no-progress && git rev-list --objects --quiet main");
-  EXPECT_THAT(git_.Read(DirectoryOf(member) + "/objects/info/alternates"), HasSubstr("../../../"));
+  const std::string hex = pool.id.ToHex();
+  EXPECT_EQ(CheckedAlternates(member), "../../../" + hex.substr(0, 2) + "/" + hex + ".git/objects\n");
+}
+
+TEST_F(GitAdoptionTest, LinksABorrowerToAPoolInTheSameDirectory) {
+  AddBorrower();
+  random_.RepeatFirstByte();
+
+  ASSERT_OK_AND_ASSIGN(const auto reports, store_->AdoptTree("incoming", "team", {}));
+
+  ASSERT_THAT(reports, SizeIs(2));
+  const auto [pool, member] = PoolAndMember(reports);
+  EXPECT_EQ(CheckedAlternates(member), "../../" + pool.id.ToHex() + ".git/objects\n");
 }
 
 // An object whose content is not what its name says would be trusted by every later link check.
