@@ -319,7 +319,7 @@ TEST(CInterfaceNodeTest, CommitsAndRefusesCallsOnceClosed) {
   const std::string configuration = absl::StrFormat(
       R"({"store": "%032d", "node": "a", "etcd": {"endpoints": ["%s"]}, "lease": "10s",
           "nodes": {"a": {"peer": "127.0.0.1:%d", "url": "http://127.0.0.1:%d"}}})",
-      1, (*etcd)->endpoints()[0], FreePort(), FreePort());
+      1, (*etcd)->endpoints()[0], (*etcd)->ClaimPort(), (*etcd)->ClaimPort());
   const TempDirectory directory;
   const repotxn_store_options options = SmallStore();
   auto node = Defaults<repotxn_node_options>();

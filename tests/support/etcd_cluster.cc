@@ -4,9 +4,12 @@
 #include <netinet/in.h>
 #include <signal.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -36,7 +39,20 @@ bool IsFree(int port) {
   return bind(listener.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)) == 0;
 }
 
-// A member keeps its ports when it starts again, so they are below those that the kernel gives to connections.
+// Nobody listens on the port of a process that is starting or killed, so an abstract socket marks the port as taken.
+// scripts/local_cluster.py uses the same names. The result is closed if another test holds the claim.
+storage::OwnedDescriptor TryClaim(int port) {
+  storage::OwnedDescriptor claim(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  sockaddr_un address = {};
+  address.sun_family = AF_UNIX;
+  const size_t length = absl::StrCat("repotxn-port-", port).copy(address.sun_path + 1, sizeof(address.sun_path) - 1);
+  const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + length);
+  if (bind(claim.get(), reinterpret_cast<sockaddr*>(&address), size) == 0) return claim;
+  if (errno == EADDRINUSE) return {};
+  std::perror("cannot claim a port");
+  std::abort();
+}
+
 // The older version answers in one piece.
 std::string Get(int port, const std::string& path) {
   return RawExchange(port, absl::StrCat("GET ", path, " HTTP/1.0\r\n\r\n"));
@@ -55,21 +71,25 @@ std::string Url(int port) { return absl::StrCat("http://127.0.0.1:", port); }
 
 }  // namespace
 
-int FreePort() {
+// A member keeps its ports when it starts again, so they are below those that the kernel gives to connections.
+int EtcdCluster::ClaimPort() {
   constexpr int kFirst = 20'000;
   constexpr int kCount = 12'000;
   static std::atomic<int> next = getpid() * 61 % kCount;
   while (true) {
     const int port = kFirst + next++ % kCount;
-    if (IsFree(port)) return port;
+    if (storage::OwnedDescriptor claim = TryClaim(port); claim.is_open() && IsFree(port)) {
+      port_claims_.push_back(std::move(claim));
+      return port;
+    }
   }
 }
 
 EtcdCluster::EtcdCluster(const EtcdClusterOptions& options) : options_(options), members_(options.members) {
   for (Member& member : members_) {
-    member.client_port = FreePort();
-    member.peer_port = FreePort();
-    member.metrics_port = FreePort();
+    member.client_port = ClaimPort();
+    member.peer_port = ClaimPort();
+    member.metrics_port = ClaimPort();
   }
 }
 

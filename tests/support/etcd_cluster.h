@@ -18,12 +18,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/child_process.h"
+#include "storage/os/descriptor.h"
 #include "tests/support/temp_directory.h"
 
 namespace repotxn::testing {
-
-// A loopback port that was free a moment ago.
-int FreePort();
 
 struct EtcdClusterOptions {
   size_t members = 1;
@@ -41,6 +39,9 @@ class EtcdCluster {
 
   // "127.0.0.1:port" of each member.
   std::vector<std::string> endpoints() const;
+
+  // Returns a free loopback port, which no other test chooses while this object lives.
+  int ClaimPort();
 
   // The member that leads; waits until there is one. Aborts when there is none within half a minute.
   size_t Leader();
@@ -69,6 +70,7 @@ class EtcdCluster {
 
   const EtcdClusterOptions options_;
   const TempDirectory directory_;
+  std::vector<storage::OwnedDescriptor> port_claims_;
   std::vector<Member> members_;
 };
 

@@ -40,7 +40,7 @@ class WriteRouterTest : public ::testing::Test {
   }
 
   void Configure(const wal::NodeName& name) {
-    options_.nodes[name] = {absl::StrCat("127.0.0.1:", testing::FreePort()), "url-" + name.text()};
+    options_.nodes[name] = {absl::StrCat("127.0.0.1:", etcd_->ClaimPort()), "url-" + name.text()};
   }
 
   absl::StatusOr<std::unique_ptr<Node>> Open(const wal::NodeName& name) {
