@@ -140,6 +140,7 @@ class Node::Impl {
   absl::Status Stop() {
     if (!signal_.Stop()) return absl::OkStatus();
     upkeep_->RequestStop();
+    store_->replica()->log()->StopTrimming();
     member_upkeep_->worker()->RequestStop();
     for (storage::Worker* const worker : Workers()) worker->Stop();
     for (const absl::string_view method : {kTakeOverMethod, kBarrierMethod}) link_->Serve(method, nullptr);

@@ -195,7 +195,9 @@ absl::StatusOr<wal::Decision> MemoryEngine::Apply(const wal::Proposal& proposal)
         mutex_.AssertHeld();
         return ValueOf(rows_, expected.key) == expected.value;
       });
+  const size_t rows_before = rows_.size();
   if (decision.is_applied) Change(proposal.changes);
+  if (rows_before > rows_.size() + largest_deletion_) largest_deletion_ = rows_before - rows_.size();
   for (const wal::KeyRange& range : proposal.reads) decision.reads.push_back(Answer(rows_, range));
   return decision;
 }

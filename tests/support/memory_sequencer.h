@@ -98,11 +98,14 @@ class MemoryEngine {
 
   // What is there now.
   Rows rows() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The most rows that one proposal has removed.
+  size_t largest_deletion() const { return largest_deletion_; }
 
  private:
   class Connection;
 
   std::atomic<int> location_{0};
+  std::atomic<size_t> largest_deletion_{0};
 
   struct Node {
     bool is_cut_off = false;

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
@@ -23,6 +24,16 @@ bool SequencedReplicator::Adopt(const std::optional<ReplicaRecord>& shown) {
 }
 
 absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
+  // Each step of a long trim would abort the change, so this node's trims give way.
+  {
+    const MutexLock lock(&mutex_);
+    ++trim_holds_;
+    while (trims_in_flight_ > 0) trim_answered_.Wait(&mutex_);
+  }
+  const absl::Cleanup release = [this] {
+    const MutexLock lock(&mutex_);
+    --trim_holds_;
+  };
   const Turn turn(this);
   REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
   REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, FinishTrim());

@@ -257,11 +257,16 @@ absl::StatusOr<Lsn> SequencedReplicator::TrimRows(bool force) {
   REPOTXN_ASSIGN_OR_RETURN(positions, WithoutDiverged(own.first, from.lsn, std::move(positions)));
   const LogPosition target = TrimTarget(own.first, std::move(positions), force);
   if (target.lsn <= from.lsn) return from.lsn;
-  // Not applied: somebody else trims, or owns. Nothing is lost but this round.
-  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(TrimProposal(keys_, own.first, from, target)));
-  if (!decision.is_applied) return from.lsn;
-  sizes_.DropUpTo(target.lsn);
-  return target.lsn;
+  LogPosition trim = from;
+  while (trim.lsn < target.lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(const LogPosition step, NextTrimStep(trim.lsn, target));
+    // Not applied: somebody else trims, or owns, or trims are held. Nothing is lost but this round.
+    REPOTXN_ASSIGN_OR_RETURN(const Decision decision, AskToTrim(TrimProposal(keys_, own.first, trim, step)));
+    if (!decision.is_applied) break;
+    sizes_.DropUpTo(step.lsn);
+    trim = step;
+  }
+  return trim.lsn;
 }
 
 absl::Status SequencedReplicator::ReportPosition(const LogPosition& applied) {

@@ -178,6 +178,10 @@ class SequencedReplicator : public Replicator {
 
   // --- Trimming by size, on any replica (wal/replicated/sequenced_trim.cc). All calls can return kUnavailable.
 
+  // A trim removes this many rows in one proposal. One that fails may have removed some of its rows.
+  static constexpr uint64_t kTrimStepRows = 2048;
+  // Ends this node's running trims at their next step, and refuses later ones, as if another node had trimmed. Does not wait.
+  void StopTrimming() ABSL_LOCKS_EXCLUDED(mutex_);
   // The size of the rows that this node has committed, pulled or measured, and does not know to be trimmed.
   const LogSizes& sizes() const { return sizes_; }
   // Adds up to `rows_max` rows from before this node started to sizes(). Returns true if none is left above `trimmed`.
@@ -264,6 +268,10 @@ class SequencedReplicator : public Replicator {
   void TakePulled(SealedEntry entry) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotTrimmed(const LogPosition& behind);
   absl::StatusOr<std::optional<LogPosition>> FirstRowAbove(Lsn lsn);
+  // Where a trim to `to` goes next, once it has removed the rows up to `reached`.
+  absl::StatusOr<LogPosition> NextTrimStep(Lsn reached, const LogPosition& to);
+  // Like Ask(), but the proposal is neither sent nor applied while trims are held.
+  absl::StatusOr<Decision> AskToTrim(const Proposal& proposal) ABSL_LOCKS_EXCLUDED(mutex_);
   // The replicas as they are now, not as they were known last.
   absl::Status AskForRecord() ABSL_LOCKS_EXCLUDED(mutex_);
   // Those that acknowledged it first, then every other replica: it may have got it since.
@@ -307,6 +315,9 @@ class SequencedReplicator : public Replicator {
   bool is_owner_ ABSL_GUARDED_BY(mutex_) = false;              // S2
   bool is_turn_taken_ ABSL_GUARDED_BY(mutex_) = false;
   storage::CondVar turn_left_;
+  int trim_holds_ ABSL_GUARDED_BY(mutex_) = 0;                 // by ChangeRecord() and StopTrimming()
+  int trims_in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
+  storage::CondVar trim_answered_;
   absl::Status lost_ ABSL_GUARDED_BY(mutex_);
   std::vector<SealedEntry> waiting_ ABSL_GUARDED_BY(mutex_);   // for the node's own log
   int64_t waiting_bytes_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -10,6 +10,9 @@
 // state from the node that did step 1. Between the steps, a node that is behind the gap applies
 // nothing, because entries must be consecutive. A release that knows only `trim` waits until step 2
 // tells it to copy the store.
+//
+// A long trim is a series of short ones. etcd 3.4 keeps a buffer as large as its largest batch of
+// changes and copies it for each request, so one large deletion would slow every later commit.
 #include <algorithm>
 #include <climits>
 #include <utility>
@@ -111,23 +114,55 @@ absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogP
   REPOTXN_ASSIGN_OR_RETURN(const auto row, FirstRowAbove(Lsn(to.lsn.value() - 1)));
   if (row != to)
     return absl::AbortedError("etcd: the sequencer does not have the entry to trim to");
-  absl::StatusOr<Decision> decision = Ask(TrimProposal(keys_, record, from, to));
-  if (absl::IsResourceExhausted(decision.status())) {
-    decision = Ask(DeleteRowsProposal(keys_, record, from, to.lsn));
+  LogPosition trim = from;
+  for (Lsn reached = from.lsn; reached < to.lsn;) {
+    REPOTXN_ASSIGN_OR_RETURN(const LogPosition step, NextTrimStep(reached, to));
+    absl::StatusOr<Decision> decision = AskToTrim(TrimProposal(keys_, record, trim, step));
+    if (absl::IsResourceExhausted(decision.status())) {
+      decision = AskToTrim(DeleteRowsProposal(keys_, record, trim, step.lsn));
+    } else {
+      trim = step;
+    }
+    if (absl::IsResourceExhausted(decision.status())) {
+      // A deletion without comparisons would pass, but could arrive after a change of members or an
+      // accepted loss, and remove rows that are needed then.
+      return absl::ResourceExhaustedError(
+          "etcd is full and refuses to trim the log, as releases before 3.4.20 and 3.5.7 do: "
+          "defragment it, upgrade it or raise its quota");
+    }
+    REPOTXN_RETURN_IF_ERROR(decision.status());
+    if (!decision->is_applied) {
+      return absl::AbortedError("the log was trimmed or its record changed concurrently");
+    }
+    sizes_.DropUpTo(step.lsn);
+    reached = step.lsn;
   }
-  if (absl::IsResourceExhausted(decision.status())) {
-    // A deletion without comparisons would pass, but could arrive after a change of members or an
-    // accepted loss, and remove rows that are needed then.
-    return absl::ResourceExhaustedError(
-        "etcd is full and refuses to trim the log, as releases before 3.4.20 and 3.5.7 do: "
-        "defragment it, upgrade it or raise its quota");
-  }
-  REPOTXN_RETURN_IF_ERROR(decision.status());
-  if (!decision->is_applied) {
-    return absl::AbortedError("the log was trimmed or its record changed concurrently");
-  }
-  sizes_.DropUpTo(to.lsn);
   return absl::OkStatus();
+}
+
+absl::StatusOr<LogPosition> SequencedReplicator::NextTrimStep(Lsn reached, const LogPosition& to) {
+  REPOTXN_DCHECK(reached < to.lsn);
+  if (to.lsn.value() - reached.value() <= kTrimStepRows) return to;
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, FirstRowAbove(Lsn(reached.value() + kTrimStepRows - 1)));
+  return row && row->lsn < to.lsn ? *row : to;
+}
+
+absl::StatusOr<Decision> SequencedReplicator::AskToTrim(const Proposal& proposal) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (trim_holds_ > 0) return Decision();
+    ++trims_in_flight_;
+  }
+  absl::StatusOr<Decision> decision = Ask(proposal);
+  const storage::MutexLock lock(&mutex_);
+  --trims_in_flight_;
+  trim_answered_.SignalAll();
+  return decision;
+}
+
+void SequencedReplicator::StopTrimming() {
+  const storage::MutexLock lock(&mutex_);
+  ++trim_holds_;
 }
 
 }  // namespace repotxn::wal

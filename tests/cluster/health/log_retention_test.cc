@@ -1,5 +1,6 @@
 #include "cluster/health/log_retention.h"
 
+#include <algorithm>
 #include <map>
 #include <string>
 
@@ -374,6 +375,64 @@ TEST_F(LogRetentionTest, ATrimInAFullSequencerAbortsAConcurrentChangeOfMembers) 
 
   EXPECT_THAT(changed, StatusIs(absl::StatusCode::kAborted));
   EXPECT_EQ(nodes_.record(), before);
+}
+
+TEST_F(LogRetentionTest, TrimsALongLogInSteps) {
+  constexpr uint64_t kStep = wal::SequencedReplicator::kTrimStepRows;
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+  std::map<uint64_t, wal::LogPosition> positions;
+  while (log.head().position.lsn.value() < 2 * kStep + 1) {
+    ASSERT_NO_FATAL_FAILURE(Commit(1, 0, 8));
+    positions[log.head().position.lsn.value()] = log.head().position;
+  }
+  const auto backup = nodes_.engine().TakeBackup();
+  const wal::LogPosition start = log.ReadTrim().value();
+
+  for (const bool is_full : {false, true}) {
+    for (const uint64_t last : {kStep - 1, kStep, kStep + 1, 2 * kStep, 2 * kStep + 1}) {
+      nodes_.engine().SetFull(is_full);
+      ASSERT_OK(log.TrimTo(nodes_.record(), start, positions.at(last)));
+      nodes_.engine().SetFull(false);
+      EXPECT_THAT(log.FinishTrim(), IsOkAndHolds(positions.at(last)));
+      const auto rows = nodes_.engine().rows();
+      const auto is_log = [](const auto& row) { return absl::StrContains(row.first, "/log/"); };
+      // A trim in a full sequencer keeps the row of its target.
+      EXPECT_EQ(std::ranges::count_if(rows, is_log), 2 * kStep + 1 - last + (is_full ? 1 : 0));
+      nodes_.engine().Restore(*backup);
+    }
+  }
+  for (const wal::NodeName& node : nodes_.names()) {
+    const wal::SequencerChange report{log.keys().position(node),
+                                      wal::EncodeReplicaPosition(log.head().position), ""};
+    ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {report}, {}}, absl::Seconds(1)));
+  }
+  EXPECT_THAT(log.TrimRows(/*force=*/false), IsOkAndHolds(log.head().position.lsn));
+  EXPECT_EQ(RowBytes(), 0);
+
+  EXPECT_EQ(nodes_.engine().largest_deletion(), kStep);
+}
+
+TEST_F(LogRetentionTest, TheOwnersTrimGivesWayToAChangeOfMembers) {
+  Commit(3);
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+
+  EXPECT_OK(log.ChangeRecord(
+      [&](const wal::ReplicaRecord& own, const wal::LogHead& head, const wal::LogPosition& trim) {
+        EXPECT_THAT(log.TrimTo(own, trim, head.position), StatusIs(absl::StatusCode::kAborted));
+        return wal::DrainedRecord(own, Node(2), /*is_drained=*/true);
+      }));
+
+  EXPECT_OK(log.TrimTo(nodes_.record(), log.ReadTrim().value(), log.head().position));
+  EXPECT_EQ(RowBytes(), 0);
+}
+
+TEST_F(LogRetentionTest, ANodeThatStopsTrimsNoFurther) {
+  Commit(6);
+  nodes_.replica(0).log()->StopTrimming();
+
+  Enforce(0);
+
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
 }
 
 TEST_F(LogRetentionTest, TrimsRowsThatCannotBeMeasured) {
