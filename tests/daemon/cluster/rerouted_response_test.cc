@@ -11,7 +11,7 @@ class GoneClient final : public ResponseFilter {
   ClientState client_state() override { return ClientState::kGone; }
 };
 
-TEST(ReroutedResponseTest, KeepsOnlyTheResponseFromTheClient) {
+TEST(ReroutedResponseTest, HoldsTheResponseBackAndSeesThatTheClientLeft) {
   BufferedResponse sent;
   GoneClient client(&sent);
   ReroutedResponse held(&client);
