@@ -4,10 +4,13 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica.h"
 #include "services/replica/level_agreement.h"
 #include "storage/base/check.h"
+#include "storage/base/unknown_outcome.h"
+#include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/payload_manager.h"
@@ -30,6 +33,22 @@ constexpr int kMemberRowsAtOnce = 16;
 
 // The payload of so many rows is fetched sooner than every node takes a checkpoint.
 constexpr uint64_t kRowsFetchedAgainMax = 64;
+
+constexpr absl::Duration kLongTrimPatience = absl::Seconds(5);
+
+// Each step of a long trim, on any node, can make a change fail. Such a failure says nothing about the change, so it is repeated.
+absl::Status RepeatDuringLongTrim(wal::SequencedReplicator* log, storage::Clock* clock, absl::FunctionRef<absl::Status()> change) {
+  const absl::Duration deadline = clock->Monotonic() + kLongTrimPatience;
+  absl::StatusOr<wal::LogPosition> before = log->ReadTrim();
+  if (!before.ok()) return change();
+  while (true) {
+    absl::Status changed = change();
+    if (!absl::IsUnavailable(changed) || storage::HasUnknownOutcome(changed) || clock->Monotonic() >= deadline) return changed;
+    const absl::StatusOr<wal::LogPosition> after = log->ReadTrim();
+    if (!after.ok() || after->lsn.value() < before->lsn.value() + wal::SequencedReplicator::kTrimStepRows) return changed;
+    before = after;
+  }
+}
 
 // Returns the encoded position of the node's checkpoint; nothing from an earlier release.
 absl::StatusOr<std::string> CallForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
@@ -201,6 +220,10 @@ absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal:
 }
 
 absl::Status Membership::Change(const wal::MemberChange& change) {
+  return RepeatDuringLongTrim(replica_->log(), root_->clock(), [&] { return TryChange(change); });
+}
+
+absl::Status Membership::TryChange(const wal::MemberChange& change) {
   wal::SequencedReplicator* const log = replica_->log();
   absl::Status changed = absl::AbortedError("not tried");
   for (int i = 0; i < kAttemptsMax && absl::IsAborted(changed); ++i) {
@@ -239,11 +262,13 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
 }
 
 absl::Status Membership::SetDrained(const wal::NodeName& node, bool is_drained) {
-  const absl::Status changed = replica_->log()->ChangeRecord(
-      [&](const wal::ReplicaRecord& own, const wal::LogHead&, const wal::LogPosition&) {
-        return wal::DrainedRecord(own, node, is_drained);
-      });
-  return absl::IsAborted(changed) ? absl::UnavailableError(changed.message()) : changed;
+  return RepeatDuringLongTrim(replica_->log(), root_->clock(), [&] {
+    const absl::Status changed = replica_->log()->ChangeRecord(
+        [&](const wal::ReplicaRecord& own, const wal::LogHead&, const wal::LogPosition&) {
+          return wal::DrainedRecord(own, node, is_drained);
+        });
+    return absl::IsAborted(changed) ? absl::UnavailableError(changed.message()) : changed;
+  });
 }
 
 }  // namespace repotxn::txn

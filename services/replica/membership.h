@@ -72,6 +72,7 @@ class Membership {
     wal::LogPosition head;
     wal::LogPosition trim;
   };
+  absl::Status TryChange(const wal::MemberChange& change);
   // Does what is missing, and tells what still is: kUnavailable.
   absl::Status CatchUp(const Needs& needs) ABSL_LOCKS_EXCLUDED(payload_mutex_);
   // Points 2 and 3 without doing anything for it.

@@ -48,6 +48,7 @@ class MemoryEngine::Connection final : public wal::Sequencer {
   ~Connection() override { engine_->Disconnect(number_); }
 
   absl::StatusOr<wal::Decision> Propose(const wal::Proposal& proposal, absl::Duration /*timeout*/) override {
+    if (engine_->before_proposal_) engine_->before_proposal_(node_);
     return engine_->Propose(node_, proposal);
   }
   absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange& range, absl::Duration /*timeout*/) override {

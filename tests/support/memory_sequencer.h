@@ -20,6 +20,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -78,6 +79,8 @@ class MemoryEngine {
   void Reconnect(const std::string& node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Read() of the node tells what was there this many changes ago (at most 64).
   void SetReadAge(const std::string& node, size_t changes) ABSL_LOCKS_EXCLUDED(mutex_);
+  // `action` gets the name of each node that is about to propose, and may use the engine. Only for tests with one thread.
+  void BeforeProposal(std::function<void(const std::string&)> action) { before_proposal_ = std::move(action); }
   // Without space no proposal with a put is applied.
   void SetFull(bool is_full) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -104,6 +107,7 @@ class MemoryEngine {
  private:
   class Connection;
 
+  std::function<void(const std::string&)> before_proposal_;
   std::atomic<int> location_{0};
   std::atomic<size_t> largest_deletion_{0};
 

@@ -142,9 +142,15 @@ absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogP
 
 absl::StatusOr<LogPosition> SequencedReplicator::NextTrimStep(Lsn reached, const LogPosition& to) {
   REPOTXN_DCHECK(reached < to.lsn);
-  if (to.lsn.value() - reached.value() <= kTrimStepRows) return to;
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, FirstRowAbove(Lsn(reached.value() + kTrimStepRows - 1)));
-  return row && row->lsn < to.lsn ? *row : to;
+  for (uint64_t end = reached.value() + kTrimStepRows; end < to.lsn.value(); end += kTrimStepRows) {
+    const absl::StatusOr<std::optional<LogPosition>> row = FirstRowAbove(Lsn(end - 1));
+    // A damaged row gives no position, but must not keep the log from being trimmed.
+    if (absl::IsDataLoss(row.status()) || absl::IsUnimplemented(row.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(row.status());
+    const std::optional<LogPosition>& step = *row;
+    if (step && step->lsn > reached && step->lsn < to.lsn) return *step;
+  }
+  return to;
 }
 
 absl::StatusOr<Decision> SequencedReplicator::AskToTrim(const Proposal& proposal) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -410,6 +411,35 @@ TEST_F(LogRetentionTest, TrimsALongLogInSteps) {
   EXPECT_EQ(RowBytes(), 0);
 
   EXPECT_EQ(nodes_.engine().largest_deletion(), kStep);
+
+  nodes_.engine().Restore(*backup);
+  const wal::SequencerChange damage{log.keys().log(wal::Lsn(kStep)), "unreadable", ""};
+  ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {damage}, {}}, absl::Seconds(1)));
+  EXPECT_OK(log.TrimTo(nodes_.record(), start, log.head().position));
+  EXPECT_EQ(RowBytes(), 0);
+}
+
+TEST_F(LogRetentionTest, AChangeOfMembersOutlastsALongTrimByAFollower) {
+  std::vector<wal::LogPosition> steps;
+  // One step more than a change has attempts.
+  for (int i = 0; i < 6; ++i) {
+    ASSERT_NO_FATAL_FAILURE(Commit(wal::SequencedReplicator::kTrimStepRows, 0, 8));
+    steps.push_back(nodes_.replica(0).log()->head().position);
+  }
+  Commit(1);
+  ASSERT_OK(nodes_.FollowAll());
+  wal::SequencedReplicator& follower = *nodes_.replica(1).log();
+  size_t taken = 0;
+  nodes_.engine().BeforeProposal([&](const std::string& node) {
+    if (node != Node(0).text() || taken == steps.size()) return;
+    EXPECT_OK(follower.TrimTo(nodes_.record(), follower.ReadTrim().value(), steps[taken++]));
+  });
+
+  EXPECT_OK(nodes_.replica(0).ChangeMembers({{}, Node(2)}));
+
+  nodes_.engine().BeforeProposal(nullptr);
+  EXPECT_EQ(taken, steps.size());
+  EXPECT_EQ(nodes_.record().replicas, (std::vector{Node(0), Node(1)}));
 }
 
 TEST_F(LogRetentionTest, TheOwnersTrimGivesWayToAChangeOfMembers) {
