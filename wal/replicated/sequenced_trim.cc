@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/base/check.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/sequenced_replicator.h"
