@@ -165,7 +165,7 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   PassParents(id, path);
   if (path != "config" || facts_.alternates_of(id).empty()) return;
   // The settings of a member can forbid pruning. Any other pool reads those of each borrower.
-  for (const RepositoryId& pool : AlternatesChain(id, facts_)) {
+  for (const RepositoryId& pool : AlternatesChain(id, facts_, kWholeChain)) {
     if (IsNetworkPool(pool, facts_.path_of(pool).value_or(""))) AnnounceUse(pool);
   }
 }
@@ -199,7 +199,7 @@ void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
   if (facts_.alternates_of(id).empty()) return ReadAlternates(id);
-  for (const RepositoryId& each : AlternatesChain(id, facts_)) {
+  for (const RepositoryId& each : AlternatesChain(id, facts_, kWholeChain)) {
     ReadAlternates(each);
     if (each != id) AnnounceUse(each);
   }

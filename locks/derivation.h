@@ -17,6 +17,7 @@
 #define REPOTXN_LOCKS_DERIVATION_H_
 
 #include <functional>
+#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
@@ -80,6 +81,8 @@ std::vector<Lock> DeriveLocks(const wal::Manifest& manifest, const DeclaredReads
 
 // Every repository on the alternates chain of `id`, itself first, each once, at most `depth_max` levels below it.
 inline constexpr int kAlternatesDepthMax = 4;
+// That limit binds only live repositories. The chain of a deleted one grows when its pools are linked further.
+inline constexpr int kWholeChain = std::numeric_limits<int>::max();
 std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const RepositoryFacts& facts,
                                           int depth_max = kAlternatesDepthMax);
 

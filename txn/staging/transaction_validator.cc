@@ -10,6 +10,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
 #include "objects/error_detail.h"
+#include "objects/read/alternates.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
@@ -48,6 +49,25 @@ std::set<RepositoryId> StagedChainOf(CommittedState& committed, const StagedChan
     if (pools.ok()) left.insert(left.end(), pools->begin(), pools->end());
   }
   return chain;
+}
+
+// Git starts in a staging directory and follows this many alternates files beyond the repository's
+// directory, whose files are still the committed ones.
+constexpr int kLinksThatGitFollows = objects::kAlternatesDepthMax + 1;
+
+// Only a repository that the transaction undeletes can have a longer chain.
+bool HasChainBeyondGit(CommittedState& committed, const StagedChanges& changes) {
+  std::set<RepositoryId> level;
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.has_operation<wal::SetPath>()) level.insert(id);
+  }
+  for (int links = 0; links <= kLinksThatGitFollows; ++links) {
+    for (const RepositoryId& id : std::exchange(level, {})) {
+      const auto pools = committed.AlternatesOf(id, changes.snapshot_lsn);
+      if (pools.ok()) level.insert(pools->begin(), pools->end());
+    }
+  }
+  return !level.empty();
 }
 
 // Whether the object that `error` is marked to have lost was gone before the transaction began.
@@ -96,6 +116,12 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
 
 absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
                                           bool holds_snapshot, const RepositoryId* subject) {
+  // Git reports the objects at the far end of such a chain as missing.
+  if (absl::IsDataLoss(error) && holds_snapshot && HasChainBeyondGit(*state_, *changes)) {
+    return absl::FailedPreconditionError(
+        "the committed chain of an undeleted repository is too long to read: commit the undelete "
+        "first");
+  }
   const bool is_lost = holds_snapshot && MarkLostObject(*changes, &error, subject);
   if (absl::IsAborted(error)) return Record(std::move(error), changes, holds_snapshot);
   if (!is_lost) return error;

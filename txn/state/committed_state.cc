@@ -146,7 +146,7 @@ std::vector<RepositoryId> CommittedState::ChainOf(const RepositoryId& id, wal::L
     failure->Update(alternates.status());
     return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
   };
-  return locks::AlternatesChain(id, facts);
+  return locks::AlternatesChain(id, facts, locks::kWholeChain);
 }
 
 absl::StatusOr<std::vector<LinkRow>> CommittedState::LinksTo(const RepositoryId& pool,
