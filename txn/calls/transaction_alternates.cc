@@ -67,10 +67,8 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
     // The member's readers follow the link at once, although they have passed the gate without the pool.
     if (borrower->live != nullptr) REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {pool}));
     auto previous = std::exchange(borrower->alternates, alternates);
-    const size_t needed = borrower->needed_objects.size();
     if (absl::Status checked = CheckShallowLink(*state_, changes_.get(), borrower, pool); !checked.ok()) {
       borrower->alternates = std::move(previous);
-      borrower->needed_objects.resize(needed);
       return checked;
     }
     borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
@@ -154,6 +152,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     if (pool) REPOTXN_RETURN_IF_ERROR(network.HandOn(source, *pool, id));
     REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
     REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, pool.value_or(source)));
+    if (pool) REPOTXN_RETURN_IF_ERROR(CheckShallowFork(*state_, changes_.get(), *original, &changes_->repositories.at(id)));
     // The fork has a configuration of its own, so it would show the refs that its source hides.
     REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(*this, source));
     REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());

@@ -1,13 +1,17 @@
 #include "txn/staging/shallow_rules.h"
 
 #include <algorithm>
+#include <iterator>
+#include <map>
 #include <set>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -17,24 +21,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-using Boundary = std::set<ObjectId>;
-
-// Skips malformed lines, so that a damaged file can be replaced.
-Boundary ParseBoundary(absl::string_view content, ObjectFormat format) {
-  Boundary commits;
-  for (absl::string_view line : absl::StrSplit(content, '\n', absl::SkipEmpty())) {
-    if (const auto oid = ObjectId::FromHex(line, format); oid.ok()) commits.insert(*oid);
-  }
-  return commits;
-}
-
-absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
-                                      const RepositoryId& id, ObjectFormat format) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           ReadContentOrEmpty(committed, changes, id, "shallow"));
-  return ParseBoundary(content, format);
-}
 
 // The union over `pools` and all that they borrow from.
 absl::StatusOr<Boundary> ReadBorrowedBoundary(CommittedState& committed, StagedChanges* changes,
@@ -55,11 +41,22 @@ struct IncompleteCommits {
   Boundary absent;
   Boundary lacking_parents;
   Boundary not_commits;
+  // The other commits, and their parents.
+  std::map<ObjectId, std::vector<ObjectId>> whole;
 };
 
-// Examines the `commits` that are not in `except`. Parents that exist must still exist at commit.
+// Makes the parents of `commits` stay until the commit, and through an unlink. An unlink copies the
+// history behind them, so call this only once the change is certain to be staged.
+void KeepParents(const std::map<ObjectId, std::vector<ObjectId>>& commits,
+                 StagedRepository* repository) {
+  for (const auto& [commit, parents] : commits)
+    absl::c_copy(parents, std::back_inserter(repository->needed_objects));
+}
+
+// Examines the `commits` that are not in `except`.
 absl::StatusOr<IncompleteCommits> FindIncomplete(CommittedState& committed, StagedChanges* changes,
-                                                 StagedRepository* repository, Boundary commits,
+                                                 const StagedRepository* repository,
+                                                 Boundary commits,
                                                  const Boundary& except) {
   std::erase_if(commits, [&except](const ObjectId& oid) { return except.contains(oid); });
   IncompleteCommits found;
@@ -76,12 +73,9 @@ absl::StatusOr<IncompleteCommits> FindIncomplete(CommittedState& committed, Stag
     REPOTXN_RETURN_IF_ERROR(parents.status());
     for (const ObjectId& parent : *parents) {
       REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(parent));
-      if (exists) {
-        repository->needed_objects.push_back(parent);
-      } else {
-        found.lacking_parents.insert(commit);
-      }
+      if (!exists) found.lacking_parents.insert(commit);
     }
+    if (!found.lacking_parents.contains(commit)) found.whole.emplace(commit, *parents);
   }
   return found;
 }
@@ -142,11 +136,12 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
   return absl::OkStatus();
 }
 
-absl::Status CheckUnlisted(CommittedState& committed, StagedChanges* changes,
-                           StagedRepository* repository, const Boundary& before,
-                           const Boundary& after) {
+// Checks the commits that are in `before` and not in `after`.
+absl::StatusOr<IncompleteCommits> CheckUnlisted(CommittedState& committed, StagedChanges* changes,
+                                                const StagedRepository* repository,
+                                                const Boundary& before, const Boundary& after) {
   if (std::includes(after.begin(), after.end(), before.begin(), before.end()))
-    return absl::OkStatus();
+    return IncompleteCommits();
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits unlisted,
                            FindIncomplete(committed, changes, repository, before, after));
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.lacking_parents, "the repository"));
@@ -154,7 +149,7 @@ absl::Status CheckUnlisted(CommittedState& committed, StagedChanges* changes,
   for (const RepositoryId& pool : pools)
     REPOTXN_RETURN_IF_ERROR(
         RequireParentsHeld(committed, changes, *repository, pool, before, after));
-  if (unlisted.absent.empty()) return absl::OkStatus();
+  if (unlisted.absent.empty()) return unlisted;
   // An absent commit may still arrive without parents: by a concurrent push, or in a pool that
   // lists it.
   AddReadsOfUses(repository->id, &changes->reads);
@@ -162,19 +157,15 @@ absl::Status CheckUnlisted(CommittedState& committed, StagedChanges* changes,
                            ReadBorrowedBoundary(committed, changes, pools, repository->format()));
   std::erase_if(unlisted.absent,
                 [&borrowed](const ObjectId& oid) { return !borrowed.contains(oid); });
-  return RequireNoneCut(unlisted.absent, "the repository");
+  REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.absent, "the repository"));
+  return unlisted;
 }
 
-}  // namespace
-
-absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
-                                StagedRepository* repository, absl::string_view content) {
-  const ObjectFormat format = repository->format();
-  const Boundary after = ParseBoundary(content, format);
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
-                           ReadBoundary(committed, changes, repository->id, format));
-  REPOTXN_RETURN_IF_ERROR(CheckUnlisted(committed, changes, repository, before, after));
-
+// Checks the commits that are in `after` and not in `before`. Of the whole ones, the result has
+// only those that a borrower does not list, because nobody else needs their parents.
+absl::StatusOr<IncompleteCommits> CheckListed(CommittedState& committed, StagedChanges* changes,
+                                              const StagedRepository* repository,
+                                              const Boundary& before, const Boundary& after) {
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits added,
                            FindIncomplete(committed, changes, repository, after, before));
   if (!added.not_commits.empty()) {
@@ -182,17 +173,82 @@ absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* change
         "shallow lists object ", added.not_commits.begin()->ToHex(), ": expected a commit"));
   }
   added.lacking_parents.merge(added.absent);
-  if (added.lacking_parents.empty()) return absl::OkStatus();
+  if (added.lacking_parents.empty() && added.whole.empty()) return added;
   REPOTXN_ASSIGN_OR_RETURN(
       const auto borrowers,
       LinkGraph(committed, changes).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
+  Boundary listed_by_all = after;
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadBoundary(committed, changes, borrower, format));
+                             ReadBoundary(committed, changes, borrower, repository->format()));
     Boundary cut = added.lacking_parents;
     std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
+    std::erase_if(listed_by_all, [&listed](const ObjectId& oid) { return !listed.contains(oid); });
   }
+  std::erase_if(added.whole, [&](const auto& each) { return listed_by_all.contains(each.first); });
+  return added;
+}
+
+}  // namespace
+
+Boundary ParseBoundary(absl::string_view content, ObjectFormat format) {
+  Boundary commits;
+  for (absl::string_view line : absl::StrSplit(content, '\n', absl::SkipEmpty())) {
+    if (const auto oid = ObjectId::FromHex(line, format); oid.ok()) commits.insert(*oid);
+  }
+  return commits;
+}
+
+absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
+                                      const RepositoryId& id, ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           ReadContentOrEmpty(committed, changes, id, "shallow"));
+  return ParseBoundary(content, format);
+}
+
+absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileState file, repository.ReadFile("shallow", at));
+  return file.content != nullptr ? ParseBoundary(*file.content, repository.format()) : Boundary();
+}
+
+std::optional<Boundary> StagedBoundary(const StagedRepository& repository) {
+  const auto file = repository.files.find("shallow");
+  if (file == repository.files.end()) return std::nullopt;
+  const auto& content = file->second.content;
+  return content != nullptr ? ParseBoundary(*content, repository.format()) : Boundary();
+}
+
+absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
+                                StagedRepository* repository, absl::string_view content) {
+  const ObjectFormat format = repository->format();
+  const Boundary after = ParseBoundary(content, format);
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
+                           ReadBoundary(committed, changes, repository->id, format));
+  REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits unlisted,
+                           CheckUnlisted(committed, changes, repository, before, after));
+  REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits listed,
+                           CheckListed(committed, changes, repository, before, after));
+  KeepParents(unlisted.whole, repository);
+  KeepParents(listed.whole, repository);
+  return absl::OkStatus();
+}
+
+absl::Status CheckShallowFork(CommittedState& committed, StagedChanges* changes,
+                              const StagedRepository& source, StagedRepository* fork) {
+  REPOTXN_DCHECK(source.live != nullptr && fork->alternates);
+  const std::optional<Boundary> copied = StagedBoundary(source);
+  if (!copied || REPOTXN_PLANT("txn.fork_trusts_staged_shallow")) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
+                           ReadCommittedBoundary(*source.live, changes->snapshot_lsn));
+  const auto unlisted = CheckUnlisted(committed, changes, fork, before, *copied);
+  if (absl::IsFailedPrecondition(unlisted.status())) {
+    return absl::FailedPreconditionError(
+        "the fork would lack history that its source has got in the same transaction: commit the "
+        "change of shallow first");
+  }
+  REPOTXN_RETURN_IF_ERROR(unlisted.status());
+  KeepParents(unlisted->whole, fork);
   return absl::OkStatus();
 }
 
@@ -208,7 +264,9 @@ absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
                            FindIncomplete(committed, changes, member, borrowed, own));
   found.lacking_parents.merge(found.absent);
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the borrower"));
-  return RequireParentsHeld(committed, changes, *member, pool, borrowed, own);
+  REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(committed, changes, *member, pool, borrowed, own));
+  KeepParents(found.whole, member);
+  return absl::OkStatus();
 }
 
 absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
@@ -225,7 +283,9 @@ absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
   REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits found,
                            FindIncomplete(committed, changes, repository,
                                           Boundary(assumed.begin(), assumed.end()), own));
-  return RequireNoneCut(found.lacking_parents, "the repository");
+  REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the repository"));
+  KeepParents(found.whole, repository);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,

@@ -23,6 +23,19 @@
 
 namespace repotxn::txn {
 
+// The commits that a `shallow` file lists.
+using Boundary = std::set<ObjectId>;
+
+// Skips malformed lines, so that a damaged file can be replaced.
+Boundary ParseBoundary(absl::string_view content, ObjectFormat format);
+// The file of `id` as the transaction sees it. A declared read.
+absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
+                                      const RepositoryId& id, ObjectFormat format);
+// The file at `at`, a snapshot in use. Declares no read.
+absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at);
+// No value if the transaction leaves the file as it is.
+std::optional<Boundary> StagedBoundary(const StagedRepository& repository);
+
 // Before `shallow` gets `content`. A removal is empty content.
 absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
                                 StagedRepository* repository, absl::string_view content);
@@ -30,6 +43,11 @@ absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* change
 // Once the link from `member` to `pool` is in `member->alternates`.
 absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
                               StagedRepository* member, const RepositoryId& pool);
+
+// Once `fork` is linked to the pool of a network. It has the staged file of `source`, but only the
+// committed objects.
+absl::Status CheckShallowFork(CommittedState& committed, StagedChanges* changes,
+                              const StagedRepository& source, StagedRepository* fork);
 
 // Once `repository->objects` is set. The pack may have been indexed under an older `shallow` file.
 absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
