@@ -138,15 +138,15 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
     std::map<StagedRepository*, std::shared_ptr<StagedObjects>> hidden;
     bool shares_spares = false;
     for (auto& [id, staged] : parts.changes->repositories) {
-      if (staged.spare_objects == nullptr) continue;
+      if (staged.unlink.spares == nullptr) continue;
       if (absl::c_linear_search(of_source, id)) {
         shares_spares = true;
       } else {
-        hidden[&staged].swap(staged.spare_objects);
+        hidden[&staged].swap(staged.unlink.spares);
       }
     }
     const absl::Cleanup show = [&hidden] {
-      for (auto& [staged, spares] : hidden) spares.swap(staged->spare_objects);
+      for (auto& [staged, spares] : hidden) spares.swap(staged->unlink.spares);
     };
     return parts.WithView(to, [&](ObjectView& target) -> absl::StatusOr<int64_t> {
       if (source.format() != target.format()) {

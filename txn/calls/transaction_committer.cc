@@ -14,7 +14,7 @@
 #include "txn/calls/answer_check.h"
 #include "txn/calls/freeing_commit.h"
 #include "txn/calls/read_only_check.h"
-#include "txn/calls/unlink_objects.h"
+#include "txn/calls/spare_objects.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"

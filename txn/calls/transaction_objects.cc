@@ -30,7 +30,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/job_room.h"
-#include "txn/calls/unlink_objects.h"
+#include "txn/calls/spare_objects.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/forks/linked_objects.h"
 #include "txn/format/layout.h"
@@ -261,7 +261,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
-  for (const std::string& name : repository->left_packs) std::erase(names, name);
+  for (const std::string& name : repository->unlink.left_packs) std::erase(names, name);
   const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
   REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
   const std::vector<std::string>& chosen = input.names;
@@ -331,7 +331,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
       validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), origin, repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
-  repository->merges_packs = !removed.empty() && repository->left_packs.empty();
+  repository->merges_packs = !removed.empty() && repository->unlink.left_packs.empty();
   for (const std::string& name : removed) {
     repository->operations.push_back(wal::RemovePack{id, name});
     if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));

@@ -139,14 +139,14 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, AddPools());
     REPOTXN_ASSIGN_OR_RETURN(staged_, stager_.StageObjectsToWalk(changes_->id, live_, changes_->snapshot_lsn, staging_));
     request_.snapshot = staged_->directory();
-    if (repository_->unlink_copy != nullptr) REPOTXN_RETURN_IF_ERROR(AddCopyOfUnlink());
+    if (repository_->unlink.copy != nullptr) REPOTXN_RETURN_IF_ERROR(AddCopyOfUnlink());
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
     if (joined_ != nullptr) REPOTXN_RETURN_IF_ERROR(KeepCopyOfUnlink());
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
     if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
-    if (repository_->unlink_copy != nullptr) DropCopyOfUnlink(packed);
+    if (repository_->unlink.copy != nullptr) DropCopyOfUnlink(packed);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
     return result;
   }
@@ -158,7 +158,7 @@ class RepackStaging {
     request_.does_what_fits = request_.links_garbage = changes_->job != nullptr;
     request_.collects_all_garbage = changes_->collects_all_garbage;
     request_.keeps_copies = repository_->has_operation<wal::UnlinkAlternate>();
-    request_.replaced_packs = repository_->left_packs;
+    request_.replaced_packs = repository_->unlink.left_packs;
     REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
@@ -190,8 +190,12 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
     std::vector<ObjectId> needs;
-    REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_,
-                                                    live_->format(), {request_.objects}, &removal_->watched, &needs));
+    if (!borrowers_.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto stored, objects::ObjectSet::Open(fs_, {request_.objects}, live_->format(),
+                                                                           RemovedAtSnapshot(committed_, *changes_)));
+      REPOTXN_RETURN_IF_ERROR(
+          CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_, *stored, {}, &removal_->watched, &needs));
+    }
     // A borrower may use a pack that came after the snapshot. That pack stays, and the commit looks at what it refers to.
     PacksOf repacked(&fs_, *live_, request_.packs);
     for (const ObjectId& need : needs) {
@@ -222,7 +226,7 @@ class RepackStaging {
 
   // A repack reads one directory, and most objects of a former fork are in the pack that its unlink has staged.
   absl::Status AddCopyOfUnlink() {
-    const StagedObjects& copy = *repository_->unlink_copy;
+    const StagedObjects& copy = *repository_->unlink.copy;
     if (std::ranges::count(committed_packs_, copy.pack_name()) > 0) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(joined_, stager_.StageObjectsOf(changes_->id, live_, live_->format()));
     for (std::vector<std::string>* const names : {&request_.packs, &request_.unsearched}) {
@@ -244,7 +248,7 @@ class RepackStaging {
   // The unlink has also copied for staged refs, which are not among the tips. What it has brought in is therefore no garbage.
   absl::Status KeepCopyOfUnlink() {
     REPOTXN_ASSIGN_OR_RETURN(const auto copy,
-                             objects::ObjectSet::Open(fs_, {repository_->unlink_copy->directory() / "objects"}, live_->format()));
+                             objects::ObjectSet::Open(fs_, {repository_->unlink.copy->directory() / "objects"}, live_->format()));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> copied, objects::ObjectSet::Cursor(copy.get()).Next(copy->count()));
     PacksOf own(&fs_, *live_, committed_packs_);
     for (const ObjectId& oid : copied) {
@@ -257,12 +261,12 @@ class RepackStaging {
 
   // Call it once the new packs are staged.
   void DropCopyOfUnlink(const objects::RepackedObjects& packed) {
-    const std::string name = repository_->unlink_copy->pack_name();
+    const std::string name = repository_->unlink.copy->pack_name();
     // The commit of a repack that removes objects is refused, and until then the staged refs may need the copy.
     if (std::ranges::count(packed.kept_packs, name) > 0 || !packed.expired.empty()) return;
     // A new pack may have the same name, and stands behind it.
     repository_->packs.erase(std::ranges::find(repository_->packs, name, &wal::AddPack::name));
-    std::erase(repository_->more_objects, std::exchange(repository_->unlink_copy, nullptr));
+    std::erase(repository_->more_objects, std::exchange(repository_->unlink.copy, nullptr));
     if (name == packed.reachable_pack || name == packed.cruft_pack) return;
     std::erase_if(repository_->operations, [key = OriginRemoval(*repository_, name).key](const wal::Operation& operation) {
       const auto* const record = std::get_if<wal::PutKey>(&operation);

@@ -21,14 +21,6 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
                                   StagedChanges* changes, StagedRepository* member,
                                   const RepositoryId& pool);
 
-// Stages those of each StagedRepository::spare_objects that refs, packs or KeepObjects() have come
-// to name. May run Git.
-absl::Status StageUsedSpares(CommittedState& committed, TransactionValidator& validator,
-                             ObjectStager& stager, StagedChanges* changes);
-// The same for a commit, which then drops the others and forgets their lookups.
-absl::Status SettleSpares(CommittedState& committed, TransactionValidator& validator,
-                          ObjectStager& stager, StagedChanges* changes);
-
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_UNLINK_OBJECTS_H_

@@ -13,6 +13,7 @@
 #include "objects/read/pack_table.h"
 #include "storage/status_macros.h"
 #include "txn/forks/borrowers_objects.h"
+#include "txn/forks/copy_boundary.h"
 #include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
@@ -31,7 +32,7 @@ class NeedsOfBorrower {
                   const objects::ObjectSet& own)
       : state_(state), validator_(validator), stager_(stager), changes_(changes), own_(own) {}
 
-  absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, bool skips_staged_removals, WatchedUser* watched,
+  absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, const BorrowerScan& how, WatchedUser* watched,
                        std::vector<ObjectId>* needs) {
     // Borrowers are held one at a time, because together they may exceed the disk.
     const auto take = [&] { return state_->Hold({borrower->id()}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}}); };
@@ -43,7 +44,7 @@ class NeedsOfBorrower {
     watched->packs.insert(packs.begin(), packs.end());
     watched->refs_seen = changes_->snapshot_lsn;
     objects::ObjectPackingOptions options = PackingOptions(*state_, borrower->format(), changes_->limit);
-    if (skips_staged_removals && changes_->Find(borrower->id()) != nullptr) {
+    if (how.skips_staged_removals && changes_->Find(borrower->id()) != nullptr) {
       options.is_condemned = OrStagedRemoval(std::move(options.is_condemned), *changes_);
       std::erase_if(packs, [&](const std::string& name) {
         return options.is_condemned(layout::PackFile(borrower->id(), name, objects::PathKind::kPack));
@@ -65,7 +66,12 @@ class NeedsOfBorrower {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), changes_->snapshot_lsn));
     for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
     if (theirs->count() == 0) return absl::OkStatus();
-    const auto visit = [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
+    Boundary cuts;
+    if (how.stops_at_shallow_commits) {
+      REPOTXN_ASSIGN_OR_RETURN(cuts, CommonBoundary(*state_, changes_, borrower->id(), borrower->format()));
+    }
+    const auto visit = [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
+      links = LinksWithin(cuts, oid, type, links);
       absl::Status status;
       for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
       return status;
@@ -116,25 +122,22 @@ class NeedsOfBorrower {
 
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
-                                     ObjectFormat format, const std::vector<storage::StorePath>& directories,
-                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
-                                     const std::set<RepositoryId>& keepers, bool skips_staged_removals) {
+                                     const objects::ObjectSet& offered, const BorrowerScan& scan,
+                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*committed.file_system(), directories, format,
-                                                                    RemovedAtSnapshot(committed, *changes)));
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
     if (!row) continue;  // purged, or created by this transaction
     std::vector<ObjectId> needs;
-    const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, *own)
-                                       .Collect(committed.OpenState(borrower, *row), skips_staged_removals, &(*watched)[borrower], &needs);
+    const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, offered)
+                                       .Collect(committed.OpenState(borrower, *row), scan, &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
       changes->reads.files.push_back({borrower, ""});
       REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
     }
     REPOTXN_RETURN_IF_ERROR(collected);
-    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, keepers, borrower, &needs));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, scan.keepers, borrower, &needs));
     tips->insert(tips->end(), needs.begin(), needs.end());
   }
   std::sort(tips->begin(), tips->end());

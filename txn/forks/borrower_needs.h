@@ -1,18 +1,18 @@
 // What borrowers of a repository need of objects that it would lose: private to txn/.
 //
 // Every object of a borrower counts, reachable or not, loose or packed, and every ref, at the transaction's snapshot. A
-// borrower that is removed counts too: it may come back. Where a borrower's history is cut (`shallow`) may change, so parents
-// are taken for links all the same.
+// borrower that is removed counts too: it may come back.
 //
 // Externally synchronised by the owner of the transaction.
 #ifndef REPOTXN_TXN_BORROWER_NEEDS_H_
 #define REPOTXN_TXN_BORROWER_NEEDS_H_
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "absl/status/status.h"
-#include "storage/base/store_path.h"
+#include "objects/read/object_set.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/staging/object_looks.h"
@@ -23,15 +23,22 @@
 
 namespace repotxn::txn {
 
-// Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
-// `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
-// The caller holds the repositories of `directories`. What one of `keepers` borrows from another of them is left out too.
-// `skips_staged_removals` ignores the packs that the transaction removes. The caller must then scan the staged packs that replace them.
+struct BorrowerScan {
+  // What one of these borrows from another of them is no need.
+  std::set<RepositoryId> keepers = {};
+  // Ignores the packs that the transaction removes. The caller must then scan the staged packs that replace them.
+  bool skips_staged_removals = false;
+  // For a copy: leaves out the parents of the borrowers' shallow commits, and declares those files as read. A prune keeps such
+  // parents, because it would not notice a line that is dropped meanwhile.
+  bool stops_at_shallow_commits = false;
+};
+
+// Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in `offered` and have not themselves.
+// `watched` gets what was looked at of each. The caller holds the repositories of `offered`.
 absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                      StagedChanges* changes, const std::set<RepositoryId>& borrowers,
-                                     ObjectFormat format, const std::vector<storage::StorePath>& directories,
-                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips,
-                                     const std::set<RepositoryId>& keepers = {}, bool skips_staged_removals = false);
+                                     const objects::ObjectSet& offered, const BorrowerScan& scan,
+                                     std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips);
 
 }  // namespace repotxn::txn
 

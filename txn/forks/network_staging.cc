@@ -12,6 +12,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
+#include "txn/forks/copy_boundary.h"
 #include "txn/forks/used_objects.h"
 #include "txn/read_only.h"
 #include "txn/staging/delta_records.h"
@@ -162,8 +163,10 @@ absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<R
   for (const RepositoryId& id : chain) borrowers.erase(id);
   // A new fork does not inherit its source's ref history.
   const HistoryTable* const history = to->is_fork ? nullptr : &history_;
+  const auto boundary = FindCopyBoundary(committed_, validator_, changes_, *changes_->Find(user));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, boundary.status()));
   const auto used = FindUsedObjects(committed_, validator_, stager_, history, changes_, users,
-                                    borrowers, request, to->format());
+                                    borrowers, boundary->cuts, request, to->format());
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
   request.only = &*used;
   return Link(user, request, to);

@@ -12,6 +12,7 @@
 #include "storage/status_macros.h"
 #include "txn/forks/borrower_needs.h"
 #include "txn/forks/borrowers_objects.h"
+#include "txn/forks/copy_boundary.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/transaction_internal.h"
@@ -21,15 +22,16 @@ namespace repotxn::txn {
 namespace {
 
 // The walk stops at what the kept repositories have, but they lack the parents of their shallow
-// commits.
+// commits. Nobody needs those of `cuts`.
 absl::Status AddParentsOfCuts(CommittedState& committed, StagedChanges* changes,
-                              const std::vector<RepositoryId>& kept, objects::ObjectLookup& lookup,
-                              std::vector<ObjectId>* roots) {
+                              const std::vector<RepositoryId>& kept, const Boundary& cuts,
+                              objects::ObjectLookup& lookup, std::vector<ObjectId>* roots) {
   for (const RepositoryId& id : kept) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string lines,
                              ReadContentOrEmpty(committed, changes, id, "shallow"));
     for (const absl::string_view line : absl::StrSplit(lines, '\n', absl::SkipEmpty())) {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId cut, ObjectId::FromHex(line));
+      if (cuts.contains(cut)) continue;
       const auto parents = lookup.CommitParents(cut);
       if (absl::IsNotFound(parents.status())) continue;
       REPOTXN_RETURN_IF_ERROR(parents.status());
@@ -41,9 +43,14 @@ absl::Status AddParentsOfCuts(CommittedState& committed, StagedChanges* changes,
 
 class UseWalk {
  public:
-  UseWalk(const objects::ObjectSet& offered, const objects::ObjectSet& kept,
+  UseWalk(const objects::ObjectSet& offered, const objects::ObjectSet& kept, const Boundary& cuts,
           objects::ObjectLookup& lookup, ObjectFormat format, const storage::WaitLimit& limit)
-      : offered_(offered), kept_(kept), lookup_(lookup), format_(format), limit_(limit) {}
+      : offered_(offered),
+        kept_(kept),
+        cuts_(cuts),
+        lookup_(lookup),
+        format_(format),
+        limit_(limit) {}
 
   absl::Status Run(const std::vector<ObjectId>& roots) {
     for (const ObjectId& root : roots) REPOTXN_RETURN_IF_ERROR(Reach(root, /*is_root=*/true));
@@ -83,12 +90,14 @@ class UseWalk {
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto links,
                              objects::ParseObjectLinks(type, object.content, format_));
-    for (const ObjectId& link : links) REPOTXN_RETURN_IF_ERROR(Reach(link, /*is_root=*/false));
+    for (const ObjectId& link : LinksWithin(cuts_, oid, type, links))
+      REPOTXN_RETURN_IF_ERROR(Reach(link, /*is_root=*/false));
     return absl::OkStatus();
   }
 
   const objects::ObjectSet& offered_;
   const objects::ObjectSet& kept_;
+  const Boundary& cuts_;
   objects::ObjectLookup& lookup_;
   const ObjectFormat format_;
   const storage::WaitLimit& limit_;
@@ -103,7 +112,8 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
                                             const HistoryTable* history, StagedChanges* changes,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
-                                            const LinkedObjects& request, ObjectFormat format) {
+                                            const Boundary& cuts, const LinkedObjects& request,
+                                            ObjectFormat format) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
@@ -125,20 +135,25 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
   }
   std::vector<ObjectId> open(remembered.begin(), remembered.end());
   std::map<RepositoryId, WatchedUser> unused;
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto offered,
+      objects::ObjectSet::Open(fs, sources, format, RemovedAtSnapshot(committed, *changes)));
+  const BorrowerScan scan{.keepers = borrowers, .stops_at_shallow_commits = true};
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
-                                                  format, sources, &unused, &open, borrowers));
+                                                  *offered, scan, &unused, &open));
 
+  // The snapshot may have advanced, and the walk must find each object where the listing has it.
   const auto is_removed = RemovedAtSnapshot(committed, *changes);
   REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(*changes, request.except));
   REPOTXN_ASSIGN_OR_RETURN(const auto kept,
                            objects::ObjectSet::Open(fs, directories, format, is_removed));
-  REPOTXN_ASSIGN_OR_RETURN(const auto offered,
-                           objects::ObjectSet::Open(fs, sources, format, is_removed));
+  REPOTXN_ASSIGN_OR_RETURN(offered, objects::ObjectSet::Open(fs, sources, format, is_removed));
   directories.insert(directories.end(), sources.begin(), sources.end());
   const auto lookup = LookupOver(committed, directories, format, is_removed);
-  REPOTXN_RETURN_IF_ERROR(AddParentsOfCuts(committed, changes, request.except, *lookup, &open));
+  REPOTXN_RETURN_IF_ERROR(
+      AddParentsOfCuts(committed, changes, request.except, cuts, *lookup, &open));
 
-  UseWalk walk(*offered, *kept, *lookup, format, changes->limit);
+  UseWalk walk(*offered, *kept, cuts, *lookup, format, changes->limit);
   REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] { return walk.Run(open); }));
   return walk.Take();
 }

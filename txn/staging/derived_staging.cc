@@ -65,7 +65,7 @@ absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* ch
   DeclareDerivedRead(changes, repository->id, objects::kMultiPackIndex, there);
   // This call takes back what an unlink has staged of the index, so it decides for the unlink's packs too.
   std::set<std::string> gone = removed_packs;
-  gone.insert(repository->left_packs.begin(), repository->left_packs.end());
+  gone.insert(repository->unlink.left_packs.begin(), repository->unlink.left_packs.end());
   REPOTXN_ASSIGN_OR_RETURN(const bool is_stale, NamesOneOf(fs, live, gone));
   if (!removed_packs.empty() || is_stale) UnstageIndex(repository, /*of_packs=*/true);
   if (!is_stale) return absl::OkStatus();

@@ -18,6 +18,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
@@ -237,8 +238,10 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
     return objects != nullptr ? objects->Exists(oid) : absl::StatusOr<bool>(false);
   };
   storage::FileSystem& fs = *state_->file_system();
+  // An unlink copies nothing behind these commits, even if they were listed only after a pack was indexed.
+  const Boundary cuts = StagedBoundary(*repository).value_or(Boundary());
   for (StagedObjects* staging : stagings) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects, cuts));
     if (!missing) continue;
     // What this transaction has packed itself it packs anew.
     if (staging != repository->objects.get()) return lost(Gone(*missing));

@@ -56,8 +56,7 @@ void KeepParents(const std::map<ObjectId, std::vector<ObjectId>>& commits,
 // Examines the `commits` that are not in `except`.
 absl::StatusOr<IncompleteCommits> FindIncomplete(CommittedState& committed, StagedChanges* changes,
                                                  const StagedRepository* repository,
-                                                 Boundary commits,
-                                                 const Boundary& except) {
+                                                 Boundary commits, const Boundary& except) {
   std::erase_if(commits, [&except](const ObjectId& oid) { return except.contains(oid); });
   IncompleteCommits found;
   if (commits.empty()) return found;

@@ -36,6 +36,16 @@ class PackJob;
 class RequestFreshness;
 struct ObjectRemoval;
 
+// What the unlink of a repository leaves for the later calls of its transaction.
+struct StagedUnlink {
+  // Packs that it removes with some of their objects.
+  std::vector<std::string> left_packs;
+  // The pack that it has copied, which is among StagedRepository::more_objects. Null if there is none.
+  std::shared_ptr<StagedObjects> copy;
+  // What lookups had found and the unlink takes away. Later calls still see it, and only what they use is committed.
+  std::shared_ptr<StagedObjects> spares;
+};
+
 struct StagedRepository {
   RepositoryId id;
   // The live repository; nullptr for one that this transaction creates.
@@ -77,17 +87,15 @@ struct StagedRepository {
   std::optional<std::vector<RepositoryId>> alternates;
   // Its packs are removed by a merge, so all their objects stay.
   bool merges_packs = false;
-  // Packs that an unlink removes with some of their objects.
+  // Unused. They stay for programs that name them.
   std::vector<std::string> left_packs;
-  int64_t ref_updates = 0;  // Unused. It stays for programs that name it.
+  int64_t ref_updates = 0;
   // Objects that lookups have found. No other transaction may take them away, but this one's prune or unlink may.
   std::vector<ObjectId> found_objects;
-  // The pack that an unlink has copied, which is among `more_objects`.
-  std::shared_ptr<StagedObjects> unlink_copy;
-  // What lookups had found and an unlink takes away. Later calls still see it, and only what they use is committed.
-  std::shared_ptr<StagedObjects> spare_objects;
+  std::shared_ptr<StagedObjects> unlink_copy, spare_objects;  // Unused too.
   // Its repack has removed or given up objects after other changes. See ReadsDroppedObjects().
   bool drops_after_changes = false;
+  StagedUnlink unlink = {};
 
   template <typename Operation>
   bool has_operation() const {
@@ -95,10 +103,10 @@ struct StagedRepository {
                        [](const wal::Operation& operation) { return std::holds_alternative<Operation>(operation); });
   }
   bool removes_packs() const { return has_operation<wal::RemovePack>(); }
-  // Whether it removes any pack besides `left_packs`.
+  // Whether it removes any pack besides those that an unlink leaves.
   bool is_repacked() const {
     const auto removes = [](const wal::Operation& operation) { return std::holds_alternative<wal::RemovePack>(operation); };
-    return std::ranges::count_if(operations, removes) > std::ssize(left_packs);
+    return std::ranges::count_if(operations, removes) > std::ssize(unlink.left_packs);
   }
   bool has_seen_objects() const { return !needed_objects.empty() || !found_objects.empty(); }
   // Whether it gets pushed or written objects, as opposed to repacked ones.

@@ -30,7 +30,7 @@ std::vector<StagedObjects*> StagingDirectories(const StagedRepository* repositor
   if (repository == nullptr) return {};
   std::vector<StagedObjects*> all = repository->stagings();
   if (repository->pooled_packs != nullptr) all.push_back(repository->pooled_packs.get());
-  if (repository->spare_objects != nullptr) all.push_back(repository->spare_objects.get());
+  if (repository->unlink.spares != nullptr) all.push_back(repository->unlink.spares.get());
   return all;
 }
 
@@ -183,8 +183,8 @@ absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(changes, ids));
   for (const auto& [id, repository] : changes.repositories) {
-    if (repository.spare_objects != nullptr)
-      std::erase(directories, repository.spare_objects->directory() / "objects");
+    if (repository.unlink.spares != nullptr)
+      std::erase(directories, repository.unlink.spares->directory() / "objects");
   }
   return directories;
 }
@@ -242,10 +242,12 @@ Lookup LookupOver(CommittedState& committed, const std::vector<storage::StorePat
 
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
                                                         const StagedObjects& staging,
-                                                        objects::ObjectLookup& lookup) {
+                                                        objects::ObjectLookup& lookup,
+                                                        const std::set<ObjectId>& more_shallow) {
   REPOTXN_RETURN_IF_ERROR(staging.WritePack());
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
+  REPOTXN_ASSIGN_OR_RETURN(objects::ShallowCommits shallow,
                            objects::ReadShallow(fs, staging.directory(), staging.format()));
+  shallow.insert(more_shallow.begin(), more_shallow.end());
   objects::RecentIds recent;
   std::optional<ObjectId> missing;
   const auto visit = [&](const ObjectId&, objects::ObjectType,
@@ -284,7 +286,7 @@ std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes)
     for (const wal::Operation& operation : repository.operations) {
       const auto* const removal = std::get_if<wal::RemovePack>(&operation);
       if (removal == nullptr) continue;
-      if (!reads_old_packs || absl::c_linear_search(repository.left_packs, removal->name))
+      if (!reads_old_packs || absl::c_linear_search(repository.unlink.left_packs, removal->name))
         files.push_back(layout::PackFile(id, removal->name, objects::PathKind::kPack));
     }
   }

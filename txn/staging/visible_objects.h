@@ -30,7 +30,7 @@ absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes
 // there only once they are packed. Staged packs that were held in memory are written.
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids);
-// The same without StagedRepository::spare_objects, for work that relies on what will be stored.
+// The same without StagedUnlink::spares, for work that relies on what will be stored.
 absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
     const StagedChanges& changes, const std::vector<RepositoryId>& ids);
 
@@ -47,10 +47,11 @@ std::shared_ptr<objects::ObjectLookup> LookupOver(
     CommittedState& committed, const std::vector<storage::StorePath>& directories,
     ObjectFormat format, const objects::ObjectLookup::CondemnedPredicate& is_condemned);
 
-// An object that the staged pack refers to and `lookup` does not have, if there is one.
-absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
-                                                        const StagedObjects& staging,
-                                                        objects::ObjectLookup& lookup);
+// An object that the staged pack refers to and `lookup` does not have, if there is one. The shallow
+// commits are those that the pack was indexed with, and `more_shallow`.
+absl::StatusOr<std::optional<ObjectId>> FindMissingLink(
+    storage::FileSystem& fs, const StagedObjects& staging, objects::ObjectLookup& lookup,
+    const std::set<ObjectId>& more_shallow = {});
 
 // Hides the packs that were removed at or before the snapshot, and those that were merged while the
 // transaction waited for a stream. All others stay in place during a call, so a listing misses no
