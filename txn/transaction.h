@@ -221,6 +221,8 @@ class Transaction {
   // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
   // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers. An object
   // that it has only looked up stays readable until the commit, and is stored only if a ref or an object names it by then.
+  // The copy ends at the member's shallow commits, unless a borrower needs what is behind them. The commit proves that nothing
+  // is lost, which reads the trees again.
   // kNotFound: no such link. kDataLoss: an object that is named exists nowhere.
   absl::Status UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // Repositories that `id` borrows from directly, in order; and that borrow from it directly.

@@ -176,6 +176,11 @@ void FaultFileSystem::SetWatcher(Watcher watcher) {
   watcher_ = std::move(watcher);
 }
 
+void FaultFileSystem::SetReadWatcher(Watcher watcher) {
+  const storage::MutexLock lock(&mutex_);
+  read_watcher_ = std::move(watcher);
+}
+
 std::vector<std::pair<FileOperation, std::string>> FaultFileSystem::FailedCalls() const {
   const storage::MutexLock lock(&mutex_);
   return failed_calls_;
@@ -207,9 +212,9 @@ FaultFileSystem::Decision FaultFileSystem::Decide(FileOperation operation, const
       decision.lie = operation == FileOperation::kSyncAll ? !lying_paths_.empty()
                                                           : lying_paths_.count(path.text()) > 0;
     }
-    watcher = watcher_;
+    watcher = IsMutating(operation) ? watcher_ : read_watcher_;
   }
-  if (watcher && IsMutating(operation)) watcher(operation, path);
+  if (watcher) watcher(operation, path);
   return decision;
 }
 

@@ -104,6 +104,8 @@ class FaultFileSystem final : public storage::FileSystem {
   // Called before every mutating call that reaches the base, with no lock held.
   using Watcher = std::function<void(FileOperation operation, const storage::StorePath& path)>;
   void SetWatcher(Watcher watcher);
+  // The same for the calls that only read.
+  void SetReadWatcher(Watcher watcher);
 
   absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenForRead(
       const storage::StorePath& path) override;
@@ -159,6 +161,7 @@ class FaultFileSystem final : public storage::FileSystem {
   std::vector<std::pair<FileOperation, std::string>> failed_calls_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> lying_paths_ ABSL_GUARDED_BY(mutex_);
   Watcher watcher_ ABSL_GUARDED_BY(mutex_);
+  Watcher read_watcher_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::testing

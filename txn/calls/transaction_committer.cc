@@ -15,6 +15,7 @@
 #include "txn/calls/freeing_commit.h"
 #include "txn/calls/read_only_check.h"
 #include "txn/calls/spare_objects.h"
+#include "txn/forks/link_proof.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
@@ -182,6 +183,8 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* ch
   if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes);
       !renewed.ok())
     return NotCommitted(changes->id, std::move(renewed));
+  if (absl::Status proved = ProveNothingIsLost(*state_, *validator_, changes); !proved.ok())
+    return NotCommitted(changes->id, std::move(proved));
   cleanup->id = changes->id;
   if (ChangesFiles(*changes) || payloads_->IsHeld(changes->id))
     cleanup->payload = payloads_->Of(changes->id);

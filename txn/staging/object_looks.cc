@@ -42,13 +42,6 @@ bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObj
          !repository.given_up_objects.empty() || repository.has_unproved_links;
 }
 
-bool IsRepackAlone(const StagedChanges& changes) {
-  const auto loses = [](const auto& entry) {
-    return !entry.second.given_up_objects.empty() || !entry.second.removed_objects.empty();
-  };
-  return std::ranges::none_of(changes.repositories, loses) || MayRemoveObjects(changes);
-}
-
 absl::Status Gone(const ObjectId& oid) {
   return objects::WithDetail(absl::AbortedError("an object was removed concurrently"), "oid",
                              oid.ToHex());
@@ -118,6 +111,14 @@ bool MayRemoveObjects(const StagedChanges& changes) {
   return true;
 }
 
+absl::Status CheckRepackIsAlone(const StagedChanges& changes) {
+  const auto loses = [](const auto& entry) {
+    return !entry.second.given_up_objects.empty() || !entry.second.removed_objects.empty();
+  };
+  if (std::ranges::none_of(changes.repositories, loses) || MayRemoveObjects(changes)) return absl::OkStatus();
+  return absl::FailedPreconditionError("a transaction that removes objects cannot make other changes to repositories");
+}
+
 absl::Status ObjectLooks::Take() {
   if (rounds_ == 0) REPOTXN_RETURN_IF_ERROR(TakeFirst());
   ObjectRemoval* const removal = changes_->removal.get();
@@ -150,10 +151,7 @@ absl::Status ObjectLooks::Take() {
 
 absl::Status ObjectLooks::TakeFirst() {
   commit_->objects_checked = changes_->first_snapshot_lsn;
-  if (!IsRepackAlone(*changes_)) {
-    return absl::FailedPreconditionError(
-        "a transaction that removes objects cannot make other changes to repositories");
-  }
+  REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(*changes_));
   const bool unlinks = std::any_of(changes_->repositories.begin(), changes_->repositories.end(), [](const auto& entry) {
     return entry.second.template has_operation<wal::UnlinkAlternate>();
   });

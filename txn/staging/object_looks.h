@@ -65,6 +65,8 @@ struct ObjectRemoval {
 
 // Whether a repack that drops objects could commit together with the other `changes`.
 bool MayRemoveObjects(const StagedChanges& changes);
+// kFailedPrecondition if there is such a repack, and it could not.
+absl::Status CheckRepackIsAlone(const StagedChanges& changes);
 // A repack goes by the committed state, so earlier changes may need what it drops. Calls then read the old packs of `repository`,
 // and the commit is refused, unless those changes are taken back.
 inline bool ReadsDroppedObjects(const StagedChanges& changes, const StagedRepository& repository) {

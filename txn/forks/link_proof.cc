@@ -1,0 +1,395 @@
+#include "txn/forks/link_proof.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
+#include "objects/object_type.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/forks/object_listing.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/object_looks.h"
+#include "txn/staging/shallow_rules.h"
+#include "txn/staging/visible_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+using Moment = ObjectListing::Moment;
+
+// A damaged file has excused no missing parent, and must stay open to its repair.
+absl::StatusOr<Boundary> CommittedCuts(RepositoryState& live, wal::Lsn at) {
+  auto cuts = ReadCommittedBoundary(live, at);
+  return absl::IsDataLoss(cuts.status()) ? Boundary() : cuts;
+}
+
+// What one repository can read at one moment.
+class ObjectsInReach {
+ public:
+  ObjectsInReach(std::vector<const ObjectListing*> chain, Moment moment, Boundary cuts)
+      : chain_(std::move(chain)), moment_(moment), cuts_(std::move(cuts)) {}
+
+  const std::vector<const ObjectListing*>& chain() const { return chain_; }
+  const Boundary& cuts() const { return cuts_; }
+
+  absl::StatusOr<bool> Has(const ObjectId& oid) const {
+    if (oid == objects::EmptyTree(oid.format())) return true;
+    for (const ObjectListing* listing : chain_) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool has, listing->Has(oid, moment_));
+      if (has) return true;
+    }
+    return false;
+  }
+  bool IsCut(const objects::OuterLink& link) const {
+    return link.is_parent && cuts_.contains(link.from);
+  }
+  // Whether it has the link and lacks its target. An empty `from` stands for one of its refs.
+  absl::StatusOr<bool> IsBroken(const objects::OuterLink& link) const {
+    if (IsCut(link)) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_target, Has(link.to));
+    if (has_target) return false;
+    return link.from.empty() ? true : Has(link.from);
+  }
+
+ private:
+  std::vector<const ObjectListing*> chain_;
+  Moment moment_;
+  Boundary cuts_;
+};
+
+// Lists each repository once for all that read from it. It declares no reads, because the proof
+// must not abort a transaction that has no conflict.
+class ChainListings {
+ public:
+  ChainListings(CommittedState* committed, const StagedChanges* changes)
+      : committed_(*committed), changes_(*changes) {}
+
+  // `id` and all that it borrows from, nearest first.
+  absl::StatusOr<std::vector<RepositoryId>> Chain(const RepositoryId& id, Moment moment) {
+    std::vector<RepositoryId> chain = {id};
+    for (size_t next = 0; next < chain.size(); ++next) {
+      const StagedRepository* const staged = changes_.Find(chain[next]);
+      REPOTXN_ASSIGN_OR_RETURN(const auto pools,
+                               moment == Moment::kAfter && staged != nullptr && staged->alternates
+                                   ? *staged->alternates
+                                   : committed_.AlternatesOf(chain[next], changes_.snapshot_lsn));
+      for (const RepositoryId& pool : pools) {
+        if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
+      }
+    }
+    return chain;
+  }
+
+  absl::StatusOr<Boundary> Cuts(const RepositoryId& id, Moment moment) {
+    const StagedRepository* const staged = changes_.Find(id);
+    if (moment == Moment::kAfter && staged != nullptr) {
+      if (std::optional<Boundary> cuts = StagedBoundary(*staged)) return *std::move(cuts);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_.snapshot_lsn));
+    if (!row) return Boundary();
+    return CommittedCuts(*committed_.OpenState(id, *row), changes_.snapshot_lsn);
+  }
+
+  // The caller holds the committed chain of `id`. The result lasts until a listing is forgotten.
+  absl::StatusOr<ObjectsInReach> Open(const RepositoryId& id, ObjectFormat format, Moment moment) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Chain(id, moment));
+    std::vector<const ObjectListing*> chain;
+    for (const RepositoryId& each : ids) {
+      auto found = listings_.find(each);
+      if (found == listings_.end()) {
+        // This also holds the pools that the transaction has linked it to.
+        if (changes_.Find(each) != nullptr)
+          REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed_, changes_, {each}));
+        REPOTXN_ASSIGN_OR_RETURN(auto listing,
+                                 ObjectListing::Take(committed_, changes_, each, format));
+        found = listings_.emplace(each, std::move(listing)).first;
+      }
+      chain.push_back(&found->second);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(Boundary cuts, Cuts(id, moment));
+    return ObjectsInReach(std::move(chain), moment, std::move(cuts));
+  }
+
+  void ForgetAll() { listings_.clear(); }
+  void ForgetUnheld() {
+    std::erase_if(listings_,
+                  [this](const auto& each) { return !changes_.life->Holds(each.first); });
+  }
+
+ private:
+  CommittedState& committed_;
+  const StagedChanges& changes_;
+  std::map<RepositoryId, ObjectListing> listings_;
+};
+
+// Searches one repository for an object that the transaction takes from it.
+class LossSearch {
+ public:
+  // `live` is null for a repository that the transaction creates.
+  LossSearch(CommittedState* committed, TransactionValidator* validator, StagedChanges* changes,
+             ChainListings* listings, const RepositoryId& id, RepositoryState* live,
+             bool loses_a_pool)
+      : committed_(*committed),
+        validator_(*validator),
+        changes_(changes),
+        listings_(*listings),
+        id_(id),
+        live_(live),
+        loses_a_pool_(loses_a_pool) {
+    REPOTXN_DCHECK(live != nullptr || (staged_ != nullptr && !loses_a_pool));
+  }
+
+  absl::StatusOr<std::optional<ObjectId>> Run() {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectsInReach after,
+                             listings_.Open(id_, format_, Moment::kAfter));
+    // A ref is only ever set to an object that exists, so old damage cannot excuse these.
+    for (const ObjectId& tip : staged_ != nullptr ? staged_->refs.NewObjects() : Tips()) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, after.Has(tip));
+      if (!exists) return tip;
+    }
+    if (loses_a_pool_) REPOTXN_RETURN_IF_ERROR(SearchKeptRefs(after));
+    REPOTXN_RETURN_IF_ERROR(SearchUnlistedCommits(after));
+    REPOTXN_RETURN_IF_ERROR(SearchObjects(after));
+    for (const objects::OuterLink& link : kept_) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_old, WasBrokenIn(id_, link));
+      if (!is_old) return link.to;
+    }
+    for (const objects::OuterLink& link : added_) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_old, WasBrokenInAnySource(link));
+      if (!is_old) return link.to;
+    }
+    return std::nullopt;
+  }
+
+ private:
+  using Tips = std::vector<ObjectId>;
+  using Links = std::vector<objects::OuterLink>;
+
+  static absl::Status Try(const ObjectsInReach& after, const objects::OuterLink& link,
+                          Links* broken) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, after.Has(link.to));
+    if (!exists) broken->push_back(link);
+    return absl::OkStatus();
+  }
+
+  absl::Status SearchKeptRefs(const ObjectsInReach& after) {
+    auto all = live_->ListRefs("", changes_->snapshot_lsn);
+    const auto head = live_->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
+    if (absl::IsDataLoss(all.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(all.status());
+    if (!absl::IsDataLoss(head.status())) REPOTXN_RETURN_IF_ERROR(head.status());
+    if (head.ok()) all->push_back({refs::RefName::Head(), *head});
+    for (const refs::NamedRef& ref : *all) {
+      const refs::RefValue value =
+          staged_ != nullptr ? staged_->refs.Staged(ref.name).value_or(ref.value) : ref.value;
+      if (value.is_object()) REPOTXN_RETURN_IF_ERROR(Try(after, {{}, value.oid()}, &kept_));
+    }
+    return absl::OkStatus();
+  }
+
+  // A pool is whole under its own `shallow` file, but Git does not read that for a borrower.
+  absl::Status SearchUnlistedCommits(const ObjectsInReach& after) {
+    REPOTXN_ASSIGN_OR_RETURN(Boundary unlisted, listings_.Cuts(id_, Moment::kBefore));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, listings_.Chain(id_, Moment::kAfter));
+    for (const RepositoryId& each : chain) {
+      REPOTXN_ASSIGN_OR_RETURN(Boundary listed, listings_.Cuts(each, Moment::kAfter));
+      unlisted.merge(listed);
+    }
+    std::erase_if(unlisted, [&](const ObjectId& oid) { return after.cuts().contains(oid); });
+    if (unlisted.empty()) return absl::OkStatus();
+    std::vector<storage::StorePath> directories;
+    for (const ObjectListing* listing : after.chain()) {
+      for (storage::StorePath& each : listing->Directories())
+        directories.push_back(std::move(each));
+    }
+    const auto lookup = LookupOver(committed_, directories, format_,
+                                   PackingOptions(committed_, format_).is_condemned);
+    for (const ObjectId& commit : unlisted) {
+      REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_visible, after.Has(commit));
+      if (!is_visible) continue;
+      const auto parents = lookup->CommitParents(commit);
+      if (objects::IsUnreadable(parents.status()) || absl::IsFailedPrecondition(parents.status()))
+        continue;
+      REPOTXN_RETURN_IF_ERROR(parents.status());
+      for (const ObjectId& parent : *parents)
+        REPOTXN_RETURN_IF_ERROR(Try(after, {commit, parent, /*is_parent=*/true}, &kept_));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status SearchObjects(const ObjectsInReach& after) {
+    const ObjectListing& own = *after.chain().front();
+    if (own.is_empty() || (!loses_a_pool_ && staged_->packs.empty())) return absl::OkStatus();
+    // Trees name the same objects again and again.
+    absl::flat_hash_set<ObjectId> tried;
+    const auto into = [&](Links* broken) {
+      return [&, broken](const objects::OuterLink& link) {
+        const bool is_new = !after.IsCut(link) && tried.insert(link.to).second;
+        return is_new ? Try(after, link, broken) : absl::OkStatus();
+      };
+    };
+    return validator_.RunLongStep(changes_, [&]() -> absl::Status {
+      if (loses_a_pool_) REPOTXN_RETURN_IF_ERROR(own.VisitKeptLinks(into(&kept_)));
+      return own.VisitAddedLinks(into(&added_));
+    });
+  }
+
+  absl::StatusOr<bool> WasBrokenIn(const RepositoryId& id, const objects::OuterLink& link) {
+    auto found = before_.find(id);
+    if (found == before_.end()) {
+      REPOTXN_ASSIGN_OR_RETURN(auto before, listings_.Open(id, format_, Moment::kBefore));
+      found = before_.emplace(id, std::move(before)).first;
+    }
+    return found->second.IsBroken(link);
+  }
+
+  // An added pack may have come from any repository of the transaction, with its damage.
+  absl::StatusOr<bool> WasBrokenInAnySource(const objects::OuterLink& link) {
+    for (const auto& [id, source] : changes_->repositories) {
+      if (source.live == nullptr || source.format() != format_) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool was_broken, WasBrokenIn(id, link));
+      if (was_broken) return true;
+    }
+    return false;
+  }
+
+  CommittedState& committed_;
+  TransactionValidator& validator_;
+  StagedChanges* const changes_;
+  ChainListings& listings_;
+  const RepositoryId id_;
+  RepositoryState* const live_;
+  const bool loses_a_pool_;
+  const StagedRepository* const staged_ = changes_->Find(id_);
+  const ObjectFormat format_ = live_ != nullptr ? live_->format() : staged_->format();
+
+  // The links without a target: of what the repository had, and of the packs that it gets.
+  Links kept_, added_;
+  std::map<RepositoryId, ObjectsInReach> before_;
+};
+
+class LinkProof {
+ public:
+  LinkProof(CommittedState* committed, TransactionValidator* validator, StagedChanges* changes)
+      : committed_(*committed),
+        validator_(*validator),
+        changes_(changes),
+        listings_(committed, changes) {}
+
+  absl::Status Run() {
+    // These are all whose chains get shorter. The calls have declared their packs, refs and links
+    // as read.
+    std::set<RepositoryId> losers;
+    for (const auto& [id, staged] : changes_->repositories) {
+      if (!staged.has_operation<wal::UnlinkAlternate>()) continue;
+      REPOTXN_ASSIGN_OR_RETURN(auto borrowers, committed_.BorrowersOf(id, changes_->snapshot_lsn));
+      losers.merge(borrowers);
+      losers.insert(id);
+    }
+    for (const RepositoryId& id : losers) REPOTXN_RETURN_IF_ERROR(Prove(id, /*loses_a_pool=*/true));
+    for (const auto& [id, staged] : changes_->repositories) {
+      if (!losers.contains(id) && MayNameMore(staged))
+        REPOTXN_RETURN_IF_ERROR(Prove(id, /*loses_a_pool=*/false));
+    }
+    REPOTXN_PROBE("txn.proof_ended");
+    return absl::OkStatus();
+  }
+
+ private:
+  static bool MayNameMore(const StagedRepository& staged) {
+    // Adoption has its own check, and its objects are not in the store yet.
+    if (staged.created && staged.created->is_adopted()) return false;
+    return !staged.packs.empty() || staged.refs.has_new_objects() || staged.alternates ||
+           staged.files.contains("shallow");
+  }
+
+  // Borrowers are held one at a time, because together they may exceed the disk.
+  absl::StatusOr<FileHold> HoldBorrower(const RepositoryId& id) {
+    const auto take = [&] {
+      return committed_.Hold({id}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}});
+    };
+    return committed_.gate() != nullptr ? validator_.RunLongStep(changes_, take) : take();
+  }
+
+  absl::Status Prove(const RepositoryId& id, bool loses_a_pool) {
+    REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+    const absl::StatusOr<std::optional<ObjectId>> lost = Search(id, loses_a_pool);
+    listings_.ForgetUnheld();
+    if (lost.ok() && !lost->has_value()) return absl::OkStatus();
+    // The directories are not versioned, so after a conflict they may show anything.
+    REPOTXN_RETURN_IF_ERROR(validator_.Validate(*changes_));
+    REPOTXN_RETURN_IF_ERROR(lost.status());
+    REPOTXN_PROBE("txn.proof_found_a_loss");
+    const std::string oid = lost->value_or(ObjectId()).ToHex();
+    const absl::Status refusal = absl::FailedPreconditionError(
+        absl::StrCat("the transaction would leave a repository without object ", oid,
+                     ", which it needs: commit the change of links or of shallow on its own"));
+    return ConflictOr(committed_, validator_, changes_, id,
+                      objects::WithDetail(refusal, "oid", oid));
+  }
+
+  absl::StatusOr<std::optional<ObjectId>> Search(const RepositoryId& id, bool loses_a_pool) {
+    FileHold hold;
+    std::shared_ptr<RepositoryState> live;
+    if (const StagedRepository* const staged = changes_->Find(id)) {
+      live = staged->live;
+    } else {
+      REPOTXN_ASSIGN_OR_RETURN(hold, HoldBorrower(id));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+      if (!row) return std::nullopt;
+      live = committed_.OpenState(id, *row);
+    }
+    const auto search = [&] {
+      return LossSearch(&committed_, &validator_, changes_, &listings_, id, live.get(),
+                        loses_a_pool)
+          .Run();
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> lost, search());
+    if (!lost) return std::nullopt;
+    // A pack may have moved to a pool between the listing of that pool and the one of its member.
+    listings_.ForgetAll();
+    return search();
+  }
+
+  CommittedState& committed_;
+  TransactionValidator& validator_;
+  StagedChanges* const changes_;
+  ChainListings listings_;
+};
+
+absl::StatusOr<bool> DropsLinkOrLine(const StagedRepository& staged, wal::Lsn at) {
+  if (staged.has_operation<wal::UnlinkAlternate>()) return true;
+  if (staged.live == nullptr || staged.files.empty()) return false;
+  const std::optional<Boundary> after = StagedBoundary(staged);
+  if (!after) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before, CommittedCuts(*staged.live, at));
+  return !absl::c_includes(*after, before);
+}
+
+}  // namespace
+
+absl::Status ProveNothingIsLost(CommittedState& committed, TransactionValidator& validator,
+                                StagedChanges* changes) {
+  if (REPOTXN_PLANT("txn.drop_without_proof")) return absl::OkStatus();
+  for (const auto& [id, staged] : changes->repositories) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool drops, DropsLinkOrLine(staged, changes->snapshot_lsn));
+    if (!drops) continue;
+    // This refusal says better what is wrong with a prune beside such a change.
+    REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(*changes));
+    return LinkProof(&committed, &validator, changes).Run();
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,131 @@
+#include "txn/forks/object_listing.h"
+
+#include <map>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include "objects/format/git_path.h"
+#include "objects/read/object_set.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/staging/live_objects.h"
+
+namespace repotxn::txn {
+
+ObjectListing::ObjectListing(storage::FileSystem* fs, const StagedChanges* changes,
+                             const RepositoryId& id, ObjectFormat format)
+    : fs_(fs),
+      changes_(changes),
+      id_(id),
+      format_(format),
+      objects_(layout::RepositoryDirectory(id) / "objects") {}
+
+absl::StatusOr<ObjectListing> ObjectListing::Take(CommittedState& committed,
+                                                  const StagedChanges& changes,
+                                                  const RepositoryId& id, ObjectFormat format) {
+  ObjectListing listing(committed.file_system(), &changes, id, format);
+  const StagedRepository* const staged = changes.Find(id);
+  if (staged == nullptr || !staged->created)
+    REPOTXN_RETURN_IF_ERROR(listing.ListCommitted(committed, staged));
+  // No call sees the objects of a directory that is being adopted.
+  if (staged != nullptr && !(staged->created && staged->created->is_adopted()))
+    REPOTXN_RETURN_IF_ERROR(listing.ListStaged(*staged));
+  return listing;
+}
+
+absl::Status ObjectListing::ListCommitted(const CommittedState& committed,
+                                          const StagedRepository* staged) {
+  // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
+  REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, objects_, format_));
+  loose_.insert(loose.begin(), loose.end());
+  std::set<std::string> removed;
+  if (staged != nullptr) {
+    for (const wal::Operation& operation : staged->operations) {
+      if (const auto* pack = std::get_if<wal::RemovePack>(&operation)) removed.insert(pack->name);
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacks(committed, id_));
+  for (const std::string& name : names) {
+    REPOTXN_RETURN_IF_ERROR(
+        AddPack(objects_, name, removed.contains(name) ? Fate::kRemoved : Fate::kKept));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ObjectListing::ListStaged(const StagedRepository& staged) {
+  REPOTXN_DCHECK(staged.pending_objects == nullptr && staged.unlink.spares == nullptr);
+  std::map<std::string, const StagedObjects*> stagings;
+  for (const StagedObjects* staging : staged.stagings()) {
+    REPOTXN_RETURN_IF_ERROR(staging->WritePack());
+    stagings.emplace(staging->pack_name(), staging);
+  }
+  if (staged.objects != nullptr && staged.objects->has_pack()) {
+    REPOTXN_RETURN_IF_ERROR(AddPack(staged.objects->directory() / "objects",
+                                    staged.objects->pack_name(), Fate::kPushed));
+  }
+  // Only what the entry names will be stored, whatever else the staging directories have.
+  for (const wal::AddPack& pack : staged.packs) {
+    const auto found = stagings.find(pack.name);
+    const StagedObjects* const staging =
+        found != stagings.end() ? found->second : staged.pooled_packs.get();
+    if (REPOTXN_NEVER(staging == nullptr)) return absl::InternalError("a staged pack has no files");
+    REPOTXN_RETURN_IF_ERROR(AddPack(staging->directory() / "objects", pack.name, Fate::kAdded));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ObjectListing::AddPack(const storage::StorePath& objects, const std::string& name,
+                                    Fate fate) {
+  auto index = objects::PackIndex::Open(
+      *fs_, objects / "pack" / objects::PackFileName(name, objects::PathKind::kPackIndex), format_);
+  const bool is_committed = fate == Fate::kKept || fate == Fate::kRemoved;
+  if (is_committed && objects::IsUnreadable(index.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(index.status());
+  packs_.push_back({objects, name, fate, *std::move(index)});
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> ObjectListing::Has(const ObjectId& oid, Moment moment) const {
+  if (loose_.contains(oid)) return true;
+  for (const Pack& pack : packs_) {
+    if (pack.fate != Fate::kKept && (pack.fate == Fate::kRemoved) != (moment == Moment::kBefore))
+      continue;
+    const auto offset = pack.index->Find(oid);
+    if (objects::IsUnreadable(offset.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(offset.status());
+    if (offset->has_value()) return true;
+  }
+  return false;
+}
+
+std::vector<storage::StorePath> ObjectListing::Directories() const {
+  std::set<storage::StorePath> all;
+  if (!loose_.empty()) all.insert(objects_);
+  for (const Pack& pack : packs_) all.insert(pack.objects);
+  return {all.begin(), all.end()};
+}
+
+absl::Status ObjectListing::VisitKeptLinks(objects::OuterLinkVisitor visit) const {
+  for (const ObjectId& oid : loose_) {
+    REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+    REPOTXN_RETURN_IF_ERROR(objects::VisitLooseLinks(*fs_, objects_, oid, visit));
+  }
+  return VisitPacks(Fate::kKept, visit);
+}
+
+absl::Status ObjectListing::VisitAddedLinks(objects::OuterLinkVisitor visit) const {
+  return VisitPacks(Fate::kAdded, visit);
+}
+
+absl::Status ObjectListing::VisitPacks(Fate fate, objects::OuterLinkVisitor visit) const {
+  for (const Pack& pack : packs_) {
+    if (pack.fate != fate) continue;
+    REPOTXN_RETURN_IF_ERROR(objects::VisitOuterLinks(*fs_, pack.objects / "pack", pack.name,
+                                                     format_, changes_->limit, visit));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn
