@@ -29,6 +29,7 @@ std::vector<SampleObject> MakeSamples(ObjectFormat format, bool is_shallow) {
     testing::PackBuilder full = full_packs.at(parent);
     const auto add = [&](ObjectType type, const std::string& content) {
       full.Add(type, content);
+      sample.content = content;
       const ObjectId oid = thin.Add(type, content);
       sample.parts.emplace_back(oid.bytes());
       return oid;
@@ -94,6 +95,10 @@ std::string SampleName(const std::string& hex) {
     if (sample.hex == hex) return sample.name;
   }
   return hex;
+}
+
+ObjectId BlobIdOf(const std::string& content) {
+  return testing::PackBuilder(CurrentSettings().format).Add(objects::ObjectType::kBlob, content);
 }
 
 }  // namespace repotxn::scenario

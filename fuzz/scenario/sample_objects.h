@@ -9,12 +9,15 @@
 #include <string>
 #include <vector>
 
+#include "storage/object_id.h"
+
 namespace repotxn::scenario {
 
 struct SampleObject {
   std::string name;
   std::string parent;  // the sample that it refers to, if any
   std::string hex;
+  std::string content;
   std::vector<std::string> parts;  // raw ids: the object itself, its tree and its blob
   std::string thin_pack;           // the parts
   std::string full_pack;           // the parts and everything reachable from them
@@ -28,6 +31,7 @@ const SampleObject* FindSample(const std::string& name);
 bool IsOnlyPushed(const std::string& name);
 // The name of the sample with this id, or else the id.
 std::string SampleName(const std::string& hex);
+ObjectId BlobIdOf(const std::string& content);
 
 }  // namespace repotxn::scenario
 

@@ -44,8 +44,14 @@ absl::StatusOr<std::string> ReadSample(txn::Transaction& txn, const RepositoryId
   const auto is_entry = [&](const objects::TreeEntry& entry) { return entry.oid == blob; };
 
   REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const git, txn.Objects(id));
-  if (reader == "info") return Judged(git->Info(oid), has_type);
-  if (reader == "raw") return Judged(git->Read(oid), has_type);
+  if (reader == "info")
+    return Judged(git->Info(oid), [&](const auto& info) {
+      return has_type(info) && info.size == std::ssize(sample.content);
+    });
+  if (reader == "raw")
+    return Judged(git->Read(oid), [&](const auto& read) {
+      return has_type(read) && read.content == sample.content;
+    });
   if (reader == "id")
     return Judged(git->Resolve(sample.hex), [&](const auto& found) { return found == oid; });
   if (reader == "tree")
@@ -58,13 +64,22 @@ absl::StatusOr<std::string> ReadSample(txn::Transaction& txn, const RepositoryId
   if (reader == "ancestor") {
     const ObjectId ancestor =
         *ObjectId::FromHex(sample.parent.empty() ? sample.hex : FindSample(sample.parent)->hex);
+    // A tag is the same commit as its target.
+    if (!is_tag && ancestor != oid) {
+      const absl::StatusOr<bool> reversed =
+          git->IsAncestor(/*ancestor=*/oid, /*descendant=*/ancestor);
+      if (!reversed.ok() || *reversed) return Judged(reversed, [](bool) { return false; });
+    }
     return Judged(git->IsAncestor(ancestor, oid), [](bool is_ancestor) { return is_ancestor; });
   }
   if (is_tag)
     return Judged(git->ReadTag(oid),
                   [&](const auto& tag) { return tag.target.ToHex() == commit.hex; });
-  return Judged(git->ReadCommit(oid),
-                [&](const auto& read) { return read.message == sample.name + "\n"; });
+  return Judged(git->ReadCommit(oid), [&](const auto& read) {
+    return read.message == sample.name + "\n" && read.tree.bytes() == sample.parts[1] &&
+           (sample.parent.empty() ||
+            (read.parents.size() == 1 && SampleName(read.parents[0].ToHex()) == sample.parent));
+  });
 }
 
 }  // namespace repotxn::scenario

@@ -64,7 +64,7 @@ std::string Readers::AddForAll(const Call& call) {
 
 absl::Status Readers::NotePacks(Reader* reader) {
   // A pin lets merged packs go.
-  if (!CurrentSettings().has_bucket || reader->verb == Verb::kPin) return absl::OkStatus();
+  if (reader->verb == Verb::kPin) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(reader->packs, ListNamedPacks(store_, disk_));
   // A repository that is set aside may not have got its packs yet.
   if (recorder_.faults().is_disturbed()) reader->packs.clear();

@@ -24,7 +24,7 @@ class Readers {
   std::string Add(const Call& call, const std::string& path, wal::Lsn seen_at);
   // Performs `hold-all`, which keeps packs from deletion but not from eviction.
   std::string AddForAll(const Call& call);
-  // With a bucket, the packs that each reader began with must still be there.
+  // The packs that each reader began with must still be there.
   void CheckPacks(int line);
   // Each snapshot directory must still show what it did at first, with all its objects.
   void Drop(int line);
