@@ -1,12 +1,14 @@
 #include "fuzz/scenario/checker.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "fuzz/scenario/conflict_rules.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/state_check.h"
 #include "fuzz/scenario/store/settings.h"
@@ -90,8 +92,30 @@ std::string FirstChangedRow(const RowView& view) {
   return "";
 }
 
-std::string OutcomeText(const Answer& answer) {
-  return answer.is_committed ? absl::StrCat("committed at LSN ", answer.lsn) : "not committed";
+// Whether the store may advance the snapshot during the call.
+bool MayMoveSnapshot(const Call& call) {
+  using enum Verb;
+  if (call.verb == kExtend) return call.result == "ok";
+  return InfoOf(call.verb).needs_git || MayJoinNetwork(call.verb) || call.verb == kMerge ||
+         call.verb == kPool || call.verb == kSharePacks;
+}
+
+// Whether it has no request id, and no call can have staged anything.
+bool OnlyReads(const TransactionRecord& record) {
+  return record.request.empty() && absl::c_none_of(record.calls, [](const Call& call) {
+           // A restore may fail halfway.
+           const bool may_stage = call.result.starts_with("ok") || HadNoEffect(call) ||
+                                  call.verb == Verb::kRestoreRefs;
+           return InfoOf(call.verb).kind == VerbKind::kWrite && may_stage;
+         });
+}
+
+std::string LastAnnotation(const TransactionRecord& record) {
+  std::string word;
+  for (const Call& call : record.calls) {
+    if (call.verb == Verb::kAnnotate) word = call.arguments[0];
+  }
+  return word;
 }
 
 // Whether a commit at `lsn` changes refs or files of a repository whose state was accepted after
@@ -153,14 +177,15 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
     if (!finding_) finding_ = CheckObservation(RowsAt(observation.lsn), observation);
   }
   for (const ReportedChanges& report : history.reports) {
-    const bool has_keys = report.repository.empty() && !entries_.at(report.lsn).is_internal;
+    const bool is_modelled = report.repository.empty() && !entries_.at(report.lsn).is_internal;
     if (!finding_)
-      finding_ = CheckReport(RowsAt(report.lsn - 1), RowsAt(report.lsn), has_keys, report);
+      finding_ = CheckReport(RowsAt(report.lsn - 1), RowsAt(report.lsn), is_modelled, report);
+    CheckAuthor(report);
   }
   for (const Purge& purge : history.purges) CheckPurge(purge);
   for (const Expunge& expunge : history.expunges) CheckExpunge(expunge);
   for (const Abort& abort : std::exchange(aborts_, {})) CheckAbort(history, abort);
-  CheckAnswers(history, restart);
+  if (!finding_) finding_ = outcomes_.Check(history, restart);
   entries_.resize(restart.recovered_lsn + 1);
   return finding_;
 }
@@ -183,7 +208,9 @@ void Checker::ApplyPurges(const History& history) {
 
 void Checker::CheckPurge(const Purge& purge) {
   const std::string& result = purge.call.result;
-  bool is_right = result == kFailed || result == "aborted";
+  bool is_right = result == kFailed || (result == "aborted" && purge.call.follows_fault);
+  for (uint64_t lsn = purge.after_lsn + 1; result == "aborted" && lsn < entries_.size(); ++lsn)
+    is_right |= entries_[lsn].begun_tick < purge.call.ended.tick;
   for (uint64_t lsn = purge.after_lsn; lsn <= purge.until_lsn; ++lsn) {
     const RowView view(&RowsAt(lsn));
     const std::string state = view.Peek(purge.repository + ":repository");
@@ -215,6 +242,15 @@ void Checker::ApplyExpunges(const History& history) {
     for (uint64_t at = expunge.after_lsn; at < lsn; ++at) {
       RowView then(&RowsAt(at));
       network.merge(NetworkOf(then, call.arguments[0]));
+    }
+    // Housekeeping shares the packs that it has written.
+    for (const std::string& member : network) {
+      const std::string pool = view.Peek(member + ":pools");
+      if (!IsNetwork(pool) || absl::StrContains(pool, ' ') ||
+          view.Peek(absl::StrCat(member, ":file:", kSharingFile)).empty())
+        continue;
+      for (const std::string& object : PossibleObjects(view, {member}))
+        view.Put(absl::StrCat(pool, ":object:", object), kOptionalObject);
     }
     for (const std::string& member : network) {
       for (const auto& object : view.PeekUnder(member + ":object:"))
@@ -260,17 +296,13 @@ ModelTransaction Checker::NewModel(const TransactionRecord& record, uint64_t lsn
   return {&RowsAt(lsn), &record, [this](uint64_t past) -> const Rows& { return RowsAt(past); }};
 }
 
-Names Checker::UnsettledRows(const TransactionRecord& record, const Call& call) const {
-  Names rows;
+ObjectSight Checker::SightOf(const TransactionRecord& record, const Call& call) const {
+  ObjectSight sight;
+  sight.Add(&RowsAt(record.first_snapshot), {});
   for (uint64_t lsn = record.first_snapshot + 1; lsn < entries_.size(); ++lsn) {
-    if (entries_[lsn].begun_tick > call.ended.tick) continue;
-    for (const auto& [key, write] : entries_[lsn].writes) {
-      if (absl::StrContains(key, ":object:") || key.ends_with(":pools") ||
-          key.ends_with(":repository"))
-        rows.insert(key);
-    }
+    if (entries_[lsn].begun_tick <= call.ended.tick) sight.Add(&RowsAt(lsn), entries_[lsn].writes);
   }
-  return rows;
+  return sight;
 }
 
 bool Checker::WasEnded(const TransactionRecord& record, const Call& call) {
@@ -292,19 +324,48 @@ bool Checker::WasEnded(const TransactionRecord& record, const Call& call) {
   return true;
 }
 
-ModelTransaction Checker::Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
+void Checker::CheckSnapshot(const Call& call, uint64_t before) {
+  if (call.snapshot < before || (call.snapshot != before && !MayMoveSnapshot(call))) {
+    Report("moved snapshot", call.line,
+           absl::StrCat("it went from LSN ", before, " to LSN ", call.snapshot));
+  }
+  const bool extends =
+      call.verb == Verb::kSnapshot
+          ? call.result.starts_with("ok")
+          : call.result == "ok" && (call.verb == Verb::kExtend || call.verb == Verb::kWriteIndexes);
+  for (uint64_t lsn = call.snapshot + 1; extends && lsn < entries_.size(); ++lsn) {
+    if (entries_[lsn].is_acknowledged && entries_[lsn].ended_tick < call.begun.tick)
+      Report("stale snapshot", call.line, absl::StrCat("it does not see LSN ", lsn));
+  }
+}
+
+void Checker::CheckIsUnopposed(const TransactionRecord& record, const Call& call, uint64_t lsn) {
+  for (uint64_t at = call.snapshot + 1; at <= lsn; ++at) {
+    const RowView before(&RowsAt(at - 1)), after(&RowsAt(at));
+    for (const auto& [row, write] : entries_[at].writes) {
+      if (IsVisibleRow(row) && before.Peek(row) != after.Peek(row) &&
+          MustConflict(record, call, RowsAt(call.snapshot), row, after.Peek(row))) {
+        return Report(absl::StrCat("missed conflict in ", InfoOf(call.verb).name), call.line,
+                      absl::StrCat("LSN ", at, " has changed ", row, " after its snapshot"));
+      }
+    }
+  }
+}
+
+ModelTransaction Checker::Replay(const TransactionRecord& record, uint64_t lsn,
                                  std::vector<CallMemo>* memos) {
   ModelTransaction model = NewModel(record, lsn);
   for (size_t i = 0; i < memos->size(); ++i) {
     const Call& call = record.calls[i];
     if (HadNoEffect(call)) continue;
-    const std::string result = model.Apply(call, &(*memos)[i], check);
+    const std::string result = model.Apply(call, &(*memos)[i], ObjectCheck::kAny);
     if (result == call.result) continue;
     Report(absl::StrCat("missed conflict in ", InfoOf(call.verb).name), call.line,
            absl::StrCat("it returned \"", call.result, "\", but run serially after LSN ", lsn,
                         " it returns \"", result, "\""));
     break;
   }
+  for (size_t i = 0; i < memos->size(); ++i) CheckIsUnopposed(record, record.calls[i], lsn);
   return model;
 }
 
@@ -313,10 +374,10 @@ void Checker::CheckFailureIsSerial(const TransactionRecord& record, const Call& 
   // These steps look for their objects outside the transaction, or take absence for more than a
   // hint.
   if (failed.verb == Verb::kPush || failed.verb == Verb::kGitSetRef || failed.follows_fault ||
-      UnsettledRows(record, failed).empty())
+      SightOf(record, failed).is_calm())
     return;
   CallMemo unused;
-  model.set_unsettled({});
+  model.set_sight({});
   if (!model.Apply(failed, &unused, ObjectCheck::kExact).starts_with("ok")) return;
   for (uint64_t lsn = failed.snapshot; lsn < entries_.size(); ++lsn) {
     ModelTransaction serial = NewModel(record, lsn);
@@ -347,14 +408,12 @@ void Checker::CheckValidation(const TransactionRecord& record, const Call& call,
     if (entry.ended_tick > call.begun.tick) return;
     newest = lsn;
   }
-  if (newest == call.snapshot) return;
-  if (call.verb == Verb::kExtend)
-    Report("stale snapshot", call.line, absl::StrCat("it does not see LSN ", newest));
-  Replay(record, newest, ObjectCheck::kAny, &memos);
+  if (newest != call.snapshot) Replay(record, newest, &memos);
 }
 
 void Checker::CheckTransaction(const History& history, const TransactionRecord& record) {
   uint64_t snapshot = record.first_snapshot;
+  uint64_t validated = snapshot;  // The snapshot before the current call.
   ModelTransaction model = NewModel(record, snapshot);
   std::vector<CallMemo> memos;
   // An aborted call may have declared its reads, which then explain a later abort.
@@ -362,6 +421,12 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   // A parent that it created counts as written even if another commit created it first.
   RowWrites writes;
   const auto note_abort = [&](const RowView& view, const Call& call) {
+    // A capture is checked from the snapshot at which its directories were made.
+    if (call.lost_on_row && call.conflict_lsn != 0 && call.conflict_lsn <= validated &&
+        std::ranges::count(record.calls, Verb::kSnapshot, &Call::verb) == 0) {
+      Report("abort without overlap", call.line,
+             absl::StrCat("its snapshot has LSN ", call.conflict_lsn, " already"));
+    }
     aborts_.push_back({view, record.first_snapshot, &record, &call});
     aborts_.back().view.AddReadsOf(declared);
     declared.AddReadsOf(view);
@@ -385,10 +450,12 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
       continue;
     }
     used_at = call.verb == Verb::kAnnotate ? used_at : call.begun.clock;
+    validated = snapshot;
+    CheckSnapshot(call, snapshot);
     if (call.snapshot != snapshot) {
       snapshot = call.snapshot;
       note_writes();
-      model = Replay(record, snapshot, ObjectCheck::kAny, &memos);
+      model = Replay(record, snapshot, &memos);
     }
     // Like a commit, a dry run checks only a transaction that changes something.
     const bool validates = call.verb == Verb::kExtend ||
@@ -403,46 +470,64 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
       continue;
     }
     if (!call.result.starts_with("ok")) CheckFailureIsSerial(record, call, model);
-    model.set_unsettled(UnsettledRows(record, call));
+    model.set_sight(SightOf(record, call));
     const std::string result = model.Apply(call, &memo, ObjectCheck::kExact);
     if (result != call.result)
       Report(absl::StrCat("wrong result of ", InfoOf(call.verb).name), call.line,
-             absl::StrCat("it returned \"", call.result, "\", expected \"", result, "\""));
+             absl::StrCat("it returned \"", call.listing.empty() ? call.result : call.listing,
+                          "\", expected \"", result, "\""));
   }
 
   const Call& commit = record.commit;
   if (finding_ || commit.result.empty() || has_expired(commit)) return;
-  model.set_unsettled(UnsettledRows(record, commit));
+  validated = snapshot;
+  model.set_sight(SightOf(record, commit));
   if (WasEnded(record, commit) && record.lsn == 0) return;
   if (record.lsn != 0) {
     if (record.cancelled_tick < commit.begun.tick || commit.begun.clock > record.deadline)
       Report("limit ignored", commit.line, "it was admitted after its cancellation or deadline");
+    if (OnlyReads(record)) Report("wrong LSN", commit.line, "it has only read, and has an entry");
+    if (model.MustBeRefused()) Report("prune with other changes", commit.line, "it was committed");
     note_writes();
     if (record.lsn - 1 != snapshot || snapshot != record.first_snapshot)
-      model = Replay(record, record.lsn - 1, ObjectCheck::kAtCommit, &memos);
+      model = Replay(record, record.lsn - 1, &memos);
+    if (const Call* const lost = model.FindLostLookup()) {
+      Report(absl::StrCat("missed conflict in ", InfoOf(lost->verb).name), lost->line,
+             "the object that it found is gone at the commit");
+    }
     if (model.MustBeDenied())
       Report("write to a read-only repository", commit.line, "it was committed");
     if (WritesAcrossAcceptance(history, writes, snapshot, record.lsn))
       Report("write across an acceptance", commit.line, "it was committed");
     model.Commit();
     note_writes();
-    entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),
-                       false, commit.begun.tick, commit.ended.tick};
+    entries_.back() = {std::make_shared<const Rows>(model.view().Result()),
+                       std::move(writes),
+                       false,
+                       commit.begun.tick,
+                       commit.ended.tick,
+                       commit.result == "committed",
+                       record.id,
+                       LastAnnotation(record)};
   } else if (commit.result == "committed") {
     if (const std::string row = FirstChangedRow(model.view()); !row.empty())
       Report("lost commit", commit.line, absl::StrCat("it changed ", row, " and has no log entry"));
-    if (model.has_copied())
-      Report("lost commit", commit.line, "it copied objects and has no log entry");
+    if (model.ChangesObjects())
+      Report("lost commit", commit.line, "it changed objects and has no log entry");
   } else if (commit.result == "aborted") {
     const Call& last = record.calls.empty() ? commit : record.calls.back();
     if (last.verb == Verb::kDryRun && last.result == "ok" && commit.lost_on_row &&
         !FirstChangedRow(model.view()).empty() && commit.conflict_lsn < entries_.size() &&
         entries_[commit.conflict_lsn].ended_tick < last.begun.tick)
       Report("missed conflict in dry-run", last.line, "the commit has lost to an earlier entry");
+    // Only an entry of the store, such as a purge, ends a reader.
+    if (OnlyReads(record) && commit.conflict_lsn < entries_.size() &&
+        !entries_[commit.conflict_lsn].is_internal)
+      Report("abort without overlap", commit.line, "it has only read");
     note_abort(model.view(), commit);
   } else if (commit.lacks_object && !commit.is_listed && !commit.follows_fault &&
              OnlyPushes(record) && !model.has_doubtful_base() &&
-             !UnsettledRows(record, commit).empty()) {
+             !SightOf(record, commit).is_calm()) {
     Report("unreported conflict", commit.line, "its pack has lost an object that it had");
   } else if (commit.result != "duplicate" && commit.result != "fenced" &&
              (commit.result != "read-only" || !model.MayBeDenied()) &&
@@ -531,31 +616,15 @@ void Checker::CheckBlocked(const Call& call) {
   Report("abort without overlap", call.line, "no ref is in the way of " + call.blocked_ref);
 }
 
-void Checker::CheckAnswers(const History& history, const Restart& restart) {
-  for (const Answer& answer : history.answers) {
-    // Calls that the crash interrupted were run to their end, but only the recovered log counts.
-    const bool is_in_log = answer.lsn != 0 && answer.lsn <= restart.recovered_lsn;
-    if (answer.ended.tick > restart.crash_tick.value_or(INT64_MAX) && !is_in_log) continue;
-    const auto [known, is_new] = outcomes_.emplace(
-        absl::StrCat(answer.is_request ? "request " : "transaction ", answer.id), answer);
-    Answer& first = known->second;
-    if (is_new) continue;
-    const bool agrees = first.is_committed == answer.is_committed && first.lsn == answer.lsn;
-    if (agrees && !(first.is_commit && answer.is_commit)) {
-      if (answer.lsn == 0) first.is_commit = false;
-    } else if (answer.is_request && answer.ended.clock >= first.begun.clock + kOutcomeRetention) {
-      first = answer;
-    } else {
-      Report("two outcomes", answer.line,
-             absl::StrCat(known->first, " is ", OutcomeText(answer), ", but was ",
-                          OutcomeText(first), " on line ", first.line));
-    }
+void Checker::CheckAuthor(const ReportedChanges& report) {
+  const Entry& entry = entries_.at(report.lsn);
+  if (entry.is_internal) return;
+  if ((!report.transaction.empty() && report.transaction != entry.transaction) ||
+      absl::c_any_of(report.annotations,
+                     [&](const auto& word) { return word != entry.annotation; })) {
+    Report(report.repository.empty() ? "wrong delivery" : "wrong ref history", report.line,
+           absl::StrCat("LSN ", report.lsn, " has another id, actor, origin or push option"));
   }
-  // A commit without changes has no log entry. Its outcome survives a crash once it was asked for.
-  if (restart.crash_tick)
-    std::erase_if(outcomes_, [](const auto& known) {
-      return known.second.is_commit && known.second.lsn == 0;
-    });
 }
 
 }  // namespace repotxn::scenario

@@ -215,7 +215,10 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
   const auto word = [](const auto& value) { return "ok " + WordOf(value); };
   switch (call->verb) {
     case kDescribe:
-      return Shown(txn.Describe(id), [](const auto& info) { return "ok " + info.path; });
+      return Shown(txn.Describe(id), [&](const auto& info) {
+        const bool is_right = info.id == id && info.format == CurrentSettings().format;
+        return is_right ? "ok " + info.path : "the wrong id or format";
+      });
     case kDelete:
       return Done(txn.DeleteRepository(id));
     case kMove:
@@ -289,9 +292,12 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     }
     case kReadObject:
       return ReadSample(txn, id, *FindSample(a[1]), a[2]);
-    case kWriteBlob:
-      return Done(
-          txn::WriteBlobStream(txn, id, objects::TextSource(FileOf(a[1]).content)).status());
+    case kWriteBlob: {
+      const std::string content = FileOf(a[1]).content;
+      return Shown(
+          txn::WriteBlobStream(txn, id, objects::TextSource(content)),
+          [&](const ObjectId& oid) { return oid == BlobIdOf(content) ? "ok" : "the wrong id"; });
+    }
     case kSetSharing:
       return Done(txn::SetSharing(txn, id, a[1] == "on"));
     case kIsSharing:
@@ -319,7 +325,14 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       a.push_back(absl::StrCat(lsn));
       txn::RefRestoreOptions options{.at = wal::Lsn(lsn)};
       if (call->verb == kRestoreRef) options.ref = RefOf(a[2]);
-      return Done(store_.ref_history()->StageRestore(txn, id, options).status());
+      REPOTXN_ASSIGN_OR_RETURN(const auto changes,
+                               store_.ref_history()->StageRestore(txn, id, options));
+      std::vector<std::pair<std::string, std::string>> listed;
+      listed.reserve(changes.size());
+      for (const txn::RefTransition& change : changes)
+        listed.emplace_back(change.name.text(), OrEmpty(WordOf(change.new_value)));
+      call->listing = ListResult(listed);
+      return "ok";
     }
     case kWriteIndexes:
       return Shown(txn.WriteDerivedIndexes(id),

@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -19,6 +21,8 @@ inline constexpr absl::Duration kUndeleteRetention = absl::Hours(1);
 inline constexpr absl::Duration kIdleLease = absl::Hours(12);
 inline constexpr absl::Duration kOutcomeRetention = absl::Hours(24);
 inline constexpr absl::Duration kGracePeriod = absl::Hours(1);
+// How long housekeeping and joins keep the objects of the ref history.
+inline constexpr absl::Duration kHistoryObjectsKept = absl::Hours(1);
 
 // The result of a step that could not be attempted, such as one on a repository never created.
 inline constexpr const char* kSkipped = "skipped";
@@ -53,6 +57,8 @@ inline constexpr const char* kDeletedRow = "(deleted)";
 inline constexpr const char* kDirectoryRow = "/";
 inline constexpr const char* kGroupRow = "group";
 inline constexpr const char* kReadOnlyRow = ":file:repotxn-read-only";
+// An observation has "A:listed-as-deleted" for what ListDeletedRepositories() returns.
+inline constexpr const char* kListedAsDeletedRow = ":listed-as-deleted";
 inline constexpr const char* kRemovedRows = ":removed:";
 inline constexpr const char* kFiles = "files";
 inline constexpr const char* kReftable = "reftable";
@@ -91,6 +97,7 @@ struct Call {
   // Letters are resolved: the second repository created under the letter A is named A2.
   std::vector<std::string> arguments;
   std::string result;
+  std::string listing;        // The refs that a restore says it has changed.
   uint64_t snapshot = 0;      // of the transaction after the call
   uint64_t conflict_lsn = 0;  // the entry that an abort names; 0: none
   std::string winner;         // the transaction that it names, in hex
@@ -116,6 +123,8 @@ struct TransactionRecord {
   std::vector<Call> calls;
   Call commit;       // its result is empty if there was no commit
   uint64_t lsn = 0;  // of its log entry; 0: none
+  // Store::Run() has returned the error of this attempt's body, at `commit.ended`.
+  bool has_failed_body = false;
 };
 
 // A complete reading of the store, or of one snapshot directory.
@@ -126,6 +135,7 @@ struct Observation {
   Moment at;
   int line = 0;
   std::string repository = {};  // of the snapshot directory; its rows lack this name
+  bool is_at_rest = false;      // No removed pack is left on the disk.
 };
 
 // What a consumer, or the ref history, says that an entry changed. An absent row is empty.
@@ -134,6 +144,12 @@ struct ReportedChanges {
   std::string repository = {};  // of the ref history; empty for a consumer
   Rows before = {}, after = {};
   int line = 0;
+  // Each is a member and its pool.
+  std::vector<std::pair<std::string, std::string>> unlinked = {}, linked = {};
+  std::string transaction = {};  // Empty if the report does not say.
+  // The actor, the origin and the push options, which `annotate` all sets to one word.
+  std::vector<std::string> annotations = {};
+  bool is_creation = false;  // The ref history starts here, and lists no changes for this entry.
 };
 
 // A statement of the store about the outcome of a transaction id or a request id.
@@ -145,6 +161,7 @@ struct Answer {
   uint64_t lsn = 0;
   Moment begun, ended;
   int line = 0;
+  std::string transaction = {};  // The id of the commit that it names.
 };
 
 // A call of Store::AcceptDamage(). Its entry, if it has one, is after `after_lsn` and at most
@@ -173,6 +190,8 @@ struct History {
   std::deque<TransactionRecord> transactions;
   std::vector<Observation> observations;
   std::vector<Answer> answers;
+  // The tick at which OutcomeOfRequest() was first called for each request id.
+  std::map<std::string, int64_t> first_queries;
   std::vector<Acceptance> acceptances;
   std::vector<Purge> purges;
   std::vector<Expunge> expunges;
@@ -180,6 +199,13 @@ struct History {
   uint64_t last_lsn = 0;
   bool has_faults = false;
   int callbacks_owed = 0;  // of asynchronous commits
+};
+
+// How the store went down, and what it had when it was opened again.
+struct Restart {
+  std::optional<int64_t> crash_tick;
+  uint64_t recovered_lsn = 0;
+  int line = 0;
 };
 
 struct Finding {

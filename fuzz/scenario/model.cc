@@ -1,6 +1,7 @@
 #include "fuzz/scenario/model.h"
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "fuzz/scenario/model_trees.h"
@@ -11,7 +12,6 @@ namespace repotxn::scenario {
 namespace {
 
 constexpr int kSymbolicHopsMax = 4;
-constexpr const char* kBlobsRow = "any:blobs";
 
 bool IsSymbolic(const std::string& value) { return value.starts_with("refs/"); }
 
@@ -23,26 +23,16 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
   return rows;
 }
 
-bool AffectsObjectLookups(const Call& call) {
+bool MayShareCommitWithPrune(Verb verb) {
   using enum Verb;
-  static constexpr Verb kVerbs[] = {
-      kPush,        kAddPack,    kRepack,      kLink,     kUnlink,       kPool,
-      kMove,        kDelete,     kWriteObject, kFork,     kForkAs,       kForkNetwork,
-      kJoinNetwork, kSharePacks, kCopyCommits, kForkRefs, kCaptureObject};
-  return absl::c_linear_search(kVerbs, call.verb);
+  static constexpr Verb kVerbs[] = {kPutKey,   kPutKeys,     kDeleteKey,
+                                    kSetQuota, kEnsureGroup, kRemoveGroup};
+  return absl::c_linear_search(kVerbs, verb);
 }
 
-// The objects that a prune of `repository` must keep for its ref history and that of its borrowers.
-Names LoggedObjects(const RowView& view, const std::string& repository, const Names& borrowers) {
-  Names logged;
-  for (const std::string& borrower : borrowers) {
-    // It may have been purged, with its history.
-    if (view.Peek(borrower + ":repository") == kDeletedRow) continue;
-    for (const auto& row : view.PeekUnder(borrower + ":logged:")) logged.insert(row.first);
-  }
-  for (const std::string& own_copy : PossibleObjects(view, borrowers)) logged.erase(own_copy);
-  for (const auto& row : view.PeekUnder(repository + ":logged:")) logged.insert(row.first);
-  return logged;
+// The result of a restore that has to change these refs.
+std::string RestoreResult(const Call& call, const Rows& changed) {
+  return call.listing.empty() || call.listing == ListResult(changed) ? "ok" : ListResult(changed);
 }
 
 }  // namespace
@@ -103,7 +93,7 @@ std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectChec
   }
   std::string result = Dispatch({call, *memo, check});
   if (info.kind == VerbKind::kWrite && result.starts_with("ok")) {
-    ++writes_;
+    if (!MayShareCommitWithPrune(call.verb)) ++changes_;
     if (info.arguments[0] == Argument::kRepository) written_to_.insert(call.arguments[0]);
   }
   return result;
@@ -181,17 +171,8 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kIsSharing:
       return ApplySharingCall(c);
     case kReadObject:
-    case kHasObject: {
-      const bool was_found = c.call.result == "ok yes";
-      // The promise is that it exists after the commit, which a later call may see to.
-      const bool may_be_added = absl::c_any_of(record_->calls, [&](const Call& later) {
-        return later.begun.tick > c.call.begun.tick && AffectsObjectLookups(later);
-      });
-      const bool must_remain = was_found && c.check == ObjectCheck::kAtCommit && !may_be_added;
-      if (!Sees(c[0], c[1], was_found, must_remain ? ObjectCheck::kExact : c.check)) return "ok no";
-      found_.insert(c[0] + ":" + c[1]);
-      return "ok yes";
-    }
+    case kHasObject:
+      return LookUp(c);
     case kMerge:
     case kRepack:
     case kWriteIndexes:
@@ -250,14 +231,18 @@ void ModelTransaction::Commit() {
   if (!record_->request.empty()) view_.Put("request:" + record_->request, "used");
   for (const std::string& repository : written_to_) {
     const char* const log = IsCreatedHere(repository) ? ":first:" : ":logged:";
-    const std::string refs = repository + ":ref:";
-    for (const auto& [name, value] : view_.PeekUnder(refs)) {
-      if (FindSample(value) != nullptr && value != view_.PeekBase(refs + name))
-        view_.Put(absl::StrCat(repository, log, value), "yes");
+    for (const auto& [key, write] : RowWrites(view_.writes())) {
+      if (!key.starts_with(repository + ":ref:") || view_.Peek(key) == view_.PeekBase(key))
+        continue;
+      for (const std::string& value : {view_.PeekBase(key), view_.Peek(key)}) {
+        if (FindSample(value) != nullptr)
+          view_.Put(absl::StrCat(repository, log, value),
+                    absl::FormatDuration(record_->commit.begun.clock));
+      }
     }
   }
   for (const auto& [key, stamp] : pruned_) {
-    if (view_.PeekBase(key) == stamp && (stamp != kOptionalObject || writes_ == 1))
+    if (view_.PeekBase(key) == stamp && (stamp != kOptionalObject || changes_ == 1))
       view_.Erase(key);
   }
   DropUnusedSpares();
@@ -281,8 +266,31 @@ void ModelTransaction::DropUnusedSpares() {
 }
 
 bool ModelTransaction::MayBeRefused() const {
-  return (has_repacked_ && writes_ > 1) || has_foreign_pack_ ||
-         (has_thin_pack_ && !unsettled_.empty());
+  if ((may_drop_objects_ && changes_ > 1) || (has_foreign_pack_ && has_doubtful_base_)) return true;
+  return !sight_.is_calm() && absl::c_any_of(bases_, [this](const auto& base) {
+    return has_doubtful_base_ || sight_.MayMiss(view_, base.first, base.second);
+  });
+}
+
+bool ModelTransaction::MustBeRefused() const {
+  return PrunesObjects() && absl::c_any_of(view_.writes(), [this](const auto& write) {
+           const std::string& key = write.first;
+           return (absl::StrContains(key, ":ref:") || absl::StrContains(key, ":file:")) &&
+                  view_.Peek(key) != view_.PeekBase(key);
+         });
+}
+
+const Call* ModelTransaction::FindLostLookup() const {
+  for (const Call* const lookup : found_) {
+    const bool may_be_dropped = absl::c_any_of(record_->calls, [&](const Call& later) {
+      return later.begun.tick > lookup->begun.tick && later.result == "ok" &&
+             (later.verb == Verb::kRepack || later.verb == Verb::kUnlink);
+    });
+    const Names chain = PeekChain(view_, lookup->arguments[0]);
+    if (!may_be_dropped && !PossibleObjects(view_, chain).contains(lookup->arguments[1]))
+      return lookup;
+  }
+  return nullptr;
 }
 
 bool ModelTransaction::IsSwitchedOn(const std::string& repository) const {
@@ -422,7 +430,7 @@ std::string ModelTransaction::Unlink(const Context& c) {
   const Names reached = ReachedObjects(view_, ReadUses(member));
   Rows seen;
   for (const std::string& object : PossibleObjects(view_, UseAllObjects(member))) {
-    if (reached.contains(object) || !unsettled_.empty()) seen[object] = kOptionalObject;
+    if (reached.contains(object) || !sight_.is_calm()) seen[object] = kOptionalObject;
   }
   // The copy is made from the packs of the snapshot, so it may have objects that were pruned since.
   seen.merge(Rows(c.Take(seen)));
@@ -445,7 +453,6 @@ std::string ModelTransaction::Unlink(const Context& c) {
       if (!view_.Peek(key).empty() && !view_.writes().contains(key))
         view_.Put(key, kOptionalObject);
     }
-    has_maintained_ = true;
   }
   view_.Put(member + ":rewritten", "unlinked");
   view_.Put(member + ":pools", absl::StrJoin(pools, " "));
@@ -482,11 +489,11 @@ std::string ModelTransaction::Fork(const Context& c) {
 std::string ModelTransaction::Pool(const Context& c) {
   if (IsCreatedHere(c[0]) || !PoolsOf(view_, c[0]).empty()) return "refused";
   if (!IsPathFree(view_, c[2])) return "already-exists";
-  if (c.call.result == "missing-object" && has_thin_pack_) return c.call.result;
+  if (c.call.result == "missing-object" && !bases_.empty()) return c.call.result;
   if (DepthAbove(view_, c[0]) == kChainLinksMax) return "refused";
   Rows objects = view_.PeekUnder(c[0] + ":object:");
   for (const SampleObject& sample : SampleObjects()) {
-    if (c.check != ObjectCheck::kExact || !IsSettled(c[0], sample.name))
+    if (c.check != ObjectCheck::kExact || !sight_.IsSettled({c[0]}, sample.name))
       objects.emplace(sample.name, kOptionalObject);
   }
   std::string result = Create(c[1], c[2]);
@@ -522,58 +529,87 @@ Names ModelTransaction::ReadUses(const std::string& repository) {
   return users;
 }
 
-bool ModelTransaction::IsSettled(const std::string& repository, const std::string& object) const {
-  return !unsettled_.contains(repository + ":repository") &&
-         !unsettled_.contains(repository + ":pools") &&
-         !unsettled_.contains(absl::StrCat(repository, ":object:", object));
-}
-
 bool ModelTransaction::Sees(const std::string& repository, const std::string& object, bool observed,
                             ObjectCheck check) {
-  const Names chain = UseObject(repository, object);
-  if (check != ObjectCheck::kExact || has_foreign_pack_) return observed;
-  if (!absl::c_all_of(chain, [&](const std::string& each) { return IsSettled(each, object); }))
-    return observed;
-  if (!has_repacked_ && unsettled_.empty() && found_.contains(repository + ":" + object))
-    return true;
-  return (observed ? PossibleObjects(view_, chain) : RequiredObjects(view_, chain))
-      .contains(object);
+  UseObject(repository, object);
+  if (check != ObjectCheck::kExact) return observed;
+  // The model counts the base of a thin pack as present, but it may never have been there.
+  if (!observed && has_foreign_pack_ && has_doubtful_base_) return false;
+  const bool was_found = absl::c_any_of(found_, [&](const Call* lookup) {
+    return lookup->arguments[0] == repository && lookup->arguments[1] == object;
+  });
+  if (was_found && !has_repacked_ && sight_.is_calm()) return true;
+  return observed ? sight_.MayFind(view_, repository, object)
+                  : !sight_.MayMiss(view_, repository, object);
+}
+
+bool ModelTransaction::Reads(const Context& c, const std::string& repository,
+                             const std::string& object, bool observed) {
+  const bool is_seen = Sees(repository, object, observed, c.check);
+  // Only the commit notices a new ref to an object that the transaction prunes.
+  if (c.check != ObjectCheck::kExact ||
+      (has_repacked_ && c.call.snapshot != record_->first_snapshot))
+    return is_seen;
+  Names reached;
+  for (const std::string& each : PeekChain(view_, repository)) {
+    for (const auto& ref : RowsUnder(view_.base(), each + ":ref:"))
+      AddReachable(ref.second, &reached);
+  }
+  return is_seen || reached.contains(object);
+}
+
+std::string ModelTransaction::LookUp(const Context& c) {
+  const bool was_found = c.call.result == "ok yes";
+  if (c.call.verb == Verb::kReadObject ? !Reads(c, c[0], c[1], was_found)
+                                       : !Sees(c[0], c[1], was_found, c.check))
+    return "ok no";
+  found_.push_back(&c.call);
+  return "ok yes";
+}
+
+void ModelTransaction::AddObject(const Context& c, const std::string& object) {
+  has_added_ |= !sight_.MayFind(view_, c[0], object);
+  view_.Put(c[0] + ":object:" + object, c.Stamp());
+  view_.Put(c[0] + ":pushed", c.Stamp());
 }
 
 std::string ModelTransaction::Push(const Context& c) {
   const std::string& parent = FindSample(c[1])->parent;
   const bool is_thin = c[2] == "thin" && !parent.empty();
+  const bool was_found = c.call.result != "missing-object";
   // A pack is indexed outside the transaction, against the committed repository at that path.
-  // Git also finds what a prune or an unlink has dropped, until the packs are deleted. The commit
-  // checks again.
-  bool is_foreign = c.call.verb == Verb::kAddPack || writes_ > 0;
-  for (const std::string& each : ChainOf(view_, c[0]))
-    is_foreign |= !view_.Peek(each + ":pruned").empty() || !view_.Peek(each + ":rewritten").empty();
-  if (is_thin && !Sees(c[0], parent, c.call.result != "missing-object",
-                       is_foreign ? ObjectCheck::kAny : c.check))
+  // The commit checks again.
+  const Names chain = ChainOf(view_, c[0]);
+  const bool is_elsewhere =
+      c.call.verb == Verb::kAddPack || changes_ > 0 || !sight_.IsSettled(chain, parent);
+  // Git also finds what a prune or an unlink has dropped, until the packs are deleted.
+  const bool has_dropped = absl::c_any_of(chain, [this](const std::string& each) {
+    return !view_.Peek(each + ":pruned").empty() || !view_.Peek(each + ":rewritten").empty();
+  });
+  const bool is_open = is_elsewhere || (has_dropped && was_found);
+  if (is_thin && !Sees(c[0], parent, was_found, is_open ? ObjectCheck::kAny : c.check))
     return "missing-object";
   if (!pushed_to_.insert(c[0]).second) return "refused";
-  has_thin_pack_ |= is_thin;
-  has_doubtful_base_ |= is_thin && !RequiredObjects(view_, ChainOf(view_, c[0])).contains(parent);
-  has_foreign_pack_ |= is_thin && is_foreign;
+  if (is_thin) {
+    bases_.emplace_back(c[0], parent);
+    has_doubtful_base_ |= !RequiredObjects(view_, chain).contains(parent);
+    has_foreign_pack_ |= is_elsewhere || has_dropped;
+  }
   // It may be a pack that the repository has already, which a merge must not remove unseen.
   if (!view_.Peek(c[0] + ":object:" + c[1]).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
   Names objects = {c[1]};
   if (!is_thin) AddReachable(c[1], &objects);
-  for (const std::string& object : objects) view_.Put(c[0] + ":object:" + object, c.Stamp());
-  view_.Put(c[0] + ":pushed", c.Stamp());
+  for (const std::string& object : objects) AddObject(c, object);
   return "ok";
 }
 
 std::string ModelTransaction::WriteObject(const Context& c) {
   const std::string& parent = FindSample(c[1])->parent;
   ChainOf(view_, c[0]);
-  if (!parent.empty() && !Sees(c[0], parent, c.call.result != "missing-object", c.check))
+  if (!parent.empty() && !Reads(c, c[0], parent, c.call.result != "missing-object"))
     return "missing-object";
-  const std::string key = c[0] + ":object:" + c[1];
-  if (!view_.Peek(key).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
-  view_.Put(key, c.Stamp());
-  view_.Put(c[0] + ":pushed", c.Stamp());
+  if (!view_.Peek(c[0] + ":object:" + c[1]).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
+  AddObject(c, c[1]);
   return "ok " + c[1];
 }
 
@@ -585,86 +621,6 @@ std::string ModelTransaction::Resolve(const Context& c) {
     if (!IsSymbolic(value)) return value.empty() ? "not-found" : "ok " + value;
   }
   return "refused";
-}
-
-std::string ModelTransaction::Maintain(const Context& c) {
-  if (IsCreatedHere(c[0])) return "refused";
-  UseAllObjects(c[0]);
-  view_.Read(c[0] + ":rewritten");
-  view_.Read(c[0] + ":indexed");
-  // A renewal rewrites a cruft pack if its own pack has the same objects.
-  view_.Read(c[0] + ":renewed");
-  // Whether two tasks exclude each other depends on the layout of the packs, which is not modelled.
-  if (has_maintained_ && c.call.verb != Verb::kWriteIndexes && c.call.result == "refused")
-    return "refused";
-  has_maintained_ = true;
-  if (c.call.verb == Verb::kRepack) {
-    Repack(c);
-    return "ok";
-  }
-  if (c.call.result == "ok unchanged") return c.call.result;
-  if (c.call.verb == Verb::kMerge) {
-    view_.Put(c[0] + ":rewritten", c.Stamp());
-    if (c[1] != "all") return "ok";
-  }
-  // Of two concurrent full merges, or two concurrent index writes, only one commits.
-  const std::string stamp = c[0] + (c.call.verb == Verb::kMerge ? ":merged" : ":indexed");
-  std::string result = c.RelyOn({{stamp, view_.Peek(stamp)}}, "ok");
-  view_.Put(stamp, c.Stamp());
-  return result;
-}
-
-void ModelTransaction::Repack(const Context& c) {
-  has_repacked_ = true;
-  // Refs and pushes are not read: they abort a prune only by using an object that it removes.
-  Names borrowers = UsersOf(view_, c[0]);
-  for (const std::string& user : borrowers) {
-    for (const char* row : {":repository", ":rewritten", ":indexed", ":renewed"})
-      view_.Read(user + row);
-  }
-  borrowers.erase(c[0]);
-  Names pools = ChainOf(view_, c[0]);
-  pools.erase(c[0]);
-  for (const std::string& pool : pools) view_.Read(pool + ":rewritten");
-
-  Names used = RequiredObjects(view_, borrowers);
-  for (const std::string& object : PossibleObjects(view_, borrowers)) AddReachable(object, &used);
-  for (const auto& ref : view_.PeekUnder(c[0] + ":ref:")) AddReachable(ref.second, &used);
-  Names kept;
-  for (const auto& ref : RowsUnder(view_.base(), c[0] + ":ref:")) AddReachable(ref.second, &kept);
-  // The grace period of an object starts at a repack, so none has ended an hour after the first.
-  const std::string first_row = c[0] + ":first-repack";
-  absl::Duration first = c.call.begun.clock;
-  if (!absl::ParseDuration(view_.Peek(first_row), &first))
-    view_.Put(first_row, absl::FormatDuration(c.call.begun.clock));
-  const bool may_remove = c[1] == "prune" || c[1] == "history" ||
-                          (c[1] == "expire" && c.call.begun.clock > first + kGracePeriod);
-  const Names logged = c[1] == "history" ? LoggedObjects(view_, c[0], borrowers) : Names();
-  Rows unused;
-  // The model does not follow the blobs of write-blob from one repository to another.
-  if (may_remove && !view_.Peek(kBlobsRow).empty()) view_.Erase(c[0] + kRemovedRows + "blob");
-  for (const auto& [object, stamp] : view_.PeekUnder(c[0] + ":object:")) {
-    const std::string key = c[0] + ":object:" + object;
-    if ((may_remove && !logged.contains(object)) || !pools.empty()) view_.Put(key, kOptionalObject);
-    if (may_remove && !kept.contains(object)) view_.Erase(absl::StrCat(c[0], kRemovedRows, object));
-    if (c[1] == "prune" && !used.contains(object)) unused[key] = stamp;
-  }
-  if (c[1] == "prune") {
-    pruned_ = c.Take(c.check == ObjectCheck::kExact && unsettled_.empty() && writes_ == 0 ? unused
-                                                                                          : Rows());
-    // Such a row does not show whether a concurrent commit has added the object again.
-    if (c.check != ObjectCheck::kExact)
-      std::erase_if(pruned_, [](const auto& row) { return row.second == kOptionalObject; });
-  } else {
-    pruned_.clear();
-    // The new pack holds the objects of the snapshot, so it may bring back ones pruned since.
-    const Rows present = view_.PeekUnder(c[0] + ":object:");
-    for (const auto& [object, stamp] : c.Take(present)) {
-      if (!present.contains(object)) view_.Put(c[0] + ":object:" + object, kOptionalObject);
-    }
-  }
-  view_.Put(c[0] + ":rewritten", c.Stamp());
-  view_.Put(c[0] + ":pruned", c.Stamp());
 }
 
 std::string ModelTransaction::ListRefs(const Context& c) {
@@ -730,19 +686,10 @@ void ModelTransaction::WriteRef(const std::string& repository, const std::string
 std::string ModelTransaction::RestoreRefs(const Context& c) {
   Rows wanted = view_.ReadUnder(c[0] + ":ref:");
   if (!past_) return "ok";
-  const Rows& then = past_(std::stoul(c.call.arguments.back()));
+  const uint64_t point = std::stoul(c.call.arguments.back());
+  const Rows& then = past_(point);
   if (!then.contains(c[0] + ":repository")) return "refused";
-  if (c.call.verb == Verb::kRestoreRef) {
-    const std::string row = c[0] + ":ref:" + c[2], value = RowView(&then).Peek(row);
-    // The answer for a ref that is absent at both ends depends on the entries in between.
-    if (value == view_.Peek(row))
-      return value.empty() && c.call.result == "not-found" ? "not-found" : "ok";
-    if (FindSample(value) != nullptr && !Sees(c[0], value, c.call.result != "refused", c.check))
-      return "refused";
-    Call swap = c.call;
-    swap.arguments = {c[0], c[2]};
-    return SetRef({swap, c.memo, ObjectCheck::kAny}, value, view_.Peek(row));
-  }
+  if (c.call.verb == Verb::kRestoreRef) return RestoreRef(c, then, point);
   for (auto& ref : wanted) ref.second.clear();
   for (const auto& [name, value] : RowsUnder(then, c[0] + ":ref:")) wanted[name] = value;
   std::erase_if(wanted, [&](const auto& ref) {
@@ -753,7 +700,23 @@ std::string ModelTransaction::RestoreRefs(const Context& c) {
       return "refused";
   }
   for (const auto& [name, value] : wanted) WriteRef(c[0], name, value);
-  return "ok";
+  return RestoreResult(c.call, wanted);
+}
+
+std::string ModelTransaction::RestoreRef(const Context& c, const Rows& then, uint64_t point) {
+  const std::string row = c[0] + ":ref:" + c[2], value = RowView(&then).Peek(row);
+  if (value == view_.Peek(row)) {
+    for (uint64_t lsn = point; lsn <= c.call.snapshot; ++lsn) {
+      if (past_(lsn).contains(row)) return RestoreResult(c.call, {});
+    }
+    return "not-found";
+  }
+  if (FindSample(value) != nullptr && !Sees(c[0], value, c.call.result != "refused", c.check))
+    return "refused";
+  Call swap = c.call;
+  swap.arguments = {c[0], c[2]};
+  const std::string result = SetRef({swap, c.memo, ObjectCheck::kAny}, value, view_.Peek(row));
+  return result == "ok" ? RestoreResult(c.call, {{c[2], value}}) : result;
 }
 
 std::string ModelTransaction::ReadAll(const Context& c, const std::string& result) {

@@ -4,9 +4,9 @@
 // rows of history.h it keeps stamps that record the last call to change something of a repository:
 // "pushed" (a pack was added), "rewritten" (one was removed or added again),
 // "merged", "pruned", "indexed" and "renewed" (a grace period may have started again).
-// The rows "logged:OBJECT" name the objects that a ref has been set to, and "first:OBJECT" those
-// with which it was created. A prune writes "removed:OBJECT" for each object that it may remove,
-// and whoever relies on that object reads it.
+// The rows "logged:OBJECT" have the time at which a ref was last set to that object or left it, and
+// "first:OBJECT" name those with which the repository was created. A prune writes "removed:OBJECT"
+// for each object that it may remove, and whoever relies on that object reads it.
 #ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
 #define REPOTXN_FUZZ_SCENARIO_MODEL_H_
 
@@ -14,15 +14,20 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "fuzz/scenario/history.h"
 #include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/object_sight.h"
 #include "fuzz/scenario/row_view.h"
 
 namespace repotxn::scenario {
 
 // No call of the store returns this, so an operation that the model lacks is a finding.
 inline constexpr const char* kNoRule = "a result for which the model has no rule";
+// This row exists once any repository has got a blob from write-blob.
+inline constexpr const char* kBlobsRow = "any:blobs";
 
 // What a call saw when it first ran, kept for its replays at later LSNs.
 struct CallMemo {
@@ -36,9 +41,8 @@ struct CallMemo {
 
 // Object lookups are not isolated: they see packs and links that changed after the snapshot.
 enum class ObjectCheck : uint8_t {
-  kExact,     // the snapshot decides, except for the unsettled rows
-  kAny,       // either answer is right
-  kAtCommit,  // an object that has-object found must still be there
+  kExact,  // the snapshot and the concurrent states bound the answer
+  kAny,    // either answer is right, as in a replay
 };
 
 // The state after the entry with a given LSN.
@@ -49,8 +53,8 @@ class ModelTransaction {
   // The arguments must outlive it.
   ModelTransaction(const Rows* base, const TransactionRecord* record, PastRows past = {});
 
-  // The rows of objects, links and repositories that concurrent commits have written by now.
-  void set_unsettled(Names rows) { unsettled_ = std::move(rows); }
+  // What concurrent commits have done by now.
+  void set_sight(ObjectSight sight) { sight_ = std::move(sight); }
 
   // Runs the call and returns the right result. Where the API allows several, that is the
   // recorded one if it is among them.
@@ -59,12 +63,15 @@ class ModelTransaction {
   void Commit();
 
   const RowView& view() const { return view_; }
-  // Whether the commit may fail with kFailedPrecondition.
+  // Whether the commit may, and must, fail with kFailedPrecondition.
   bool MayBeRefused() const;
+  bool MustBeRefused() const;
+  // A lookup whose object is no longer there after the calls so far, or null.
+  const Call* FindLostLookup() const;
   // Whether the base of a thin pack may have been gone at the snapshot, which is no race.
   bool has_doubtful_base() const { return has_doubtful_base_; }
-  // Whether it has given a repository an object that was certainly missing.
-  bool has_copied() const { return has_copied_; }
+  // Whether it is sure to give a repository an object, or to prune one.
+  bool ChangesObjects() const { return has_added_ || PrunesObjects(); }
   // Whether the read-only switch of a repository may, and must, refuse the commit.
   bool MayBeDenied() const;
   bool MustBeDenied() const;
@@ -108,12 +115,15 @@ class ModelTransaction {
   std::optional<std::string> NetworkPoolOf(const std::string& repository);
   std::optional<std::string> Join(const Context& c, const std::string& repository);
   void Relink(const Context& c, const std::string& member, const std::string& target);
+  // Whether a call before `c` allows the store to refuse a change of the links of `repository`.
+  bool MayBeInWay(const Context& c, const std::string& repository) const;
   void MakeRoomBelow(const Context& c, const std::string& source);
-  // Gives `to` the committed objects of `from`. Only a new pool is sure to keep them. Of those
-  // repositories that are `former` alternates, it gets only what `users` or their ref history
-  // reach.
+  // Gives `to` the committed objects of `from`. Of those repositories that are `former` alternates,
+  // it gets only what `users` or their ref history reach. It is sure to get only the `promised`.
   void LinkObjects(const Context& c, const Names& from, const std::string& to,
-                   const Names& former = {}, const Names& users = {});
+                   const Names& promised, const Names& former = {}, const Names& users = {});
+  // What the committed packs of `repositories` are sure to hold, and no call has touched.
+  Names StoredObjects(const Names& repositories) const;
   bool FeedsPool(const std::string& member, const std::string& pool);
   void GiveUpPacks(const Context& c, const std::string& member);
   void HandOn(const Context& c, const std::string& pool);
@@ -132,7 +142,10 @@ class ModelTransaction {
   // Whether the object is there; `observed` decides where both answers are right.
   bool Sees(const std::string& repository, const std::string& object, bool observed,
             ObjectCheck check);
-  bool IsSettled(const std::string& repository, const std::string& object) const;
+  // The same for the calls of RepositoryObjects and Git, which find what the snapshot's refs reach.
+  bool Reads(const Context& c, const std::string& repository, const std::string& object,
+             bool observed);
+  std::string LookUp(const Context& c);
   // These two return the repository's chain. The second is for calls that work on whole packs.
   Names UseObject(const std::string& repository, const std::string& object);
   Names UseAllObjects(const std::string& repository);
@@ -140,8 +153,12 @@ class ModelTransaction {
   std::string Push(const Context& c);
   std::string WriteObject(const Context& c);
   std::string Resolve(const Context& c);
+  void AddObject(const Context& c, const std::string& object);
+
+  // These are in model_repack.cc.
   std::string Maintain(const Context& c);
   void Repack(const Context& c);
+  bool PrunesObjects() const;
 
   std::string ListRefs(const Context& c);
   std::string SetRef(const Context& c, const std::string& value,
@@ -149,6 +166,7 @@ class ModelTransaction {
   // Writes a ref; an empty value removes it.
   void WriteRef(const std::string& repository, const std::string& name, const std::string& value);
   std::string RestoreRefs(const Context& c);
+  std::string RestoreRef(const Context& c, const Rows& then, uint64_t point);
   std::string SetReadOnly(const Context& c);
   bool IsSwitchedOn(const std::string& repository) const;
   std::string ReadAll(const Context& c, const std::string& result);
@@ -158,22 +176,25 @@ class ModelTransaction {
   RowView view_;
   const TransactionRecord* record_;
   PastRows past_;
-  Names unsettled_;
+  ObjectSight sight_;
   Names written_to_;
   Names pushed_to_;
   Names joined_;
   std::map<std::string, Rows> snapshot_refs_;
   Rows pruned_;  // object rows that the commit erases unless they were written again
   Names named_;  // The objects that any call has used.
-  Names found_;  // "REPOSITORY:OBJECT" for each lookup that has found its object.
+  std::vector<const Call*> found_;  // The lookups that have found their objects.
+  // The repository of each thin pack, and the object that it builds on.
+  std::vector<std::pair<std::string, std::string>> bases_;
+  // The repositories of which a call may have removed a pack, and whether that is sure.
+  std::map<std::string, bool> replaced_;
   // For each object that an unlink leaves readable only until the commit, the former members.
   std::map<std::string, Names> spares_;
   std::string once_;
-  int writes_ = 0;
-  bool has_maintained_ = false;
-  bool has_copied_ = false;
+  int changes_ = 0;  // The writes other than those of keys and groups.
+  bool has_added_ = false;
   bool has_repacked_ = false;
-  bool has_thin_pack_ = false;
+  bool may_drop_objects_ = false;
   bool has_doubtful_base_ = false;
   bool has_foreign_pack_ = false;  // thin, and possibly checked against another repository
 };

@@ -67,6 +67,14 @@ void AddReachable(const std::string& object, Names* objects) {
     objects->insert(each->name);
 }
 
+Names PeekChain(const RowView& view, const std::string& repository) {
+  Names chain = {repository};
+  const std::vector<std::string> pools =
+      absl::StrSplit(view.Peek(repository + ":pools"), ' ', absl::SkipEmpty());
+  for (const std::string& pool : pools) chain.merge(PeekChain(view, pool));
+  return chain;
+}
+
 Names RequiredObjects(const RowView& view, const Names& repositories) {
   Names objects;
   for (const std::string& repository : repositories) {
@@ -92,6 +100,22 @@ Names ReachedObjects(const RowView& view, const Names& repositories) {
   for (const std::string& object : PossibleObjects(view, repositories))
     AddReachable(object, &objects);
   return objects;
+}
+
+Names RememberedObjects(const RowView& view, const Names& repositories) {
+  Names objects;
+  for (const std::string& repository : repositories) {
+    for (const char* log : {":first:", ":logged:"}) {
+      for (const auto& row : view.PeekUnder(repository + log)) AddReachable(row.first, &objects);
+    }
+  }
+  return objects;
+}
+
+bool MayJoinNetwork(Verb verb) {
+  using enum Verb;
+  return verb == kJoinNetwork || verb == kFork || verb == kForkAs || verb == kForkRefs ||
+         verb == kForkNetwork || verb == kUndelete;
 }
 
 bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock) {

@@ -31,14 +31,20 @@ Names NetworkOf(RowView& view, const std::string& repository);
 int DepthBelow(RowView& view, const std::string& repository);
 int DepthAbove(RowView& view, const std::string& repository);
 
-// These record nothing. Objects that must, and that may, be readable through `repositories`:
+// These record nothing.
+Names PeekChain(const RowView& view, const std::string& repository);
+// Objects that must, and that may, be readable through `repositories`:
 Names RequiredObjects(const RowView& view, const Names& repositories);
 Names PossibleObjects(const RowView& view, const Names& repositories);
 // What their refs, before or after the view's writes, and their possible objects lead to.
 Names ReachedObjects(const RowView& view, const Names& repositories);
+// What their ref history may lead to.
+Names RememberedObjects(const RowView& view, const Names& repositories);
 // Adds `object`, if it names one, and all that is reachable from it.
 void AddReachable(const std::string& object, Names* objects);
 
+// Whether a call may make a repository join a network, or shorten a chain for that.
+bool MayJoinNetwork(Verb verb);
 // Whether the store may have purged it by `clock`: a deleted repository, or the pool of a network
 // whose members may all be gone.
 bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock);

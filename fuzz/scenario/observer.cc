@@ -212,6 +212,9 @@ absl::StatusOr<Rows> ReadThroughApi(txn::Store& store, const RepositoryNames& na
   REPOTXN_ASSIGN_OR_RETURN(const auto repositories, store.ListRepositories("", "", INT_MAX));
   for (const txn::RepositoryInfo& info : repositories)
     rows[names.NameOf(info.id) + ":repository"] = info.path;
+  REPOTXN_ASSIGN_OR_RETURN(const auto deleted, store.ListDeletedRepositories());
+  for (const txn::RepositoryInfo& info : deleted)
+    rows[names.NameOf(info.id) + kListedAsDeletedRow] = info.path;
   return rows;
 }
 

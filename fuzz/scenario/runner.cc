@@ -47,6 +47,7 @@ txn::StoreOptions ScenarioOptions() {
   options.direct_pack_refs_min = 2;
   options.undelete_retention = kUndeleteRetention;
   options.unreachable_grace = settings.has_grace ? kGracePeriod : absl::ZeroDuration();
+  options.ref_history_objects_kept = kHistoryObjectsKept;
   if (settings.has_tight_memory) {
     options.checkpoint_log_bytes = 96 << 10;
     options.overlay_bytes_high = 2 << 10;
@@ -65,6 +66,10 @@ int LaneOf(const Step& step) {
   using enum Verb;
   if (step.verb == kSubscribe || step.verb == kConsume || step.verb == kUnsubscribe) return -2;
   return step.verb == kBackground || step.verb == kEvict ? -1 : step.slot;
+}
+
+bool IsOutcomeQuery(Verb verb) {
+  return verb == Verb::kOutcome || verb == Verb::kRequestOutcome || verb == Verb::kRerun;
 }
 
 bool IsUnresolved(const TransactionRecord& record) {
@@ -191,6 +196,8 @@ class Runner {
       ObserveDisk(store_->committed_lsn().value());
     } else if (step.verb == Verb::kExpunge && was_idle) {
       CheckExpunge(step);
+    } else if (IsOutcomeQuery(step.verb) && was_idle) {
+      CheckPending(step);
     }
     session_->readers().CheckPacks(line_);
   }
@@ -230,6 +237,13 @@ class Runner {
         !consumer_.may_exist() && recorder_.history().callbacks_owed == 0)
       recorder_.Report(
           {"wrong result of expunge", line_, "it waits, and nothing holds the object"});
+  }
+
+  // Nothing else has run during the step.
+  void CheckPending(const Step& step) {
+    if (result_.results.at(step.line) == "pending" && !session_->IsOpen(step) && bodies_.empty() &&
+        recorder_.history().callbacks_owed == 0 && !HasUnknownOutcomes())
+      recorder_.Report({"outcome without a cause", line_, "nothing with that id is running"});
   }
 
   void Conclude(const Step& step, const std::string& result) {
@@ -339,7 +353,12 @@ class Runner {
     }
     Close();
     const uint64_t lsn = recorder_.history().last_lsn;
-    if (ObserveDisk(lsn) && disk_.has_git())
+    const bool is_observed = ObserveDisk(lsn);
+    if (is_observed) {
+      recorder_.history().observations.back().is_at_rest =
+          CurrentSettings().checks_rest && !recorder_.finding();
+    }
+    if (is_observed && disk_.has_git())
       recorder_.Require(VerifyWithGit(disk_.files(), recorder_.history().observations.back().rows),
                         "Git's check", 0);
     // After a crash, recovery may move aside a file of a later entry, which it then writes again.

@@ -10,6 +10,22 @@
 #include "txn/activity.h"
 
 namespace repotxn::scenario {
+namespace {
+
+bool HadSnapshot(const TransactionRecord& record, uint64_t lsn) {
+  return lsn == record.first_snapshot || std::ranges::count(record.calls, lsn, &Call::snapshot) > 0;
+}
+
+// What is wrong with the fields of `result`, if anything. `own` is its transaction's record.
+std::string FindFalseField(const txn::CommitResult& result, const TransactionRecord& own) {
+  if (result.committed() != result.status.ok()) return "status";
+  const bool is_own = result.transaction_id.ToHex() == own.id;
+  if (result.is_repeat != (result.committed() && !is_own)) return "is_repeat";
+  const uint64_t shown_at = std::max(result.lsn.value(), is_own ? own.first_snapshot : 0);
+  return result.committed() && result.read_lsn.value() < shown_at ? "read_lsn" : "";
+}
+
+}  // namespace
 
 std::optional<Call> Session::CallOf(const Step& step) {
   const VerbInfo& info = InfoOf(step.verb);
@@ -82,8 +98,10 @@ std::string Session::PerformInSlot(int number, const Call& call) {
   } else {
     slot.txn->Abort();
   }
+  const TransactionId id = slot.txn->id();
   // Its destruction can pause, so it leaves the map first.
   slots_.extract(number);
+  if (call.verb == Verb::kAbort || result == "aborted") ids_.freed.insert(id);
   return result;
 }
 
@@ -106,6 +124,7 @@ std::string Session::Begin(int number, const Call& call) {
   }
   const bool is_given = !options.transaction_id.IsZero();
   ids_.used.insert(options.transaction_id);
+  const size_t freed = ids_.freed.count(options.transaction_id);
   const wal::Lsn before = store_.committed_lsn();
   auto txn = store_.Begin(options);
   const auto record_opening = [&](TransactionRecord* record) {
@@ -123,7 +142,7 @@ std::string Session::Begin(int number, const Call& call) {
     return record_opening(&failed);
   }
   if (!txn.ok()) {
-    const bool may_refuse = is_given && (ids_.used.count(options.transaction_id) > 1 ||
+    const bool may_refuse = is_given && (ids_.used.count(options.transaction_id) > freed + 1 ||
                                          recorder_.Monotonic() >= kOutcomeRetention);
     if (!may_refuse || !absl::IsFailedPrecondition(txn.status()))
       recorder_.Require(txn.status(), "begin", call.line);
@@ -137,7 +156,7 @@ std::string Session::Begin(int number, const Call& call) {
   slot.record->is_read_only = options.access == txn::Access::kReadOnly;
   if (call.verb == Verb::kBeginOpen) record_opening(slot.record);
   ids_.ids[absl::StrCat("T", number)] = slot.txn->id();
-  ids_.used.insert(slot.txn->id());
+  if (!is_given) ids_.used.insert(slot.txn->id());
   return "ok";
 }
 
@@ -164,11 +183,12 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
   }
   const Slot first = NewSlot();
   std::set<std::string> conflicts;
+  int bodies = 0;
   const txn::CommitResult result = store_.Run(options, [&](txn::Transaction& txn) {
     // An attempt that only stood back for others leaves the conflict of an earlier one in place.
     const auto conflict = locks::ConflictDetailOf(txn.previous_conflict());
     std::string verdict;
-    if (conflict && record != nullptr && conflict->snapshot_lsn.value() == record->first_snapshot) {
+    if (conflict && record != nullptr && HadSnapshot(*record, conflict->snapshot_lsn.value())) {
       txn::CommitResult lost;
       lost.status = txn.previous_conflict();
       verdict = RecordCommit(recorder_, record, lost, commit);
@@ -179,14 +199,22 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
     slot.client.Continue(first.client);
     record = slot.record = RecordBegin(txn, commit.begun);
     record->request = options.begin.request_id;
+    ++bodies;
     commits = attempt(slot, txn, verdict);
     return commits ? absl::OkStatus() : absl::UnavailableError("the body has given up");
   });
-  if (std::ssize(conflicts) > options.retries_max ||
+  if (std::ssize(conflicts) > options.retries_max || bodies > result.attempts ||
       (absl::IsAborted(result.status) && result.attempts <= options.retries_max))
     recorder_.Report(
         {"limit ignored", commit.line, absl::StrCat("Run made ", result.attempts, " attempts")});
-  if (!commits) return std::nullopt;
+  if (!commits) {
+    if (result.committed() && !result.is_repeat)
+      recorder_.Report({"wrong commit result", commit.line, "its body has failed"});
+    record->has_failed_body = !result.committed();
+    record->commit.line = commit.line;
+    record->commit.ended = recorder_.Tick();
+    return std::nullopt;
+  }
   // The body does not run for a request that has an outcome.
   TransactionRecord unrun;
   unrun.request = options.begin.request_id;
@@ -309,8 +337,10 @@ std::string Session::RecordCommit(Recorder& recorder, TransactionRecord* record,
   if (result.outcome == txn::CommitOutcome::kUnknown) call.result = "unknown";
   if (call.result == "missing-object") call.result = "refused";
   recorder.Conclude(result.status, &call);
-  Answer answer{record->id,         false,      is_own,     result.committed(),
-                result.lsn.value(), call.begun, call.ended, call.line};
+  if (const std::string field = FindFalseField(result, *record); !field.empty())
+    recorder.Report({"wrong commit result", call.line, field + " does not fit the outcome"});
+  Answer answer{record->id, false,      is_own,    result.committed(),           result.lsn.value(),
+                call.begun, call.ended, call.line, result.transaction_id.ToHex()};
   if (is_own) {
     record->lsn = result.lsn.value();
     recorder.history().answers.push_back(answer);
@@ -332,6 +362,16 @@ void Session::RequireCallsToFail(int line) {
     if (!absl::IsUnavailable(status))
       recorder_.Report({"call after close", line, "it returned " + status.ToString()});
   }
+}
+
+bool Session::IsOpen(const Step& query) const {
+  const std::string& name = query.arguments[0];
+  return std::ranges::any_of(slots_, [&](const auto& each) {
+    const TransactionRecord* const record = each.second.record;
+    if (record == nullptr) return false;
+    return query.verb == Verb::kRequestOutcome ? record->request == name
+                                               : record->id == ids_.ids.at(name).ToHex();
+  });
 }
 
 TransactionId Session::NamedId(const std::string& name) {

@@ -21,7 +21,8 @@ namespace repotxn::scenario {
 // The transaction ids that a scenario refers to by name. "T1" is the latest id of that slot.
 struct NamedIds {
   std::map<std::string, TransactionId> ids;
-  std::multiset<TransactionId> used;  // once each time it is begun or asked about
+  std::multiset<TransactionId> used;   // once each time it is begun or asked about
+  std::multiset<TransactionId> freed;  // once each time a transaction ends and leaves it usable
 };
 
 class Session {
@@ -47,6 +48,8 @@ class Session {
   // No step may be under way during the following.
   void AbortTransactions() { slots_.clear(); }
   bool has_transactions() const { return !slots_.empty(); }
+  // Whether an open transaction has the id or the request id that `query` asks about.
+  bool IsOpen(const Step& query) const;
   Readers& readers() { return readers_; }
   // After the store is closed, its open transactions must refuse to work.
   void RequireCallsToFail(int line);

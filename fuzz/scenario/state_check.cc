@@ -3,6 +3,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "fuzz/scenario/model_graph.h"
 
 namespace repotxn::scenario {
@@ -58,8 +59,8 @@ std::optional<Finding> CheckObjects(const Rows& rows, const Observation& observa
             "lost object", observation.line,
             absl::StrCat(repository, " needs ", object, ", which is in no pack on its chain")};
     }
-    // A pruned pack can stay on the disk for a while, so lookups check those repositories.
-    if (rows.contains(repository + ":pruned")) continue;
+    // A pruned pack can stay on the disk for a while, so until then only lookups check this.
+    if (rows.contains(repository + ":pruned") && !observation.is_at_rest) continue;
     const Names allowed = PossibleObjects(model, {repository});
     for (const std::string& object : PossibleObjects(disk, {repository})) {
       if (!allowed.contains(object))
@@ -69,6 +70,36 @@ std::optional<Finding> CheckObjects(const Rows& rows, const Observation& observa
     }
   }
   return std::nullopt;
+}
+
+std::optional<Finding> CheckListOfDeleted(const Rows& model, const Observation& observation) {
+  for (const std::string& repository : RepositoriesIn(model)) {
+    const bool is_deleted = model.at(repository + ":repository") == kDeletedRow &&
+                            !model.contains(repository + ":purged");
+    const bool is_listed = observation.rows.contains(repository + kListedAsDeletedRow);
+    if (is_listed == is_deleted || IsNetwork(repository) ||
+        (is_deleted && MayBePurged(model, repository, observation.at.clock)))
+      continue;
+    return Finding{"wrong state", observation.line,
+                   absl::StrCat(repository, is_listed ? " is" : " is not", " listed as deleted")};
+  }
+  return std::nullopt;
+}
+
+// Adds to the rows of `report` the lists of pools that its links lead to.
+Rows WithLinks(const Rows& before, const ReportedChanges& report) {
+  RowView view(&before);
+  const auto change = [&](const std::pair<std::string, std::string>& link, bool is_added) {
+    std::vector<std::string> pools = PoolsOf(view, link.first);
+    std::erase(pools, link.second);
+    if (is_added) pools.push_back(link.second);
+    view.Put(link.first + ":pools", absl::StrJoin(pools, " "));
+  };
+  for (const auto& link : report.unlinked) change(link, false);
+  for (const auto& link : report.linked) change(link, true);
+  Rows rows = report.after;
+  for (const auto& write : view.writes()) rows[write.first] = view.Peek(write.first);
+  return rows;
 }
 
 }  // namespace
@@ -105,18 +136,32 @@ std::optional<Finding> CheckObservation(const Rows& model, const Observation& ob
   if (expected != found)
     return Finding{observation.is_of_disk ? "wrong files on disk" : "wrong state", observation.line,
                    DescribeDifference(expected, found)};
-  return observation.is_of_disk ? CheckObjects(model, observation, hidden) : std::nullopt;
+  return observation.is_of_disk ? CheckObjects(model, observation, hidden)
+                                : CheckListOfDeleted(model, observation);
 }
 
-std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool has_keys,
+std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool is_modelled,
                                    const ReportedChanges& report) {
+  if (report.is_creation) {
+    const std::string row = report.repository + ":repository";
+    if (!before.contains(row) && after.contains(row)) return std::nullopt;
+    return Finding{"wrong ref history", report.line, "it does not start at the creation"};
+  }
   const auto covered = [&](Rows rows) {
     std::erase_if(rows, [&](const auto& row) {
       const auto& [key, value] = row;
       if (value.empty() || (!report.repository.empty() && OwnerOf(key) != report.repository))
         return true;
-      return !absl::StrContains(key, ":ref:") && !(has_keys && absl::StrContains(key, ":key:"));
+      if (absl::StrContains(key, ":ref:")) return false;
+      // The other rows of paths and members follow from those of the repositories.
+      if (key.starts_with("member:") || (key.starts_with("path:") && value != kGroupRow))
+        return true;
+      return !is_modelled || !IsVisibleRow(key) || IsNetwork(key);
     });
+    // A consumer does not get the content of a large file.
+    for (auto& [key, value] : rows) {
+      if (value.starts_with("large")) value = "large";
+    }
     return rows;
   };
   const auto difference = [&](const Rows& reported, const Rows& expected) {
@@ -124,7 +169,8 @@ std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool h
     rows.insert(before.begin(), before.end());
     return DescribeDifference(covered(expected), covered(std::move(rows)));
   };
-  const std::string text = difference(report.before, before) + difference(report.after, after);
+  const std::string text =
+      difference(report.before, before) + difference(WithLinks(before, report), after);
   if (text.empty()) return std::nullopt;
   return Finding{report.repository.empty() ? "wrong delivery" : "wrong ref history", report.line,
                  absl::StrCat("at LSN ", report.lsn, ", ", text)};

@@ -12,9 +12,9 @@ namespace repotxn::scenario {
 bool IsVisibleRow(const std::string& key);
 
 std::optional<Finding> CheckObservation(const Rows& model, const Observation& observation);
-// `before` and `after` are the states around the entry. A purge deletes keys that the model keeps,
-// so those count only if `has_keys`.
-std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool has_keys,
+// `before` and `after` are the states around the entry. A purge deletes what the model keeps, so
+// more than refs count only if the entry `is_modelled` and the report is a consumer's.
+std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool is_modelled,
                                    const ReportedChanges& report);
 
 }  // namespace repotxn::scenario

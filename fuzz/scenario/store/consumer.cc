@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {
@@ -16,11 +17,40 @@ std::optional<uint64_t> ListedPosition(const txn::Store& store) {
   return all.empty() ? std::nullopt : std::optional(all.front().acknowledged.value());
 }
 
+void AddCatalogueChange(const txn::ConsumedCatalogueChange& change, const RepositoryNames& names,
+                        ReportedChanges* report) {
+  using enum txn::ConsumedCatalogueChange::Kind;
+  const std::string name = names.NameOf(change.repository);
+  if (change.kind == kCreated) report->after[name + ":ref:HEAD"] = change.head_target;
+  if (change.kind == kGroupRemoved || change.kind == kGroupCreated) {
+    report->after["path:" + change.path] = change.kind == kGroupCreated ? kGroupRow : "";
+  } else if (change.kind == kLinked || change.kind == kUnlinked) {
+    (change.kind == kLinked ? report->linked : report->unlinked)
+        .emplace_back(name, names.NameOf(change.pool));
+  } else {
+    report->after[name + ":repository"] = change.kind == kDeleted ? kDeletedRow : change.path;
+  }
+}
+
+std::string DeliveredWord(const txn::ConsumedFileChange& change) {
+  using enum txn::ConsumedFileChange::Kind;
+  if (change.kind != kWritten) return change.kind == kRemoved ? "" : kDirectoryRow;
+  return change.content ? WordOf(txn::FileValue{*change.content, change.mode}) : "large";
+}
+
 ReportedChanges ChangesOf(const txn::ConsumedEntry& entry, const RepositoryNames& names, int line) {
   ReportedChanges report{.lsn = entry.lsn.value(), .line = line};
-  for (const txn::ConsumedCatalogueChange& change : entry.catalogue_changes) {
-    if (change.kind == txn::ConsumedCatalogueChange::Kind::kCreated)
-      report.after[names.NameOf(change.repository) + ":ref:HEAD"] = change.head_target;
+  report.transaction = entry.transaction_id.ToHex();
+  report.annotations = {entry.actor, entry.origin, absl::StrJoin(entry.push_options, " ")};
+  for (const txn::ConsumedCatalogueChange& change : entry.catalogue_changes)
+    AddCatalogueChange(change, names, &report);
+  for (const txn::ConsumedRefFormatChange& change : entry.ref_format_changes) {
+    report.after[names.NameOf(change.repository) + ":format"] =
+        change.format == RefFormat::kReftable ? kReftable : "";
+  }
+  for (const txn::ConsumedFileChange& change : entry.file_changes) {
+    report.after[absl::StrCat(names.NameOf(change.repository), ":file:", change.path)] =
+        DeliveredWord(change);
   }
   for (const txn::ConsumedRefChange& change : entry.ref_changes) {
     const std::string row = absl::StrCat(names.NameOf(change.repository), ":ref:", change.ref);

@@ -59,8 +59,7 @@ std::string ModelTransaction::ApplyHostCall(const Context& c) {
 
 std::string ModelTransaction::Combine(const Context& c) {
   view_.Read(c[0] + ":file:config");
-  if (c.call.result == "not-found" &&
-      !(Sees(c[0], c[1], false, c.check) && Sees(c[0], c[2], false, c.check)))
+  if (c.call.result == "not-found" && !(Reads(c, c[0], c[1], false) && Reads(c, c[0], c[2], false)))
     return "not-found";
   if (!Sees(c[0], c[1], true, c.check) || !Sees(c[0], c[2], true, c.check)) return "not-found";
   Names ours;
@@ -76,7 +75,7 @@ std::string ModelTransaction::CopyCommits(const Context& c) {
   UseObject(c[0], c[2]);
   if (!IsLive(c[1])) return "not-found";
   view_.Read(c[1] + ":file:config");
-  if (!Sees(c[1], c[2], c.call.result != "not-found", c.check)) return "not-found";
+  if (!Reads(c, c[1], c[2], c.call.result != "not-found")) return "not-found";
   return AddMissingObjects(c, c[2]);
 }
 
@@ -110,6 +109,9 @@ std::string ModelTransaction::AddMissingObjects(const Context& c, const std::str
     if (!Sees(c[0], object, true, c.check)) missing[object] = c.Stamp();
   }
   missing = c.Take(missing);
+  // Git may unpack an object again to renew it, but a copy takes only commits that are missing.
+  const bool has_all = c.call.verb == Verb::kCopyCommits && !has_repacked_ &&
+                       Sees(c[0], CommitOfSample(tip), false, c.check);
   for (const std::string& object : objects) {
     const std::string key = absl::StrCat(c[0], ":object:", object);
     if (view_.Peek(key).empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
@@ -118,9 +120,9 @@ std::string ModelTransaction::AddMissingObjects(const Context& c, const std::str
   }
   view_.Put(c[0] + ":rewritten", c.Stamp());
   // Where no commit is missing, there is a pack only if a tag is.
-  has_copied_ |= !missing.empty();
+  has_added_ |= !missing.empty();
   missing.erase("tag");
-  if (c.call.result == "ok unchanged" && missing.empty()) return c.call.result;
+  if (has_all || (c.call.result == "ok unchanged" && missing.empty())) return "ok unchanged";
   view_.Put(c[0] + ":pushed", c.Stamp());
   return "ok";
 }
@@ -129,7 +131,7 @@ std::string ModelTransaction::Reserve(const Context& c) {
   // A pack that the repository has already takes no more space.
   Rows fresh = pushed_to_.contains(c[0]) ? view_.PeekUnder(c[0] + ":object:") : Rows();
   std::erase_if(fresh, [&](const auto& object) {
-    return object.second == kOptionalObject || !IsSettled(c[0], object.first) ||
+    return object.second == kOptionalObject || !sight_.IsSettled({c[0]}, object.first) ||
            !view_.PeekBase(c[0] + ":object:" + object.first).empty();
   });
   const bool needs_space = !c.Take(fresh).empty();

@@ -1,11 +1,62 @@
 // The model's rules for fork networks, after txn/fork_network.h.
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/time.h"
 #include "fuzz/scenario/model.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
 
 namespace repotxn::scenario {
+namespace {
+
+// Whether the call may use an object, or change the packs, the links or the path of a repository.
+bool TouchesObjects(Verb verb) {
+  using enum Verb;
+  static constexpr Verb kOthers[] = {
+      kDescribe,   kAlternates,    kMembers,         kReadRef,       kListRefs,  kScanRefs,
+      kSelectRefs, kReadFile,      kPutFile,         kRemoveFile,    kRefFormat, kMigrate,
+      kGetKey,     kPutKey,        kPutKeys,         kDeleteKey,     kScanKeys,  kReadAll,
+      kSetQuota,   kMakeDirectory, kRemoveDirectory, kListDirectory, kIsSharing, kSetSharing,
+      kIsReadOnly, kSetReadOnly};
+  return !absl::c_linear_search(kOthers, verb);
+}
+
+// What the ref history of `users` is sure to keep at `clock`.
+Names RecentlyLogged(const RowView& view, const Names& users, absl::Duration clock) {
+  Names objects;
+  for (const std::string& user : users) {
+    if (MayBePurged(view.base(), user, clock)) continue;
+    for (const auto& [object, text] : view.PeekUnder(user + ":logged:")) {
+      absl::Duration time;
+      if (absl::ParseDuration(text, &time) && clock < time + kHistoryObjectsKept)
+        objects.insert(object);
+    }
+  }
+  return objects;
+}
+
+}  // namespace
+
+bool ModelTransaction::MayBeInWay(const Context& c, const std::string& repository) const {
+  RowView staged = view_, committed(&view_.base());
+  Names related = NetworkOf(staged, repository);
+  related.merge(NetworkOf(committed, repository));
+  return absl::c_any_of(record_->calls, [&](const Call& call) {
+    return call.begun.tick < c.call.begun.tick && TouchesObjects(call.verb) &&
+           absl::c_any_of(call.arguments, [&](const auto& word) { return related.contains(word); });
+  });
+}
+
+Names ModelTransaction::StoredObjects(const Names& repositories) const {
+  Names objects;
+  for (const std::string& each : repositories) {
+    for (const auto& [object, state] : RowsUnder(view_.base(), each + ":object:")) {
+      if (state != kOptionalObject && state == view_.Peek(absl::StrCat(each, ":object:", object)))
+        objects.insert(object);
+    }
+  }
+  return objects;
+}
 
 std::optional<std::string> ModelTransaction::NetworkPoolOf(const std::string& repository) {
   const std::vector<std::string> pools = PoolsOf(view_, repository);
@@ -20,9 +71,7 @@ std::optional<std::string> ModelTransaction::Join(const Context& c, const std::s
   const bool is_root = chain.size() == 1;
   const bool relinks = DepthAbove(view_, repository) == kChainLinksMax || !is_root;
   if (relinks) ReadUses(repository);
-  // Which earlier calls stand in the way is not modelled.
-  if (c.call.result == "refused" && relinks && &c.call != &record_->calls.front())
-    return std::nullopt;
+  if (c.call.result == "refused" && relinks && MayBeInWay(c, repository)) return std::nullopt;
 
   // If the chain has several pools, the call has said which one it took.
   std::string pool = c.call.arguments.back();
@@ -40,7 +89,7 @@ std::optional<std::string> ModelTransaction::Join(const Context& c, const std::s
   }
   view_.Put(pool + ":repository", "@network");
   view_.Put(pool + ":ref:HEAD", "refs/heads/main");
-  LinkObjects(c, chain, pool);
+  LinkObjects(c, chain, pool, {});
   GiveUpPacks(c, repository);
   Relink(c, repository, pool);
   return pool;
@@ -52,8 +101,7 @@ void ModelTransaction::MakeRoomBelow(const Context& c, const std::string& source
       absl::c_none_of(chain, IsNetwork))
     return;
   ReadUses(source);
-  // As in Join(), earlier calls may stand in the way.
-  if (c.call.result == "refused" && &c.call != &record_->calls.front()) return;
+  if (c.call.result == "refused" && MayBeInWay(c, source)) return;
   Relink(c, source, *absl::c_find_if(chain, [this](const auto& each) {
            return DepthBelow(view_, each) == 1;
          }));
@@ -63,9 +111,20 @@ void ModelTransaction::Relink(const Context& c, const std::string& member,
                               const std::string& target) {
   Names former = UseAllObjects(member);
   former.erase(member);
-  for (const std::string& kept : UseAllObjects(target)) former.erase(kept);
+  const Names kept = UseAllObjects(target);
+  for (const std::string& each : kept) former.erase(each);
   if (!IsCreatedHere(target) && !former.empty()) {
-    LinkObjects(c, former, member, former, UsersOf(view_, member));
+    const Names users = UsersOf(view_, member);
+    // The ref history is promised what only the former alternates have.
+    const Names lent = RequiredObjects(view_, former);
+    Names promised;
+    for (const std::string& object : RecentlyLogged(view_, users, c.call.ended.clock)) {
+      if (lent.contains(object)) AddReachable(object, &promised);
+    }
+    for (const Names* const others : {&users, &kept}) {
+      for (const std::string& object : PossibleObjects(view_, *others)) promised.erase(object);
+    }
+    LinkObjects(c, former, member, promised, former, users);
     view_.Put(member + ":rewritten", c.Stamp());
   }
   for (const std::string& pool : PoolsOf(view_, member)) view_.Erase(MemberRow(pool, member));
@@ -75,14 +134,10 @@ void ModelTransaction::Relink(const Context& c, const std::string& member,
 }
 
 void ModelTransaction::LinkObjects(const Context& c, const Names& from, const std::string& to,
-                                   const Names& former, const Names& users) {
+                                   const Names& promised, const Names& former, const Names& users) {
   Names reached = ReachedObjects(view_, users);
-  for (const std::string& user : users) {
-    for (const char* log : {":first:", ":logged:"}) {
-      for (const auto& row : view_.PeekUnder(user + log)) AddReachable(row.first, &reached);
-    }
-  }
-  const bool is_bounded = c.check == ObjectCheck::kExact && unsettled_.empty();
+  reached.merge(RememberedObjects(view_, users));
+  const bool is_bounded = c.check == ObjectCheck::kExact && sight_.is_calm();
   const auto [linked, is_first] = c.memo.linked.try_emplace(to);
   const bool keeps = IsNetwork(to) && IsCreatedHere(to);
   for (const std::string& each : is_first ? from : Names()) {
@@ -90,15 +145,16 @@ void ModelTransaction::LinkObjects(const Context& c, const Names& from, const st
       if (is_bounded && former.contains(each) && !reached.contains(object)) continue;
       std::string& row = linked->second.try_emplace(object, kOptionalObject).first->second;
       if (keeps && state != kOptionalObject) row = state;
+      if (is_bounded && promised.contains(object)) row = c.Stamp();
     }
     for (const SampleObject& sample : SampleObjects()) {
-      if (c.check != ObjectCheck::kExact || !IsSettled(each, sample.name))
+      if (c.check != ObjectCheck::kExact || !sight_.IsSettled({each}, sample.name))
         linked->second.emplace(sample.name, kOptionalObject);
     }
   }
   for (const auto& [object, state] : linked->second) {
     const std::string key = absl::StrCat(to, ":object:", object);
-    if (view_.Peek(key).empty()) view_.Put(key, state);
+    if (view_.Peek(key).empty() || state == c.Stamp()) view_.Put(key, state);
   }
 }
 
@@ -115,7 +171,7 @@ void ModelTransaction::GiveUpPacks(const Context& c, const std::string& member) 
     if (!view_.writes().contains(key)) view_.Put(key, kOptionalObject);
   }
   view_.Put(member + ":rewritten", c.Stamp());
-  has_maintained_ = true;
+  replaced_[member] |= c.call.verb == Verb::kSharePacks;
 }
 
 void ModelTransaction::HandOn(const Context& c, const std::string& pool) {
@@ -127,7 +183,10 @@ void ModelTransaction::HandOn(const Context& c, const std::string& pool) {
   Names former = from, kept;
   for (const std::string& each : UseAllObjects(c[0])) kept.insert(former.extract(each));
   const bool feeds = FeedsPool(c[0], pool);
-  LinkObjects(c, from, feeds ? pool : c[1], former, kept);
+  // The fork sees all that its source does. It may rely on the pool for what that has.
+  Names promised = StoredObjects(kept);
+  for (const std::string& object : PossibleObjects(view_, {pool})) promised.erase(object);
+  LinkObjects(c, from, feeds ? pool : c[1], promised, former, kept);
   if (feeds) view_.Put(pool + ":pushed", c.Stamp());
 }
 
@@ -147,9 +206,11 @@ std::string ModelTransaction::SharePacks(const Context& c) {
   if (!pool || IsCreatedHere(c[0]) || !FeedsPool(c[0], *pool)) return "ok unchanged";
   UseAllObjects(c[0]);
   for (const char* row : {":rewritten", ":indexed", ":renewed"}) view_.Read(c[0] + row);
-  // Whether it has packs is not modelled.
-  if (c.call.result == "ok unchanged") return c.call.result;
-  LinkObjects(c, {c[0]}, *pool);
+  // Earlier changes may keep the packs in place. Otherwise it moves all that the snapshot has.
+  const Names stored = StoredObjects({c[0]});
+  const bool must_move = c.check == ObjectCheck::kExact && changes_ == 0 && !stored.empty();
+  if (c.call.result == "ok unchanged" && !must_move) return c.call.result;
+  LinkObjects(c, {c[0]}, *pool, stored);
   GiveUpPacks(c, c[0]);
   // The pool may get a pack again that it has, which a merge must not remove unseen.
   for (const char* row : {":pushed", ":rewritten"}) view_.Put(*pool + row, c.Stamp());

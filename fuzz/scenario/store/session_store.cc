@@ -1,6 +1,7 @@
 // The steps of a session that call the store outside of a transaction.
 #include <algorithm>
 #include <climits>
+#include <functional>
 
 #include "absl/strings/str_replace.h"
 #include "fuzz/scenario/inventory_check.h"
@@ -31,13 +32,15 @@ std::string Session::PerformOnStore(const Call& call) {
       }
       break;
     case Verb::kPackRefs: {
+      const wal::Lsn before = store_.committed_lsn();
       const auto path = CurrentPath(call.arguments[0]);
       if (!path) return "not-found";
       const auto results = store_.RunHousekeeping(*txn::RepositoryPath::Parse(*path),
                                                   {.tasks = {txn::HousekeepingTask::kPackRefs}});
       status = results.ok() ? results->front().status : results.status();
       // It was moved or deleted during a pause.
-      if (absl::IsNotFound(status) || absl::IsAborted(status)) return WordOf(status);
+      if ((absl::IsNotFound(status) && store_.committed_lsn() != before) || absl::IsAborted(status))
+        return WordOf(status);
       break;
     }
     case Verb::kAccept:
@@ -137,7 +140,10 @@ std::string Session::ReadRefLog(const Call& call) {
   const uint64_t committed = store_.committed_lsn().value();
   const auto page = store_.ref_history()->Log(recorder_.names().IdOf(name), {.limit = INT_MAX});
   // It was purged, or is not committed yet.
-  if (absl::IsNotFound(page.status())) return "not-found";
+  if (absl::IsNotFound(page.status())) {
+    const Scheduler::NoPause no_pause;
+    if (store_.committed_lsn().value() != committed || !CurrentPath(name)) return "not-found";
+  }
   if (!recorder_.Require(page.status(), "ref-log", call.line))
     return recorder_.WordFor(page.status());
   if (!page->start || page->start->reason != txn::RefLogStart::Reason::kCreated) {
@@ -146,11 +152,20 @@ std::string Session::ReadRefLog(const Call& call) {
       recorder_.Report({"wrong ref history", call.line, "it does not start at the creation"});
     return kSkipped;
   }
+  recorder_.history().reports.push_back({.lsn = page->start->lsn.value(),
+                                         .repository = name,
+                                         .line = call.line,
+                                         .is_creation = true});
+  if (!std::ranges::is_sorted(page->entries, std::greater(), &txn::RefLogEntry::lsn))
+    recorder_.Report({"wrong ref history", call.line, "the newest change does not come first"});
   for (uint64_t lsn = page->start->lsn.value() + 1; lsn <= committed; ++lsn) {
     ReportedChanges report{.lsn = lsn, .repository = name, .line = call.line};
     for (const txn::RefLogEntry& entry : page->entries) {
       if (entry.lsn.value() != lsn) continue;
       const std::string row = absl::StrCat(name, ":ref:", entry.change.name.text());
+      if (report.after.contains(row))
+        recorder_.Report({"wrong ref history", call.line, "it lists a change twice"});
+      report.annotations.insert(report.annotations.end(), {entry.actor, entry.origin});
       report.before[row] = OrEmpty(WordOf(entry.change.old_value));
       report.after[row] = OrEmpty(WordOf(entry.change.new_value));
     }
@@ -178,8 +193,18 @@ std::string Session::Rerun(const Call& call) {
   options.begin.transaction_id = NamedId(call.arguments[0]);
   ids_.used.insert(options.begin.transaction_id);
   const std::string id = options.begin.transaction_id.ToHex();
-  const txn::CommitResult result =
-      store_.Run(options, [](txn::Transaction&) { return absl::CancelledError("rerun"); });
+  bool has_run = false;
+  const txn::CommitResult result = store_.Run(options, [&](txn::Transaction&) {
+    has_run = true;
+    return absl::CancelledError("rerun");
+  });
+  if (result.is_repeat != result.committed() || (has_run && result.committed()))
+    recorder_.Report({"wrong commit result", call.line, "only an earlier call can have committed"});
+  if (result.committed() && result.lsn.value() != 0) {
+    recorder_.history().answers.push_back({id, false, false, true, result.lsn.value(), call.begun,
+                                           recorder_.Tick(), call.line,
+                                           result.transaction_id.ToHex()});
+  }
   for (const TransactionRecord& earlier : recorder_.history().transactions) {
     if (earlier.id != id || earlier.commit.result != "committed" ||
         earlier.commit.ended.tick > call.begun.tick)
@@ -202,6 +227,7 @@ std::string Session::AskOutcome(const Call& call) {
   std::string id = call.arguments[0];
   txn::CommitResult result;
   if (is_request) {
+    recorder_.history().first_queries.emplace(id, call.begun.tick);
     result = store_.OutcomeOfRequest(id, recorder_.Now());
   } else {
     const TransactionId asked = NamedId(id);
@@ -215,7 +241,7 @@ std::string Session::AskOutcome(const Call& call) {
   } else if (result.outcome != txn::CommitOutcome::kPending) {
     recorder_.history().answers.push_back({id, is_request, false, result.committed(),
                                            result.lsn.value(), call.begun, recorder_.Tick(),
-                                           call.line});
+                                           call.line, result.transaction_id.ToHex()});
   }
   return absl::StrReplaceAll(txn::CommitOutcomeName(result.outcome), {{" ", "-"}});
 }
