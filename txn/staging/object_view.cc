@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/transaction_internal.h"
@@ -49,7 +50,7 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
   REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
   if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
   absl::StatusOr<T> found = query(*current_);
-  if (absl::IsNotFound(found.status())) {
+  if (absl::IsNotFound(found.status()) && !REPOTXN_PLANT("check.prune_under_reader")) {
     REPOTXN_ASSIGN_OR_RETURN(objects::CachedReader* const older, AtSnapshot());
     found = query(*older);
   }

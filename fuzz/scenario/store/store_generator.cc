@@ -134,6 +134,21 @@ class StepInserter {
     if (OneIn(2)) Insert(OneIn(2) ? at : After(at), {0, kPutFile, {letter, kSharingFile, "x"}});
     Insert(at, OneIn(2) ? Step{SlotAt(at), kJoinNetwork, {letter}}
                         : Step{SlotAt(at), kForkNetwork, {letter, OneIn(2) ? "B" : "F", "m"}});
+    if (OneIn(4)) AddJoinWithHistory(at, letter);
+  }
+
+  // Only a ref history needs an object of the fork that a join takes out of the chain.
+  void AddJoinWithHistory(size_t at, const std::string& root) {
+    using enum Verb;
+    const std::string object = Sample(Argument::kObject), user = OneIn(2) ? "H" : "I";
+    for (const Step& step : Scenario{{0, kFork, {root, "G", "between"}},
+                                     {0, kFork, {"G", "H", "joins"}},
+                                     {0, kFork, {"H", "I", "borrows"}},
+                                     {0, kPush, {"G", object, "full"}},
+                                     {0, kSetRef, {user, "refs/tags/v", object}},
+                                     {0, kSetRef, {user, "refs/tags/v", "-"}}})
+      Insert(at++, step);
+    Insert(After(at), Paused({0, kJoinNetwork, {"H"}}));
   }
 
   // Holds tasks of housekeeping open while others write to the same repositories.
@@ -164,6 +179,29 @@ class StepInserter {
       ++at;
     }
     if (OneIn(2)) Insert(first + Below(at - first), {0, kMaterialize});
+    if (with_git && OneIn(3)) AddReaderAcrossPrune(first, writer, source);
+  }
+
+  // A transaction reads an object that only a ref of its snapshot still reaches.
+  void AddReaderAcrossPrune(size_t at, const std::string& reader, const std::string& source) {
+    using enum Verb;
+    const int slot = 2;
+    const std::string object = Sample(Argument::kObject);
+    const Step removal = reader != source && OneIn(2) ? Step{0, kUnlink, {reader, source}}
+                                                      : Step{0, kRepack, {source, "prune"}};
+    const Step read = Pick<Step>({{slot, kReadObject, {reader, object, Sample(Argument::kReader)}},
+                                  {slot, kResolve, {reader, "refs/tags/v"}},
+                                  {slot, kCombine, {reader, object, object}},
+                                  {slot, kGitRefs, {reader}}});
+    for (const Step& step : Scenario{{0, kPush, {source, object, "full"}},
+                                     {0, kSetRef, {reader, "refs/tags/v", object}},
+                                     {slot, OneIn(2) ? kBegin : kBeginReadOnly},
+                                     {0, kSetRef, {reader, "refs/tags/v", "-"}},
+                                     removal,
+                                     {0, OneIn(2) ? kBackground : kCheckpoint},
+                                     Paused(read),
+                                     {slot, kCommit}})
+      Insert(at++, step);
   }
 
   // The directories stay at an earlier state until the store has restarted.
