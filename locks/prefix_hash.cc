@@ -31,8 +31,8 @@ struct Seed {
   uint64_t high;
 };
 
-const Seed& ProcessSeed() {
-  static const Seed seed = [] {
+Seed& ProcessSeed() {
+  static Seed seed = [] {
     absl::BitGen random;
     return Seed{absl::Uniform<uint64_t>(random), absl::Uniform<uint64_t>(random)};
   }();
@@ -66,6 +66,8 @@ PrefixHash Extend(const PrefixHash& hash, absl::string_view bytes) {
 }
 
 }  // namespace
+
+void FixPrefixHashSeedForTesting() { ProcessSeed() = {0x243F6A8885A308D3u, 0x13198A2E03707344u}; }
 
 void ForEachPrefixHash(const HashedName& name,
                        absl::FunctionRef<void(const PrefixHash&)> visit) {

@@ -42,6 +42,11 @@ struct HashedName {
 // Cost: linear in the bytes of the name.
 void ForEachPrefixHash(const HashedName& name, absl::FunctionRef<void(const PrefixHash&)> visit);
 
+// Gives every process the same seed, so that a fuzzer's finding repeats. A server must not call it,
+// because then anybody can prepare names that meet. It is not thread-safe, and changes every hash,
+// so no conflict history may exist.
+void FixPrefixHashSeedForTesting();
+
 }  // namespace repotxn::locks
 
 #endif  // REPOTXN_LOCKS_PREFIX_HASH_H_

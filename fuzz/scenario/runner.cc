@@ -21,6 +21,7 @@
 #include "fuzz/scenario/store/expunge.h"
 #include "fuzz/scenario/store/run_body.h"
 #include "fuzz/scenario/store/settings.h"
+#include "locks/prefix_hash.h"
 #include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/base/check.h"
@@ -490,6 +491,7 @@ std::string Format(const Finding& finding) {
 void InitializeProcess() {
   storage::SetLogLevel(storage::LogLevel::kNone);
   umask(022);
+  locks::FixPrefixHashSeedForTesting();
   if (access("/dev/shm", W_OK) == 0) setenv("TMPDIR", "/dev/shm", /*overwrite=*/0);
   const char* const name = std::getenv("REPOTXN_PLANT");
   if (name == nullptr || *name == '\0') return;
