@@ -9,8 +9,11 @@
 #include <iterator>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "fuzz/scenario/search/call_pairs.h"
+#include "fuzz/scenario/search/own_writes.h"
 #include "fuzz/scenario/search/relation.h"
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
@@ -29,6 +32,18 @@ class CoreRacesTest : public ::testing::Test {
   }
   static bool Collides(const SmallRace& race) {
     return !SharedRowTypes(*race.call, *race.rival).empty();
+  }
+  static std::vector<SmallRace> CoreRacesIn(const std::string& shape) {
+    std::vector<SmallRace> races;
+    for (const ListedRace& each : Core()) {
+      if (each.race.shape->name == shape) races.push_back(each.race);
+    }
+    return races;
+  }
+  static std::set<Verb> RivalsIn(const std::string& shape) {
+    std::set<Verb> rivals;
+    for (const SmallRace& race : CoreRacesIn(shape)) rivals.insert(race.rival->info().verb);
+    return rivals;
   }
   static std::pair<Verb, Verb> VerbsOf(const SmallRace& race) {
     return {race.call->info().verb, race.rival->info().verb};
@@ -111,6 +126,81 @@ TEST_F(CoreRacesTest, PairsFailIfObjectsAreLostOrLeaked) {
     };
     EXPECT_TRUE(std::ranges::any_of(pairs, finds)) << rule.first;
   }
+}
+
+TEST_F(CoreRacesTest, EachReaderIsHeldAcrossEachWrite) {
+  for (const std::string reader :
+       {"begin", "begin-read-only", "stage", "snapshot", "stream", "git-refs", "hold", "hold-all",
+        "read-snapshot", "pin", "subscribe", "ref-log"}) {
+    const std::set<Verb> rivals = RivalsIn("held " + reader);
+    for (const VerbInfo& write : AllVerbs()) {
+      EXPECT_TRUE(write.kind != VerbKind::kWrite || rivals.contains(write.verb))
+          << reader << " is never held across " << write.name;
+    }
+  }
+  for (const VerbInfo& info : AllVerbs()) {
+    if (info.kind != VerbKind::kStore) continue;
+    EXPECT_FALSE(RivalsIn(std::string("held ") + info.name).empty()) << info.name;
+  }
+}
+
+TEST_F(CoreRacesTest, AHeldStreamIsPausedDuringTheWrite) {
+  for (const char* shape : {"held stream", "held git-refs"}) {
+    const Scenario scenario = ScenarioOf(CoreRacesIn(shape).at(0));
+    const Step& stream = *std::ranges::find(scenario, PausePoint::kSink,
+                                            [](const Step& step) { return step.pause.point; });
+    EXPECT_TRUE(RunScenario(scenario).HasReachedPause(stream)) << Format(scenario);
+  }
+}
+
+TEST_F(CoreRacesTest, ReadsAreRepeatedAroundEachCall) {
+  const std::set<Verb> calls = RivalsIn("reads around a call");
+  std::set<Verb> reads;
+  for (const SmallRace& race : CoreRacesIn("same read again")) reads.insert(race.call->info().verb);
+  for (const VerbInfo& info : AllVerbs()) {
+    if (!info.is_call() && info.kind != VerbKind::kStore) continue;
+    EXPECT_TRUE(calls.contains(info.verb)) << "no reads surround " << info.name;
+    if (info.kind != VerbKind::kRead || SubjectOf(info.verb) == Subject::kNone) continue;
+    EXPECT_TRUE(reads.contains(info.verb)) << info.name << " is never repeated alone";
+  }
+}
+
+TEST_F(CoreRacesTest, ARivalMeetsEachPairOfOwnWrites) {
+  std::set<std::pair<Verb, Verb>> all, core;
+  std::set<Verb> first, second;
+  for (const ListedRace& each : ListOwnWrites(Extent::kWhole))
+    all.emplace(each.race.call->info().verb, each.race.third->info().verb);
+  for (const SmallRace& race : CoreRacesIn("own writes")) {
+    core.emplace(race.call->info().verb, race.third->info().verb);
+    first.insert(race.call->info().verb);
+    second.insert(race.third->info().verb);
+  }
+  for (const VerbInfo& one : AllVerbs()) {
+    if (one.kind != VerbKind::kWrite) continue;
+    EXPECT_TRUE(first.contains(one.verb) && second.contains(one.verb)) << one.name;
+    for (const VerbInfo& two : AllVerbs()) {
+      if (two.kind != VerbKind::kWrite) continue;
+      const bool is_due =
+          !one.needs_git && !two.needs_git && SubjectOf(one.verb) == SubjectOf(two.verb);
+      EXPECT_TRUE(all.contains({one.verb, two.verb})) << one.name << ", " << two.name;
+      EXPECT_TRUE(!is_due || core.contains({one.verb, two.verb})) << one.name << ", " << two.name;
+    }
+  }
+}
+
+TEST_F(CoreRacesTest, ACrashKeepsAndLosesEachKindOfDeletion) {
+  using enum Verb;
+  std::set<std::pair<Verb, std::string>> crashes;
+  for (const SmallRace& race : CoreRacesIn("crash after a deletion"))
+    crashes.emplace(race.rival->info().verb, ScenarioOf(race).back().arguments.at(0));
+  for (const Verb verb : {kRemoveFile, kRemoveDirectory, kRemoveGroup, kDeleteKey, kDelete, kMove,
+                          kMerge, kMigrate}) {
+    for (const char* kind : {"keep", "lose"})
+      EXPECT_TRUE(crashes.contains({verb, kind})) << InfoOf(verb).name << ", " << kind;
+  }
+  const std::set<Verb> deletions = RivalsIn("crash after a deletion");
+  for (const Verb verb : {kSetRef, kPackRefs, kRepack, kUnlink, kPurge})
+    EXPECT_TRUE(deletions.contains(verb)) << InfoOf(verb).name;
 }
 
 // To save time, a rule's stored scenario tells which races to try first.

@@ -12,7 +12,11 @@
 #include "absl/strings/str_join.h"
 #include "fuzz/scenario/model_graph.h"
 #include "fuzz/scenario/search/call_pairs.h"
+#include "fuzz/scenario/search/deletion_crashes.h"
+#include "fuzz/scenario/search/held_readers.h"
+#include "fuzz/scenario/search/own_writes.h"
 #include "fuzz/scenario/search/relation.h"
+#include "fuzz/scenario/search/repeated_reads.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -331,6 +335,8 @@ std::vector<ListedRace> ListCoreRaces() {
   }
   std::vector<ListedRace> core = chooser.Finish();
   std::ranges::copy(ListCoreCallPairs(), std::back_inserter(core));
+  for (const auto list : {ListHeldReaders, ListRepeatedReads, ListOwnWrites, ListDeletionCrashes})
+    std::ranges::copy(list(Extent::kCore), std::back_inserter(core));
   std::stable_partition(core.begin(), core.end(),
                         [](const ListedRace& each) { return !each.race.needs_git(); });
   return core;

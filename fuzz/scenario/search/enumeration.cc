@@ -207,7 +207,8 @@ void ForEachScenarioOf(const ListedRace& listed,
     return;
   }
   Step& paused = *std::ranges::find_if(scenario, [](const Step& step) {
-    return step.pause.count > 0 && step.pause.point == PausePoint::kAny;
+    return step.pause.count > 0 &&
+           (step.pause.point == PausePoint::kAny || step.pause.point == PausePoint::kDisk);
   });
   for (paused.pause.count = listed.first_point;; paused.pause.count += listed.point_stride) {
     const RunResult result = run(scenario);

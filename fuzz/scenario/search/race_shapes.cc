@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <random>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -114,9 +115,10 @@ class RaceWriter {
         absl::StrContains(race_.call->effects + race_.rival->effects, "rewritten");
     const bool is_of_store = !race_.call->info().is_call() || !race_.rival->info().is_call();
     const bool is_plain = race_.shape == &FixedShapes().front();
-    if (!race_.needs_git() || (is_plain && !rewrites && !is_of_store))
+    if (race_.needs_git() ? is_plain && !rewrites && !is_of_store : !race_.shape->checks_rest)
       steps_.push_back({0, Verb::kOption, {"no-rest"}});
-    for (const absl::string_view line : absl::StrSplit(race_.shape->steps, ';'))
+    for (const absl::string_view line :
+         absl::StrSplit(race_.shape->steps, ';', absl::SkipWhitespace()))
       AddLine(absl::StripAsciiWhitespace(line));
     return Numbered(std::move(steps_));
   }
@@ -129,6 +131,7 @@ class RaceWriter {
                                                          : 0;
     const bool is_wide = absl::ConsumePrefix(&word, "WIDE-");
     const bool is_forked = absl::ConsumePrefix(&word, "FORKED-");
+    is_large_ = absl::ConsumePrefix(&word, "LARGE-");
     const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
     if (word == "SETUP") {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
@@ -136,6 +139,8 @@ class RaceWriter {
       AddAge();
     } else if (word == "READS" || word == "LOOKUPS") {
       AddReads(/*only_lookups=*/word == "LOOKUPS");
+    } else if (word == "PROBES") {
+      AddProbes(slot);
     } else if (absl::ConsumePrefix(&word, "NEW-")) {
       Move moved = *MoveFor(word);
       for (Step& step : moved.steps) step.arguments.front() = kFirstNewLetter;
@@ -158,7 +163,7 @@ class RaceWriter {
     if (word == "RIVAL") return race_.rival;
     if (word == "READ") return &FindRead();
     if (word == "SPOIL") return &FindSpoiler();
-    if (word == "THIRD") return &DrawThird();
+    if (word == "THIRD") return race_.third != nullptr ? race_.third : &DrawThird();
     if (absl::ConsumePrefix(&word, "TWIN-")) return &DrawTwin(MoveFor(word));
     if (absl::ConsumePrefix(&word, "UNDO-")) return &FindUndo(MoveFor(word));
     return word == "ENABLE" ? &FindEnabler() : nullptr;
@@ -173,6 +178,34 @@ class RaceWriter {
         steps_.emplace_back(move.steps.back()).slot = 2;
     }
     steps_.push_back({2, Verb::kAbort});
+  }
+
+  void AddProbes(int slot) {
+    const Move& rival = *race_.rival;
+    const Rows after = rival.prediction.view.Result();
+    const std::vector<std::string> written = LettersOf(rival.modelled);
+    std::set<std::string> kinds;
+    for (const Move& move : race_.fixture->moves) {
+      const VerbInfo& info = move.info();
+      const std::vector<std::string> letters = LettersOf(move.modelled);
+      const Subject subject = SubjectOf(info.verb);
+      // Reads of no item or repository, such as `extend`, change the transaction.
+      if (info.kind != VerbKind::kRead || (subject == Subject::kNone && letters.empty())) continue;
+      // Of the reads with Git, which are slow, one shows all refs and files.
+      if (info.needs_git && (info.verb != Verb::kSnapshot || !race_.needs_git())) continue;
+      const bool is_here = letters.empty() || written.empty() || letters[0] == written[0];
+      const bool may_change = subject == Subject::kObjects || Collide(move, rival);
+      const bool changes =
+          may_change && Predict(move.modelled, &after).result != move.prediction.result;
+      std::string kind = subject == Subject::kObjects ? move.kind : info.name;
+      // The model lets a prune keep or drop each object, so no prediction tells them apart.
+      if (subject == Subject::kObjects && rival.info().verb == Verb::kRepack)
+        kind = Format(move.modelled);
+      if (changes && !info.needs_git)
+        absl::StrAppend(&kind, " changes ", is_here, RelationOf(move.modelled, rival.modelled));
+      if ((changes || is_here || subject == Subject::kObjects) && kinds.insert(kind).second)
+        steps_.emplace_back(move.steps.back()).slot = slot;
+    }
   }
 
   Move InNewFork(Move move) {
@@ -202,6 +235,7 @@ class RaceWriter {
         // A lost update shows only if the two values differ.
         if ((argument == Argument::kPath && word == kFreshPath) || argument == Argument::kContent)
           word = absl::AsciiStrToLower(letter);
+        if (argument == Argument::kContent && is_large_) word = "large";
       }
       steps_.push_back(std::move(step));
     }
@@ -368,6 +402,7 @@ class RaceWriter {
   static constexpr char kFirstNewLetter = 'P';
   char next_letter_ = kFirstNewLetter;
   bool has_write_ = false;
+  bool is_large_ = false;
 };
 
 }  // namespace

@@ -17,9 +17,12 @@ struct RaceShape {
   // failing call succeeds. CROWD is many writes near the rival's, READ is a read that it
   // invalidates, and AGE leaves deleted refs below several reftables or packings. NEW- takes the
   // step in the repository that the first one has created. READS are all reads of the fixture, and
-  // LOOKUPS ask for each object everywhere.
+  // LOOKUPS ask for each object everywhere. PROBES are the reads that the rival changes and one of
+  // each other kind, and LARGE- gives a file more content than the log holds inline.
   const char* steps;
-  bool is_basic = false;  // The core runs every call in it.
+  bool is_basic = false;     // The core runs every call in it.
+  bool needs_git = false;    // Its own steps do, whatever the moves are.
+  bool checks_rest = false;  // The last checks run even in memory.
 };
 
 // The first is the plain race: the rival commits between the call and its commit. In the second
@@ -35,8 +38,12 @@ struct SmallRace {
   const Move* rival = nullptr;
   const RaceShape* shape = nullptr;
   uint64_t seed = 0;  // Chooses the third step, among the writes that meet one of the two.
+  const Move* third = nullptr;  // If set, it is the third step.
 
-  bool needs_git() const { return call->info().needs_git || rival->info().needs_git; }
+  bool needs_git() const {
+    return call->info().needs_git || rival->info().needs_git ||
+           (third != nullptr && third->info().needs_git) || (shape != nullptr && shape->needs_git);
+  }
 };
 Scenario ScenarioOf(const SmallRace& race);
 
