@@ -68,7 +68,8 @@ void FuzzOneInput(const uint8_t* data, size_t size, bool with_git) {
   const Scenario scenario = ParseInput({data, size}, with_git);
   const RunResult result = RunScenario(scenario);
   if (result.finding) {
-    std::cerr << "FINDING " << Format(*result.finding) << "\n";
+    std::cerr << "FINDING " << Format(*result.finding)
+              << "\n`repotxn-scenario report FILE` shrinks the input that is saved below.\n";
     std::abort();
   }
   TheGuidance().pauses.Learn(scenario, result);

@@ -1,18 +1,22 @@
 // repotxn-scenario: runs, generates and minimizes conflict scenarios.
-#include <unistd.h>
-
 #include <algorithm>
-#include <csignal>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <iterator>
 #include <map>
+#include <optional>
 #include <sstream>
 
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
+#include "fuzz/scenario/failure_report.h"
 #include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/format_twins.h"
 #include "fuzz/scenario/generator.h"
@@ -22,8 +26,13 @@
 #include "fuzz/scenario/search/borrower_races.h"
 #include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/core.h"
+#include "fuzz/scenario/search/deletion_crashes.h"
 #include "fuzz/scenario/search/enumeration.h"
+#include "fuzz/scenario/search/held_readers.h"
+#include "fuzz/scenario/search/own_writes.h"
+#include "fuzz/scenario/search/repeated_reads.h"
 #include "fuzz/scenario/store/store_generator.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -33,6 +42,7 @@ constexpr int kExitError = 2;
 constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   run FILE                   print each step with its locks and result, and check the run
   minimize FILE              print a smaller scenario that fails in the same way
+  report FILE [TO]           also print its finding, save it, and print the command that runs it
   generate SEED [--git]      print a random scenario
   explore SEED COUNT [--git] check COUNT random scenarios, from SEED on
   compare SEED COUNT [--git] run them in both ref formats, and compare every result
@@ -54,7 +64,8 @@ SEED and COUNT are numbers, and PART is from 1 to PARTS. FILE may be - for stand
 --mix lets each seed choose among all these additions and housekeeping.
 --bucket adds uploads, evictions, deletions and outages.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
-REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
+REPOTXN_PLANT=NAME turns a planted bug on. If it is unset, a line "# REPOTXN_PLANT=NAME" in the
+FILE of run, minimize or report does. Exit status: 0 success, 1 finding, 2 bad input.
 )";
 
 int Fail(absl::string_view message) {
@@ -62,46 +73,77 @@ int Fail(absl::string_view message) {
   return kExitError;
 }
 
-absl::StatusOr<Scenario> Load(const std::string& path) {
+struct ScenarioFile {
+  Scenario scenario;
+  bool has_finding = false;  // A report has saved it.
+  std::string planted_bug;
+};
+
+absl::StatusOr<ScenarioFile> Load(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   std::error_code ignored;
   if (path != "-" && (!file || std::filesystem::is_directory(path, ignored)))
     return absl::NotFoundError("cannot be read: expected a scenario file");
-  std::ostringstream text;
-  text << (path == "-" ? std::cin.rdbuf() : file.rdbuf());
-  absl::StatusOr<Scenario> scenario = Parse(text.str());
-  if (scenario.ok() && scenario->empty())
-    return absl::InvalidArgumentError("expected at least one step");
-  return scenario;
+  std::ostringstream stream;
+  stream << (path == "-" ? std::cin.rdbuf() : file.rdbuf());
+  const std::string text = stream.str();
+  ScenarioFile loaded;
+  REPOTXN_ASSIGN_OR_RETURN(loaded.scenario, Parse(text));
+  if (loaded.scenario.empty()) return absl::InvalidArgumentError("expected at least one step");
+  for (absl::string_view line : absl::StrSplit(text, absl::ByAnyChar("\r\n"))) {
+    loaded.has_finding |= absl::StartsWith(line, kFindingComment);
+    if (absl::ConsumePrefix(&line, kPlantComment)) loaded.planted_bug = std::string(line);
+  }
+  return loaded;
 }
 
-int RunCommand(const Scenario& scenario) {
+int RunCommand(const ScenarioFile& file) {
+  const Scenario& scenario = file.scenario;
+  if (file.has_finding && NeedsCurrentGit(scenario)) {
+    const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
+    if (!usable.ok()) return Fail(absl::StrCat("cannot repeat the finding: ", usable.message()));
+  }
+  // A failed assertion must not take the steps before it along.
+  std::cout << std::unitbuf;
   // Deriving locks for the trace warms caches and renews leases, so the verdict comes from a run
   // without it.
   const auto traced = RunScenario(scenario, &std::cout).finding;
-  const auto [plain, paused_lines, skipped_steps, results, points] = RunScenario(scenario);
-  if (!plain && !traced) {
-    if (skipped_steps > 0) std::cout << "note: " << skipped_steps << " steps were skipped\n";
-    for (const Step& step : scenario) {
-      if (step.pause.count == 0 || step.verb == Verb::kResume || paused_lines.contains(step.line))
-        continue;
-      std::cout << "note: line " << step.line << " ended before it reached its pause\n";
-    }
-    std::cout << "OK: the store agrees with the serial model\n";
-    return 0;
+  const RunResult plain = RunScenario(scenario);
+  if (plain.finding || traced) {
+    std::cout << "FINDING " << Format(plain.finding ? *plain.finding : *traced) << "\n";
+    return kExitFinding;
   }
-  std::cout << "FINDING " << Format(plain ? *plain : *traced) << "\n";
-  return kExitFinding;
+  if (plain.skipped_steps > 0)
+    std::cout << "note: " << plain.skipped_steps << " steps were skipped\n";
+  for (const Step& step : scenario) {
+    if (step.pause.count == 0 || step.verb == Verb::kResume ||
+        plain.paused_lines.contains(step.line))
+      continue;
+    std::cout << "note: line " << step.line << " ended before it reached its pause\n";
+  }
+  if (file.has_finding) std::cout << "note: the finding that the file names has not recurred\n";
+  std::cout << "OK: the store agrees with the serial model\n";
+  return 0;
 }
 
 int MinimizeCommand(const Scenario& scenario) {
-  const absl::StatusOr<std::string> kind = FindingKindInChild(scenario);
-  if (!kind.ok()) return Fail(kind.status().message());
-  if (kind->empty()) return Fail("the scenario passes: expected one that fails");
-  const Scenario smallest = Minimize(
-      scenario, [&](const Scenario& smaller) { return FindingKindInChild(smaller) == kind; });
-  std::cout << "# " << *kind << "\n" << Format(smallest);
+  const absl::StatusOr<Failure> failure = MinimizeFailure(scenario);
+  if (!failure.ok()) return Fail(failure.status().message());
+  std::cout << SavedForm(failure->scenario, Format(failure->finding));
   return 0;
+}
+
+// `words` are a command, a file, and perhaps the place for a report.
+int FileCommand(const std::vector<std::string>& words) {
+  const absl::StatusOr<ScenarioFile> file = Load(words[1]);
+  if (!file.ok()) return Fail(absl::StrCat(words[1], ": ", file.status().message()));
+  // Without its bug, the saved finding would pass.
+  setenv("REPOTXN_PLANT", file->planted_bug.c_str(), /*overwrite=*/0);
+  InitializeProcess();
+  if (words[0] == "run") return RunCommand(*file);
+  if (words[0] == "minimize") return MinimizeCommand(file->scenario);
+  const absl::Status reported = ReportFailure(file->scenario, words.size() > 2 ? words[2] : "");
+  return reported.ok() ? kExitFinding : Fail(reported.message());
 }
 
 struct DrawOptions {
@@ -136,54 +178,63 @@ Scenario Draw(uint64_t seed, const DrawOptions& options) {
   return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
-// A failed assertion ends the process, and would not say which seed has reached it.
-std::string abort_note;
-extern "C" void ReportAbort(int /*signal*/) {
-  // NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c): these calls only read the string.
-  if (write(STDOUT_FILENO, abort_note.data(), abort_note.size()) < 0) return;
+RunResult RunSuspect(const Scenario& scenario, absl::string_view source, Suspect& suspect) {
+  suspect.Set(scenario, source);
+  RunResult result = RunScenario(scenario);
+  if (result.finding) {
+    suspect.Convict(scenario, source, *result.finding);
+  } else {
+    suspect.Clear();
+  }
+  return result;
 }
 
-int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, bool compares) {
+// Lists each seed that fails, and leaves the first for the report.
+int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, bool compares,
+                   Suspect& suspect) {
   if (options.with_git && (options.with_formats || options.is_mixed || compares)) {
     const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
     if (!usable.ok()) return Fail(usable.message());
   }
-  uint64_t failed = 0;
-  (void)std::signal(SIGABRT, ReportAbort);
+  std::map<uint64_t, Finding> findings;
   for (uint64_t i = 0; i < count; ++i) {
-    abort_note = absl::StrCat("seed ", first + i, ": aborted\n");
     const Scenario scenario = Draw(first + i, options);
+    suspect.Set(scenario, absl::StrCat("seed ", first + i));
     if (const auto finding =
             compares ? CompareRefFormats(scenario) : RunScenario(scenario).finding) {
       std::cout << "seed " << first + i << ": " << Format(*finding) << std::endl;
-      ++failed;
+      findings[first + i] = *finding;
     }
   }
-  std::cout << count - failed << " passed, " << failed << " failed\n";
-  return failed == 0 ? 0 : kExitFinding;
+  suspect.Clear();
+  std::cout << count - findings.size() << " passed, " << findings.size() << " failed\n";
+  if (findings.empty()) return 0;
+  // A difference between the formats is no finding of one run, so only its seed shows it again.
+  const auto& [seed, finding] = *findings.begin();
+  if (!compares) suspect.Convict(Draw(seed, options), absl::StrCat("seed ", seed), finding);
+  return kExitFinding;
 }
 
-// Stops at the first finding, and prints it as a scenario. Otherwise it prints a table.
+// Stops at the first finding. Otherwise it prints a table.
 int EnumerateCommand(const std::vector<ListedRace>& races, uint64_t part, uint64_t parts,
-                     const std::string& directory) {
+                     const std::string& directory, Suspect& suspect) {
   struct Counts {
     int64_t races = 0, aborted = 0, with_prune = 0;
     absl::Duration time;
   };
   std::map<std::string, Counts> table;
   int status = 0;
-  (void)std::signal(SIGABRT, ReportAbort);
   for (uint64_t i = part - 1; i < races.size() && status == 0; i += std::min(parts, races.size())) {
     const SmallRace& race = races[i].race;
-    Counts& counts = table[absl::StrCat(race.shape->name, race.needs_git() ? ", with Git" : "")];
+    const std::string shape = absl::StrCat(race.shape->name, race.needs_git() ? ", with Git" : "");
+    Counts& counts = table[shape];
     ForEachScenarioOf(races[i], [&](const Scenario& scenario) {
-      abort_note = Format(scenario);
       if (!directory.empty() &&
-          !(std::ofstream(absl::StrCat(directory, "/race-", i)) << abort_note << std::flush))
+          !(std::ofstream(absl::StrCat(directory, "/race-", i)) << Format(scenario) << std::flush))
         status =
             Fail(absl::StrCat("cannot write to ", directory, ": expected a writable directory"));
       const absl::Time begun = absl::Now();
-      RunResult result = RunScenario(scenario);
+      RunResult result = RunSuspect(scenario, absl::StrCat("the shape \"", shape, "\""), suspect);
       counts.time += absl::Now() - begun;
       ++counts.races;
       counts.aborted += std::ranges::any_of(
@@ -191,46 +242,49 @@ int EnumerateCommand(const std::vector<ListedRace>& races, uint64_t part, uint64
       counts.with_prune += std::ranges::any_of(scenario, [](const Step& step) {
         return step.verb == Verb::kRepack && step.arguments[1] != "keep";
       });
-      if (result.finding) {
-        std::cout << abort_note << "# FINDING " << Format(*result.finding) << std::endl;
-        status = kExitFinding;
-      }
+      if (result.finding) status = kExitFinding;
       return result;
     });
   }
   if (status != 0) return status;
-  std::cout << "small races                      runs   aborted  with a prune   seconds\n";
+  std::cout << "small races                           runs   aborted  with a prune   seconds\n";
   for (const auto& [name, counts] : table) {
-    std::cout << absl::StrFormat("%-29s%8d%10d%14d%10.2f\n", name, counts.races, counts.aborted,
+    std::cout << absl::StrFormat("%-34s%8d%10d%14d%10.2f\n", name, counts.races, counts.aborted,
                                  counts.with_prune, absl::ToDoubleSeconds(counts.time));
   }
   std::cout << "of a list of " << races.size() << " races\n";
   return 0;
 }
 
-bool Passes(const Scenario& scenario, absl::string_view source) {
-  abort_note = absl::StrCat(Format(scenario), "# from ", source, "\n");
-  const auto finding = RunScenario(scenario).finding;
-  if (finding) std::cout << abort_note << "# FINDING " << Format(*finding) << std::endl;
-  return !finding;
-}
-
-int CoreCommand(uint64_t part, uint64_t parts, absl::Span<const std::string> files) {
-  (void)std::signal(SIGABRT, ReportAbort);
+int CoreCommand(uint64_t part, uint64_t parts, absl::Span<const std::string> files,
+                Suspect& suspect) {
   for (uint64_t i = part - 1; i < files.size(); i += std::min(parts, files.size())) {
-    const absl::StatusOr<Scenario> scenario = Load(files[i]);
-    if (!scenario.ok()) return Fail(absl::StrCat(files[i], ": ", scenario.status().message()));
-    if (!Passes(*scenario, files[i])) return kExitFinding;
+    const absl::StatusOr<ScenarioFile> file = Load(files[i]);
+    if (!file.ok()) return Fail(absl::StrCat(files[i], ": ", file.status().message()));
+    if (RunSuspect(file->scenario, files[i], suspect).finding) return kExitFinding;
   }
   const std::vector<Scenario> of_borrowers = ListBorrowerRaces();
   for (uint64_t i = part - 1; i < of_borrowers.size(); i += std::min(parts, of_borrowers.size())) {
-    if (!Passes(of_borrowers[i], "the races of borrowers")) return kExitFinding;
+    if (RunSuspect(of_borrowers[i], "the races of borrowers", suspect).finding) return kExitFinding;
   }
-  return EnumerateCommand(ListCoreRaces(), part, parts, "");
+  return EnumerateCommand(ListCoreRaces(), part, parts, "", suspect);
+}
+
+// `words` are a command, the two numbers, and its files or directory.
+int ListCommand(const std::vector<std::string>& words, uint64_t part, uint64_t parts,
+                Suspect& suspect) {
+  if (words[0] == "core")
+    return CoreCommand(part, parts, absl::MakeSpan(words).subspan(3), suspect);
+  const bool has_rivals = words[0] == "enumerate";
+  std::vector<ListedRace> races = has_rivals ? ListSmallRaces() : ListCallPairs();
+  for (const auto list : has_rivals
+                             ? std::vector{&ListHeldReaders, &ListOwnWrites, &ListDeletionCrashes}
+                             : std::vector{&ListRepeatedReads})
+    std::ranges::copy(list(Extent::kWhole), std::back_inserter(races));
+  return EnumerateCommand(races, part, parts, words.size() > 3 ? words[3] : "", suspect);
 }
 
 int Main(std::vector<std::string> words) {
-  InitializeProcess();
   const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
   const DrawOptions options{has("--git"),     has("--async"),    has("--formats"), has("--accept"),
                             has("--readers"), has("--store"),    has("--options"), has("--faults"),
@@ -242,22 +296,23 @@ int Main(std::vector<std::string> words) {
   uint64_t count = 0;
   if (std::erase(words, "--help") + std::erase(words, "-h") > 0) {
     std::cout << kUsage;
-  } else if (is("run", 1) || is("minimize", 1)) {
-    const absl::StatusOr<Scenario> scenario = Load(words[1]);
-    if (!scenario.ok()) return Fail(absl::StrCat(words[1], ": ", scenario.status().message()));
-    return words[0] == "run" ? RunCommand(*scenario) : MinimizeCommand(*scenario);
-  } else if (is("generate", 1) && absl::SimpleAtoi(words[1], &seed)) {
+    return 0;
+  }
+  if (is("run", 1) || is("minimize", 1) || is("report", 1) || is("report", 2))
+    return FileCommand(words);
+  InitializeProcess();
+  if (is("generate", 1) && absl::SimpleAtoi(words[1], &seed)) {
     std::cout << Format(Draw(seed, options));
   } else if ((is("explore", 2) || is("compare", 2)) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
-    return ExploreCommand(seed, count, options, words[0] == "compare");
+    return RunAndReport([&](Suspect& suspect) {
+      return ExploreCommand(seed, count, options, words[0] == "compare", suspect);
+    });
   } else if (uint64_t part = 0; (is("enumerate", 2) || is("enumerate", 3) || is("pairs", 2) ||
                                  (words.size() > 2 && words[0] == "core")) &&
                                 absl::SimpleAtoi(words[1], &part) &&
                                 absl::SimpleAtoi(words[2], &count) && part >= 1 && part <= count) {
-    if (words[0] == "core") return CoreCommand(part, count, absl::MakeSpan(words).subspan(3));
-    if (words[0] == "pairs") return EnumerateCommand(ListCallPairs(), part, count, "");
-    return EnumerateCommand(ListSmallRaces(), part, count, words.size() > 3 ? words[3] : "");
+    return RunAndReport([&](Suspect& suspect) { return ListCommand(words, part, count, suspect); });
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");

@@ -1,13 +1,11 @@
 #include "fuzz/scenario/minimizer.h"
 
-#include <fcntl.h>
-#include <sys/wait.h>
-#include <unistd.h>
+#include <optional>
+#include <utility>
 
-#include <array>
-
-#include "absl/strings/str_cat.h"
-#include "fuzz/scenario/runner.h"
+#include "absl/time/clock.h"
+#include "fuzz/scenario/child_run.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::scenario {
 
@@ -34,26 +32,29 @@ Scenario Minimize(Scenario scenario, absl::FunctionRef<bool(const Scenario&)> fa
   return scenario;
 }
 
-absl::StatusOr<std::string> FindingKindInChild(const Scenario& scenario) {
-  constexpr unsigned kSecondsMax = 30;
-  std::array<int, 2> ends{};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) return absl::UnavailableError("cannot create a pipe");
-  const pid_t child = fork();
-  if (child == 0) {
-    alarm(kSecondsMax);
-    dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO);
-    const std::string kind = RunScenario(scenario).finding.value_or(Finding()).kind;
-    _exit(write(ends[1], kind.data(), kind.size()) < 0 ? 1 : 0);
+absl::StatusOr<Failure> MinimizeFailure(Scenario scenario) {
+  scenario = Numbered(std::move(scenario));
+  Scenario bare = scenario;
+  for (Step& step : bare) step.expected.clear();
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<Finding> finding, RunInChild(bare));
+  if (!finding) {
+    REPOTXN_ASSIGN_OR_RETURN(finding, RunInChild(scenario));
+    if (!finding)
+      return absl::FailedPreconditionError("the scenario passes: expected one that fails");
+    // Only an expected result fails. Without an earlier step, it could fail on a sound store too.
+    if (finding->line > 0) scenario.resize(static_cast<size_t>(finding->line));
+    return Failure{std::move(scenario), *std::move(finding)};
   }
-  close(ends[1]);
-  std::array<char, 256> kind{};
-  const ssize_t size = read(ends[0], kind.data(), kind.size());
-  close(ends[0]);
-  int status = 0;
-  if (child < 0 || waitpid(child, &status, 0) != child || size < 0)
-    return absl::UnavailableError("cannot run a child process");
-  if (status != 0) return absl::StrCat("crash or hang (wait status ", status, ")");
-  return std::string(kind.data(), static_cast<size_t>(size));
+  // Each attempt on a hang takes half a minute.
+  const absl::Time deadline = absl::Now() + absl::Minutes(2);
+  Scenario smallest = Minimize(std::move(bare), [&](const Scenario& smaller) {
+    if (absl::Now() > deadline) return false;
+    const std::optional<Finding> again = RunInChild(Numbered(smaller)).value_or(std::nullopt);
+    if (!again || again->kind != finding->kind) return false;
+    finding = again;
+    return true;
+  });
+  return Failure{Numbered(std::move(smallest)), *std::move(finding)};
 }
 
 }  // namespace repotxn::scenario

@@ -2,9 +2,9 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_MINIMIZER_H_
 #define REPOTXN_FUZZ_SCENARIO_MINIMIZER_H_
 
-#include <string>
-
 #include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "fuzz/scenario/history.h"
 #include "fuzz/scenario/language.h"
 
 namespace repotxn::scenario {
@@ -13,9 +13,14 @@ namespace repotxn::scenario {
 // removed from the result.
 Scenario Minimize(Scenario scenario, absl::FunctionRef<bool(const Scenario&)> fails);
 
-// Runs the scenario in a child process, so that a failed assertion or a hang is a result too.
-// Returns the kind of the finding, or "" if there is none. The caller must have a single thread.
-absl::StatusOr<std::string> FindingKindInChild(const Scenario& scenario);
+struct Failure {
+  Scenario scenario;
+  Finding finding;  // Its line is one of Format(scenario).
+};
+
+// The smallest scenario with the same kind of finding that two minutes yield. kFailedPrecondition
+// if the scenario passes. It runs in child processes, so the caller must have a single thread.
+absl::StatusOr<Failure> MinimizeFailure(Scenario scenario);
 
 }  // namespace repotxn::scenario
 
