@@ -152,6 +152,9 @@ class Repotxnd(Server):
     def fork(self, path: str, *flags: str) -> None:
         self._admin("repo", "fork", *flags, self.repository, path)
 
+    def unlink(self, fork: str) -> None:
+        self._admin("repo", "unlink", fork, self.repository)
+
     def share(self) -> None:
         self._admin("repo", "share", self.repository, "on")
 

@@ -129,6 +129,21 @@ class Comparison:
             self._report(f"first listing of {refs:,} refs, {ref_format}", "ms",
                          [[self._first_listing(side, refs) for side in range(2)] for _ in range(self._rounds)])
 
+    def unlinks(self, source: Path) -> None:
+        for side in range(2):
+            with self._server(side, "unlink", NO_BACKGROUND) as server:
+                server.import_repository(source)
+                for number in range(self._rounds):
+                    server.fork(f"fork{number}")
+        self._report(f"CPU to unlink a fork of {source.name}", "s",
+                     [[self._unlink(side, f"fork{number}") for side in range(2)] for number in range(self._rounds)])
+
+    def _unlink(self, side: int, fork: str) -> float:
+        """Counts the whole life of a server that does nothing else, with its Git processes."""
+        with self._server(side, "unlink", NO_BACKGROUND) as server:
+            server.unlink(fork)
+            return server.stop()
+
     @contextmanager
     def _server(self, side: int, store: str, flags: Sequence[str] = ()) -> Iterator[Repotxnd]:
         server = Repotxnd(self._binaries[side], self._directory / f"{store}-{side}", "sha1", [*self._flags, *flags])
@@ -183,13 +198,16 @@ def main() -> int:
     parser.add_argument("--previous", type=Path, required=True, help="the same, of the other release")
     parser.add_argument("--dir", type=Path, required=True, help="scratch space")
     parser.add_argument("--table", type=Path, help="file for the results as JSON")
-    parser.add_argument("--only", choices=("push", "listing", "cluster"), help="take only this measurement")
+    parser.add_argument("--only", choices=("push", "listing", "cluster", "unlink"), help="take only this measurement")
+    parser.add_argument("--source", type=Path, metavar="GIT-DIR", help="the history for --only unlink")
     parser.add_argument("--pushes", type=positive, default=1000, help="pushes in a round (1000)")
     parser.add_argument("--refs", type=positive, default=1_000_000, help="refs in a listing (1000000)")
     parser.add_argument("--rounds", type=positive, default=5, help="rounds, of which the median is reported (5)")
     options = parser.parse_args()
     if not options.dir.is_dir():
         parser.error(f"--dir {options.dir}: expected an existing directory")
+    if (options.only == "unlink") != (options.source is not None):
+        parser.error("expected --only unlink and --source together")
     for binaries in (options.binaries, options.previous):
         if not (binaries / "repotxnd").is_file():
             parser.error(f"{binaries}: expected a directory with repotxnd and repotxn")
@@ -207,6 +225,8 @@ def main() -> int:
                 comparison.listings(options.refs)
             if options.only == "cluster":
                 comparison.cluster_pushes(options.pushes)
+            if options.only == "unlink":
+                comparison.unlinks(options.source.resolve())
         print_table(comparison.rows)
         if options.table:
             options.table.write_text(json.dumps(comparison.rows, indent=1) + "\n")
