@@ -243,7 +243,7 @@ absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* cha
                                    const StagedRepository& pool) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, pool));
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup, changes->limit));
   if (!missing) return absl::OkStatus();
   return objects::WithDetail(
       absl::FailedPreconditionError("an object that the staged pack depends on is missing"), "oid",

@@ -122,8 +122,12 @@ absl::Status ObjectListing::VisitAddedLinks(objects::OuterLinkVisitor visit) con
 absl::Status ObjectListing::VisitPacks(Fate fate, objects::OuterLinkVisitor visit) const {
   for (const Pack& pack : packs_) {
     if (pack.fate != fate) continue;
-    REPOTXN_RETURN_IF_ERROR(objects::VisitOuterLinks(*fs_, pack.objects / "pack", pack.name,
-                                                     format_, changes_->limit, visit));
+    const auto opened = objects::Pack::OpenForPass(*fs_, pack.objects / "pack", pack.name, format_);
+    if (fate == Fate::kKept && objects::IsUnreadable(opened.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(opened.status());
+    // Even an added pack can have old damage, since a taken one is only compared with its checksum.
+    REPOTXN_RETURN_IF_ERROR(
+        objects::VisitOuterLinks(**opened, objects::OnUnreadable::kSkip, changes_->limit, visit));
   }
   return absl::OkStatus();
 }

@@ -239,7 +239,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   // An unlink copies nothing behind these commits, even if they were listed only after a pack was indexed.
   const Boundary cuts = StagedBoundary(*repository).value_or(Boundary());
   for (StagedObjects* staging : stagings) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects, cuts));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects, changes_->limit, cuts));
     if (!missing) continue;
     // What this transaction has packed itself it packs anew.
     if (staging != repository->objects.get()) return lost(Gone(*missing));

@@ -7,7 +7,7 @@
 #include "absl/container/inlined_vector.h"
 #include "objects/error_detail.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_links.h"
+#include "objects/read/outer_links.h"
 #include "objects/read/pack_list.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -243,27 +243,25 @@ Lookup LookupOver(CommittedState& committed, const std::vector<storage::StorePat
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
                                                         const StagedObjects& staging,
                                                         objects::ObjectLookup& lookup,
+                                                        const storage::WaitLimit& limit,
                                                         const std::set<ObjectId>& more_shallow) {
   REPOTXN_RETURN_IF_ERROR(staging.WritePack());
   REPOTXN_ASSIGN_OR_RETURN(objects::ShallowCommits shallow,
                            objects::ReadShallow(fs, staging.directory(), staging.format()));
   shallow.insert(more_shallow.begin(), more_shallow.end());
-  objects::RecentIds recent;
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto pack, objects::Pack::OpenForPass(fs, staging.directory() / objects::kPackDirectory,
+                                                  staging.pack_name(), staging.format()));
   std::optional<ObjectId> missing;
-  const auto visit = [&](const ObjectId&, objects::ObjectType,
-                         absl::Span<const ObjectId> links) -> absl::Status {
-    for (const ObjectId& link : links) {
-      if (!recent.Insert(link)) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(link));
-      if (exists) continue;
-      missing = link;
-      return absl::CancelledError();  // ends the walk
-    }
-    return absl::OkStatus();
+  const auto visit = [&](const objects::OuterLink& link) -> absl::Status {
+    if (link.is_parent && shallow.contains(link.from)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(link.to));
+    if (exists) return absl::OkStatus();
+    missing = link.to;
+    return absl::CancelledError();  // ends the walk
   };
   const absl::Status walked =
-      objects::VisitPackLinks(fs, staging.directory() / objects::kPackDirectory,
-                              staging.pack_name(), staging.format(), shallow, visit);
+      objects::VisitOuterLinks(*pack, objects::OnUnreadable::kFail, limit, visit);
   if (!missing) REPOTXN_RETURN_IF_ERROR(walked);
   return missing;
 }

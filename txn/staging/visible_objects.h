@@ -47,11 +47,11 @@ std::shared_ptr<objects::ObjectLookup> LookupOver(
     CommittedState& committed, const std::vector<storage::StorePath>& directories,
     ObjectFormat format, const objects::ObjectLookup::CondemnedPredicate& is_condemned);
 
-// An object that the staged pack refers to and `lookup` does not have, if there is one. The shallow
-// commits are those that the pack was indexed with, and `more_shallow`.
+// An object that the staged pack refers to and neither it nor `lookup` has, if there is one. The
+// shallow commits are those that the pack was indexed with, and `more_shallow`.
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(
     storage::FileSystem& fs, const StagedObjects& staging, objects::ObjectLookup& lookup,
-    const std::set<ObjectId>& more_shallow = {});
+    const storage::WaitLimit& limit, const std::set<ObjectId>& more_shallow = {});
 
 // Hides the packs that were removed at or before the snapshot, and those that were merged while the
 // transaction waited for a stream. All others stay in place during a call, so a listing misses no

@@ -42,8 +42,9 @@ absl::Status CheckWrittenLinks(CommittedState& committed, StagedChanges* changes
                                StagedRepository* repository, const StagedObjects& pack) {
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
   REPOTXN_DCHECK(lookup != nullptr);
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing,
-                           FindMissingLink(*committed.file_system(), pack, *lookup));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const std::optional<ObjectId> missing,
+      FindMissingLink(*committed.file_system(), pack, *lookup, changes->limit));
   if (!missing) return absl::OkStatus();
   ObjectView view(&committed, changes, repository);
   REPOTXN_RETURN_IF_ERROR(view.Open());
