@@ -126,8 +126,10 @@ class Unlink {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed_, *changes_, pool_));
     // A transaction rewrites the packs of a repository only once.
     if (!is_network || member_.removes_packs()) return false;
-    // A walk of a cut history does not meet all that is in use.
-    for (const RepositoryId& id : {member_.id, pool_}) {
+    // A walk of a cut history does not meet all that is in use. The member also holds the parents
+    // of the commits that another of its pools lists, whether or not it reaches them.
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(member_.id));
+    for (const RepositoryId& id : chain) {
       REPOTXN_ASSIGN_OR_RETURN(const auto cut,
                                ReadContentOrEmpty(committed_, changes_, id, "shallow"));
       if (!cut.empty()) return false;

@@ -66,12 +66,17 @@ class NeedsOfBorrower {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), changes_->snapshot_lsn));
     for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
     if (theirs->count() == 0) return absl::OkStatus();
-    Boundary cuts;
+    CutParents behind;
     if (how.stops_at_shallow_commits) {
-      REPOTXN_ASSIGN_OR_RETURN(cuts, CommonBoundary(*state_, changes_, borrower->id(), borrower->format()));
+      REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(*state_, changes_, borrower->id(), borrower->format()));
     }
+    const auto consider_parents = [&]() -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(*state_, *validator_, changes_));
+      for (const ObjectId& parent : parents) REPOTXN_RETURN_IF_ERROR(consider(parent));
+      return absl::OkStatus();
+    };
     const auto visit = [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
-      links = LinksWithin(cuts, oid, type, links);
+      links = behind.HoldBack(oid, type, links);
       absl::Status status;
       for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
       return status;
@@ -85,7 +90,7 @@ class NeedsOfBorrower {
       is_done = table.ok() && std::ssize((*table)->entries()) == theirs->count() && (*table)->VisitLinks(/*with_trees=*/true, visit).ok();
       return absl::OkStatus();
     }));
-    if (is_done) return absl::OkStatus();
+    if (is_done) return consider_parents();
     recent.emplace();  // The last id may have been noted before its lookup failed.
     // Git reads there, in a directory of the transaction's own.
     REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager_->StageObjectsOf(changes_->id, borrower, borrower->format()));
@@ -94,7 +99,8 @@ class NeedsOfBorrower {
     scan.format = borrower->format();
     scan.lock_fd = options.lock_fd;
     scan.cancellation = options.cancellation;
-    return validator_->RunLongStep(changes_, [&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); });
+    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_, [&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); }));
+    return consider_parents();
   }
 
  private:

@@ -1,8 +1,6 @@
 #include "txn/forks/copy_boundary.h"
 
 #include <iterator>
-#include <map>
-#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -14,13 +12,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-// A damaged file counts as empty, which can only make the copy larger.
-absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
-                                            const RepositoryId& id, ObjectFormat format) {
-  auto listed = ReadBoundary(committed, changes, id, format);
-  return absl::IsDataLoss(listed.status()) ? Boundary() : listed;
-}
 
 // The commit with those of its parents that `lookup` has. An absent commit has none.
 absl::StatusOr<CopyBoundary::Crossing> LookBehind(objects::ObjectLookup& lookup,
@@ -40,60 +31,77 @@ absl::StatusOr<CopyBoundary::Crossing> LookBehind(objects::ObjectLookup& lookup,
 
 }  // namespace
 
+absl::StatusOr<CutParents> CutParents::Read(CommittedState& committed, StagedChanges* changes,
+                                            const RepositoryId& id, ObjectFormat format) {
+  CutParents read;
+  read.id_ = id;
+  read.format_ = format;
+  REPOTXN_ASSIGN_OR_RETURN(read.cuts_, ReadIntactBoundary(committed, changes, id, format));
+  return read;
+}
+
+absl::Span<const ObjectId> CutParents::HoldBack(const ObjectId& oid, objects::ObjectType type,
+                                                absl::Span<const ObjectId> links) {
+  if (type != objects::ObjectType::kCommit || !cuts_.contains(oid)) return links;
+  // The tree is the first link of a commit.
+  HoldBack(oid, links.subspan(1));
+  return links.first(1);
+}
+
+void CutParents::HoldBack(const ObjectId& commit, absl::Span<const ObjectId> parents) {
+  REPOTXN_DCHECK(cuts_.contains(commit));
+  if (!parents.empty()) parents_[commit].assign(parents.begin(), parents.end());
+}
+
+absl::StatusOr<std::set<ObjectId>> CutParents::Needed(CommittedState& committed,
+                                                      TransactionValidator& validator,
+                                                      StagedChanges* changes) const {
+  std::set<ObjectId> needed;
+  if (cuts_.empty()) return needed;
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto borrowers,
+      LinkGraph(committed, changes).Borrowers(id_, LinkGraph::Deleted::kInclude));
+  for (const RepositoryId& borrower : borrowers) {
+    // This is read even if no parent is in sight. The pool may get one meanwhile, and the borrower
+    // can then drop its line.
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                             ReadIntactBoundary(committed, changes, borrower, format_));
+    std::vector<ObjectId> wanted;
+    for (const auto& [commit, parents] : parents_) {
+      if (!listed.contains(commit)) absl::c_copy(parents, std::back_inserter(wanted));
+    }
+    // A borrower that was deepened has the parents itself.
+    REPOTXN_RETURN_IF_ERROR(
+        DropObjectsOfBorrowers(committed, validator, changes, borrowers, borrower, &wanted));
+    needed.insert(wanted.begin(), wanted.end());
+  }
+  return needed;
+}
+
 absl::StatusOr<CopyBoundary> FindCopyBoundary(CommittedState& committed,
                                               TransactionValidator& validator,
                                               StagedChanges* changes,
                                               const StagedRepository& repository) {
-  const ObjectFormat format = repository.format();
-  CopyBoundary boundary;
-  REPOTXN_ASSIGN_OR_RETURN(boundary.cuts, ReadBoundary(committed, changes, repository.id, format));
-  if (boundary.cuts.empty()) return boundary;
   REPOTXN_ASSIGN_OR_RETURN(
-      const auto borrowers,
-      LinkGraph(committed, changes).Borrowers(repository.id, LinkGraph::Deleted::kInclude));
+      CutParents behind, CutParents::Read(committed, changes, repository.id, repository.format()));
+  CopyBoundary boundary{behind.cuts(), {}};
+  if (boundary.cuts.empty()) return boundary;
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
   REPOTXN_DCHECK(lookup != nullptr);
-
-  std::map<ObjectId, CopyBoundary::Crossing> unlisted;
-  std::set<ObjectId> needed;
-  for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadIntactBoundary(committed, changes, borrower, format));
-    std::vector<ObjectId> parents;
-    for (const ObjectId& commit : boundary.cuts) {
-      if (listed.contains(commit)) continue;
-      if (!unlisted.contains(commit)) {
-        REPOTXN_ASSIGN_OR_RETURN(unlisted[commit], LookBehind(*lookup, commit));
-      }
-      absl::c_copy(unlisted[commit].parents, std::back_inserter(parents));
-    }
-    // A borrower that was deepened has the parents itself.
-    REPOTXN_RETURN_IF_ERROR(
-        DropObjectsOfBorrowers(committed, validator, changes, borrowers, borrower, &parents));
-    needed.insert(parents.begin(), parents.end());
+  std::vector<CopyBoundary::Crossing> all;
+  for (const ObjectId& commit : boundary.cuts) {
+    REPOTXN_RETURN_IF_ERROR(changes->limit.Check());
+    REPOTXN_ASSIGN_OR_RETURN(all.emplace_back(), LookBehind(*lookup, commit));
+    behind.HoldBack(commit, all.back().parents);
   }
-  for (auto& [commit, crossing] : unlisted) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto needed, behind.Needed(committed, validator, changes));
+  for (CopyBoundary::Crossing& crossing : all) {
     std::erase_if(crossing.parents, [&](const ObjectId& oid) { return !needed.contains(oid); });
     if (crossing.parents.empty()) continue;
-    boundary.cuts.erase(commit);
+    boundary.cuts.erase(crossing.commit);
     boundary.crossings.push_back(std::move(crossing));
   }
   return boundary;
-}
-
-absl::StatusOr<Boundary> CommonBoundary(CommittedState& committed, StagedChanges* changes,
-                                        const RepositoryId& id, ObjectFormat format) {
-  REPOTXN_ASSIGN_OR_RETURN(Boundary common, ReadIntactBoundary(committed, changes, id, format));
-  if (common.empty()) return common;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto borrowers,
-      LinkGraph(committed, changes).Borrowers(id, LinkGraph::Deleted::kInclude));
-  for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadIntactBoundary(committed, changes, borrower, format));
-    std::erase_if(common, [&](const ObjectId& oid) { return !listed.contains(oid); });
-  }
-  return common;
 }
 
 }  // namespace repotxn::txn

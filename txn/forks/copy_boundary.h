@@ -6,6 +6,8 @@
 #ifndef REPOTXN_TXN_FORKS_COPY_BOUNDARY_H_
 #define REPOTXN_TXN_FORKS_COPY_BOUNDARY_H_
 
+#include <map>
+#include <set>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -17,6 +19,33 @@
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
+
+// The shallow commits of one repository, for a scan of its objects.
+class CutParents {
+ public:
+  // It has no cuts.
+  CutParents() = default;
+  static absl::StatusOr<CutParents> Read(CommittedState& committed, StagedChanges* changes,
+                                         const RepositoryId& id, ObjectFormat format);
+
+  const Boundary& cuts() const { return cuts_; }
+  // Returns the `links` of an object that count in any case. The parents of a shallow commit are
+  // held back for Needed().
+  absl::Span<const ObjectId> HoldBack(const ObjectId& oid, objects::ObjectType type,
+                                      absl::Span<const ObjectId> links);
+  void HoldBack(const ObjectId& commit, absl::Span<const ObjectId> parents);
+  // Those that a borrower of the repository needs, because it neither lists their commit nor has
+  // them itself. With a bucket the snapshot may advance.
+  absl::StatusOr<std::set<ObjectId>> Needed(CommittedState& committed,
+                                            TransactionValidator& validator,
+                                            StagedChanges* changes) const;
+
+ private:
+  RepositoryId id_;
+  ObjectFormat format_ = ObjectFormat::kSha1;
+  Boundary cuts_;
+  std::map<ObjectId, std::vector<ObjectId>> parents_;
+};
 
 // Each commit that the repository lists is in one of the two fields.
 struct CopyBoundary {
@@ -37,17 +66,6 @@ absl::StatusOr<CopyBoundary> FindCopyBoundary(CommittedState& committed,
                                               TransactionValidator& validator,
                                               StagedChanges* changes,
                                               const StagedRepository& repository);
-
-// The commits that `id` and all its borrowers list. Unlike the above, it reads no object.
-absl::StatusOr<Boundary> CommonBoundary(CommittedState& committed, StagedChanges* changes,
-                                        const RepositoryId& id, ObjectFormat format);
-
-// The `links` of an object, without the parents if it is a commit among `cuts`.
-inline absl::Span<const ObjectId> LinksWithin(const Boundary& cuts, const ObjectId& oid,
-                                              objects::ObjectType type,
-                                              absl::Span<const ObjectId> links) {
-  return type == objects::ObjectType::kCommit && cuts.contains(oid) ? links.first(1) : links;
-}
 
 }  // namespace repotxn::txn
 

@@ -51,14 +51,12 @@ absl::Status MemberCopier::AddLinksOfPacks(const StagedRepository& user,
                                            const StagedObjects& staging,
                                            const objects::ObjectSet& offered,
                                            std::set<ObjectId>* named) {
-  Boundary cuts = boundary_.cuts;
-  if (user.id != member_.id) {
-    REPOTXN_ASSIGN_OR_RETURN(cuts, CommonBoundary(committed_, changes_, user.id, user.format()));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(CutParents behind,
+                           CutParents::Read(committed_, changes_, user.id, user.format()));
   const auto add = [&](const ObjectId& oid, objects::ObjectType type,
                        absl::Span<const ObjectId> links) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
-    return AddThoseIn(offered, LinksWithin(cuts, oid, type, links), named);
+    return AddThoseIn(offered, behind.HoldBack(oid, type, links), named);
   };
   storage::FileSystem& fs = *committed_.file_system();
   REPOTXN_RETURN_IF_ERROR(staging.WritePack());
@@ -73,7 +71,8 @@ absl::Status MemberCopier::AddLinksOfPacks(const StagedRepository& user,
     REPOTXN_RETURN_IF_ERROR(
         objects::VisitPackLinks(fs, packs, name, user.format(), objects::ShallowCommits(), add));
   }
-  return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, behind.Needed(committed_, validator_, changes_));
+  return AddThoseIn(offered, std::vector(parents.begin(), parents.end()), named);
 }
 
 absl::StatusOr<std::set<ObjectId>> MemberCopier::NamedBy(const StagedRepository& user,

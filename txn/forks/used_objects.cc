@@ -12,7 +12,6 @@
 #include "storage/status_macros.h"
 #include "txn/forks/borrower_needs.h"
 #include "txn/forks/borrowers_objects.h"
-#include "txn/forks/copy_boundary.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/transaction_internal.h"
@@ -90,8 +89,10 @@ class UseWalk {
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto links,
                              objects::ParseObjectLinks(type, object.content, format_));
-    for (const ObjectId& link : LinksWithin(cuts_, oid, type, links))
-      REPOTXN_RETURN_IF_ERROR(Reach(link, /*is_root=*/false));
+    // The tree is the first link of a commit.
+    if (type == objects::ObjectType::kCommit && cuts_.contains(oid))
+      return Reach(links.front(), /*is_root=*/false);
+    for (const ObjectId& link : links) REPOTXN_RETURN_IF_ERROR(Reach(link, /*is_root=*/false));
     return absl::OkStatus();
   }
 

@@ -177,9 +177,11 @@ absl::StatusOr<IncompleteCommits> CheckListed(CommittedState& committed, StagedC
       const auto borrowers,
       LinkGraph(committed, changes).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
   Boundary listed_by_all = after;
+  // Damage in a borrower matters only if the answer could be a refusal.
+  const auto read = added.lacking_parents.empty() ? ReadIntactBoundary : ReadBoundary;
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadBoundary(committed, changes, borrower, repository->format()));
+                             read(committed, changes, borrower, repository->format()));
     Boundary cut = added.lacking_parents;
     std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
@@ -204,6 +206,12 @@ absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* 
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                            ReadContentOrEmpty(committed, changes, id, "shallow"));
   return ParseBoundary(content, format);
+}
+
+absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
+                                            const RepositoryId& id, ObjectFormat format) {
+  auto listed = ReadBoundary(committed, changes, id, format);
+  return absl::IsDataLoss(listed.status()) ? Boundary() : listed;
 }
 
 absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at) {

@@ -276,6 +276,33 @@ TEST_P(HistoryBehindACutTest, ADeepenedBorrowerNeedsNoCopy) {
   ExpectSoundAtRest({fork_, borrower});
 }
 
+TEST_P(HistoryBehindACutTest, NorDoesADeepenedBorrowerOfABorrower) {
+  const RepositoryId member = Fork(id_, "member");
+  const RepositoryId near = Fork(member, "near");
+  PushCut(near, "near");
+  const RepositoryId far = Fork(near, "far");
+  Deepen(far, "far");
+  Push(4, "refs/heads/secret", 2);
+  ASSERT_OK(Unlink(member, id_));
+  EXPECT_FALSE(Exists(4, "member"));
+  ExpectSoundAtRest({member, near, far});
+}
+
+TEST_P(HistoryBehindACutTest, AMemberKeepsTheParentsThatItHoldsForAnotherPool) {
+  Push(4, "refs/heads/topic", 2);
+  DeleteRef("refs/heads/topic");
+  const RepositoryId member = NetworkFork(id_, "member");
+  Pushing push = Stage(4, 2, "member");
+  push.transaction = store().Begin(push.begin).value();
+  ASSERT_OK(push.transaction->AddPack(member, push.staging));
+  ASSERT_OK(push.transaction->Commit().status);
+  push = {};
+  ASSERT_OK(world_.Do([&](Txn& t) { return t.LinkAlternate(member, source_); }));
+  ASSERT_OK(Unlink(member, PoolOf(member)));
+  EXPECT_TRUE(Exists(4, "member"));
+  ExpectSoundAtRest({member});
+}
+
 TEST_P(HistoryBehindACutTest, ARefusedChangeOfShallowKeepsNothing) {
   Deepen(source_, "s");
   ASSERT_OK(world_.Do([&](Txn& t) {
@@ -328,6 +355,18 @@ TEST_P(UnlinkProofTest, ABorrowerThatListsNoCutKeepsTheHistoryBehindIt) {
   ASSERT_OK(Unlink(member, id_));
   EXPECT_TRUE(Exists(0, "borrower"));
   ExpectSoundAtRest({member, borrower});
+}
+
+TEST_P(UnlinkProofTest, SoDoesTheBorrowerOfABorrowerThatHasTheCut) {
+  LeaveBehind();
+  const RepositoryId member = Fork(id_, "member");
+  const RepositoryId near = Fork(member, "near");
+  const RepositoryId far = Fork(near, "far");
+  Push(5, "refs/heads/topic", 4, "near");
+  ASSERT_OK(world_.Do([&](Txn& t) { return List(t, near, 5); }));
+  ASSERT_OK(Unlink(member, id_));
+  EXPECT_TRUE(Exists(4, "far"));
+  ExpectSoundAtRest({member, near, far});
 }
 
 TEST_P(UnlinkProofTest, ACutInAnotherPoolKeepsItsParentsForABorrower) {
