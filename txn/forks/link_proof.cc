@@ -50,6 +50,28 @@ class ObjectsInReach {
     }
     return false;
   }
+  absl::StatusOr<std::set<std::string>> PackNames(CommittedState& committed) const {
+    std::set<std::string> all;
+    for (const ObjectListing* listing : chain_) {
+      REPOTXN_ASSIGN_OR_RETURN(auto names, listing->PackNames(committed, moment_));
+      all.merge(names);
+    }
+    return all;
+  }
+  // Whether it has every pack, loose object and cut of `other`, so that whatever was whole there is
+  // whole here. Packs are named by their content.
+  absl::StatusOr<bool> Covers(CommittedState& committed, const ObjectsInReach& other) const {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ours, PackNames(committed));
+    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, other.PackNames(committed));
+    if (!absl::c_includes(ours, theirs) || !absl::c_includes(cuts_, other.cuts_)) return false;
+    for (const ObjectListing* listing : other.chain_) {
+      for (const ObjectId& oid : listing->loose()) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool has, Has(oid));
+        if (!has) return false;
+      }
+    }
+    return true;
+  }
   bool IsCut(const objects::OuterLink& link) const {
     return link.is_parent && cuts_.contains(link.from);
   }
@@ -228,9 +250,22 @@ class LossSearch {
     return absl::OkStatus();
   }
 
+  // The pool of a new network takes all that its founder could read.
+  absl::StatusOr<std::set<std::string>> PacksTakenWhole(const ObjectsInReach& after) {
+    for (const auto& [id, founder] : changes_->repositories) {
+      if (live_ != nullptr || !founder.joins_network || founder.alternates != std::vector{id_})
+        continue;
+      REPOTXN_ASSIGN_OR_RETURN(const auto before, listings_.Open(id, format_, Moment::kBefore));
+      REPOTXN_ASSIGN_OR_RETURN(const bool covers, after.Covers(committed_, before));
+      if (covers) return before.PackNames(committed_);
+    }
+    return std::set<std::string>();
+  }
+
   absl::Status SearchObjects(const ObjectsInReach& after) {
     const ObjectListing& own = *after.chain().front();
     if (own.is_empty() || (!loses_a_pool_ && staged_->packs.empty())) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const std::set<std::string> whole, PacksTakenWhole(after));
     // Trees name the same objects again and again.
     absl::flat_hash_set<ObjectId> tried;
     const auto into = [&](Links* broken) {
@@ -241,7 +276,7 @@ class LossSearch {
     };
     return validator_.RunLongStep(changes_, [&]() -> absl::Status {
       if (loses_a_pool_) REPOTXN_RETURN_IF_ERROR(own.VisitKeptLinks(into(&kept_)));
-      return own.VisitAddedLinks(into(&added_));
+      return own.VisitAddedLinks(whole, into(&added_));
     });
   }
 
@@ -292,7 +327,8 @@ class LinkProof {
     // as read.
     std::set<RepositoryId> losers;
     for (const auto& [id, staged] : changes_->repositories) {
-      if (!staged.has_operation<wal::UnlinkAlternate>()) continue;
+      if (!staged.has_operation<wal::UnlinkAlternate>() || KeepsEverything(staged).value_or(false))
+        continue;
       REPOTXN_ASSIGN_OR_RETURN(auto borrowers, committed_.BorrowersOf(id, changes_->snapshot_lsn));
       losers.merge(borrowers);
       losers.insert(id);
@@ -307,6 +343,17 @@ class LinkProof {
   }
 
  private:
+  // This holds for the founder of a network, whose borrowers then need no reading. After an error
+  // the full search runs, and gives the verdict.
+  absl::StatusOr<bool> KeepsEverything(const StagedRepository& staged) {
+    if (!staged.joins_network) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const auto before,
+                             listings_.Open(staged.id, staged.format(), Moment::kBefore));
+    REPOTXN_ASSIGN_OR_RETURN(const auto after,
+                             listings_.Open(staged.id, staged.format(), Moment::kAfter));
+    return after.Covers(committed_, before);
+  }
+
   static bool MayNameMore(const StagedRepository& staged) {
     // Adoption has its own check, and its objects are not in the store yet.
     if (staged.created && staged.created->is_adopted()) return false;
@@ -334,7 +381,7 @@ class LinkProof {
     const std::string oid = lost->value_or(ObjectId()).ToHex();
     const absl::Status refusal = absl::FailedPreconditionError(
         absl::StrCat("the transaction would leave a repository without object ", oid,
-                     ", which it needs: commit the change of links or of shallow on its own"));
+                     ", which one of its refs or objects names"));
     return ConflictOr(committed_, validator_, changes_, id,
                       objects::WithDetail(refusal, "oid", oid));
   }

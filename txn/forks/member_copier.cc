@@ -87,7 +87,7 @@ absl::StatusOr<std::set<ObjectId>> MemberCopier::NamedBy(const StagedRepository&
   for (const StagedObjects* staging : user.stagings())
     REPOTXN_RETURN_IF_ERROR(AddLinksOfPacks(user, *staging, offered, &named));
   // The repositories from which it took these packs may no longer be among the users.
-  if (user.pooled_packs != nullptr && !REPOTXN_PLANT("txn.unlink_skips_taken_packs"))
+  if (user.pooled_packs != nullptr)
     REPOTXN_RETURN_IF_ERROR(AddLinksOfPacks(user, *user.pooled_packs, offered, &named));
   return named;
 }

@@ -90,14 +90,29 @@ absl::Status ObjectListing::AddPack(const storage::StorePath& objects, const std
 absl::StatusOr<bool> ObjectListing::Has(const ObjectId& oid, Moment moment) const {
   if (loose_.contains(oid)) return true;
   for (const Pack& pack : packs_) {
-    if (pack.fate != Fate::kKept && (pack.fate == Fate::kRemoved) != (moment == Moment::kBefore))
-      continue;
+    if (!pack.IsThere(moment)) continue;
     const auto offset = pack.index->Find(oid);
     if (objects::IsUnreadable(offset.status())) continue;
     REPOTXN_RETURN_IF_ERROR(offset.status());
     if (offset->has_value()) return true;
   }
   return false;
+}
+
+absl::StatusOr<std::set<std::string>> ObjectListing::PackNames(CommittedState& committed,
+                                                               Moment moment) const {
+  std::set<std::string> names;
+  for (const Pack& pack : packs_) {
+    if (pack.IsThere(moment)) names.insert(pack.name);
+  }
+  if (moment == Moment::kAfter) return names;
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id_, changes_->snapshot_lsn));
+  if (!row) return names;
+  const auto old = ListPacksAt(committed, *committed.OpenState(id_, *row), changes_->snapshot_lsn);
+  // After a merge, a newer pack may have objects of the snapshot.
+  if (absl::IsAborted(old.status())) return names;
+  REPOTXN_RETURN_IF_ERROR(old.status());
+  return std::set(old->begin(), old->end());
 }
 
 std::vector<storage::StorePath> ObjectListing::Directories() const {
@@ -112,16 +127,19 @@ absl::Status ObjectListing::VisitKeptLinks(objects::OuterLinkVisitor visit) cons
     REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
     REPOTXN_RETURN_IF_ERROR(objects::VisitLooseLinks(*fs_, objects_, oid, visit));
   }
-  return VisitPacks(Fate::kKept, visit);
+  return VisitPacks(Fate::kKept, {}, visit);
 }
 
-absl::Status ObjectListing::VisitAddedLinks(objects::OuterLinkVisitor visit) const {
-  return VisitPacks(Fate::kAdded, visit);
+absl::Status ObjectListing::VisitAddedLinks(const std::set<std::string>& except,
+                                            objects::OuterLinkVisitor visit) const {
+  return VisitPacks(Fate::kAdded, except, visit);
 }
 
-absl::Status ObjectListing::VisitPacks(Fate fate, objects::OuterLinkVisitor visit) const {
+absl::Status ObjectListing::VisitPacks(Fate fate, const std::set<std::string>& except,
+                                       objects::OuterLinkVisitor visit) const {
   for (const Pack& pack : packs_) {
-    if (pack.fate != fate) continue;
+    if (pack.fate != fate || except.contains(pack.name)) continue;
+    REPOTXN_PROBE("txn.proof_read_a_pack");
     const auto opened = objects::Pack::OpenForPass(*fs_, pack.objects / "pack", pack.name, format_);
     if (fate == Fate::kKept && objects::IsUnreadable(opened.status())) continue;
     REPOTXN_RETURN_IF_ERROR(opened.status());

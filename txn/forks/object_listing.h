@@ -6,7 +6,9 @@
 #ifndef REPOTXN_TXN_FORKS_OBJECT_LISTING_H_
 #define REPOTXN_TXN_FORKS_OBJECT_LISTING_H_
 
+#include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -28,6 +30,10 @@ class ObjectListing {
                                             const RepositoryId& id, ObjectFormat format);
 
   absl::StatusOr<bool> Has(const ObjectId& oid, Moment moment) const;
+  // The names of the packs. Those before leave out what was pushed after the snapshot, if that
+  // can be told.
+  absl::StatusOr<std::set<std::string>> PackNames(CommittedState& committed, Moment moment) const;
+  const absl::flat_hash_set<ObjectId>& loose() const { return loose_; }
   // The object directories that hold any of them.
   std::vector<storage::StorePath> Directories() const;
 
@@ -35,7 +41,8 @@ class ObjectListing {
   // within a pack is left out. So is the pushed pack, which ObjectLooks proves. They read nothing
   // at the snapshot, and end at the transaction's deadline.
   absl::Status VisitKeptLinks(objects::OuterLinkVisitor visit) const;
-  absl::Status VisitAddedLinks(objects::OuterLinkVisitor visit) const;
+  absl::Status VisitAddedLinks(const std::set<std::string>& except,
+                               objects::OuterLinkVisitor visit) const;
   bool is_empty() const { return packs_.empty() && loose_.empty(); }
 
  private:
@@ -45,6 +52,10 @@ class ObjectListing {
     std::string name;
     Fate fate = Fate::kKept;
     std::unique_ptr<objects::PackIndex> index;
+
+    bool IsThere(Moment moment) const {
+      return fate == Fate::kKept || (fate == Fate::kRemoved) == (moment == Moment::kBefore);
+    }
   };
 
   ObjectListing(storage::FileSystem* fs, const StagedChanges* changes, const RepositoryId& id,
@@ -52,7 +63,8 @@ class ObjectListing {
   absl::Status ListCommitted(const CommittedState& committed, const StagedRepository* staged);
   absl::Status ListStaged(const StagedRepository& staged);
   absl::Status AddPack(const storage::StorePath& objects, const std::string& name, Fate fate);
-  absl::Status VisitPacks(Fate fate, objects::OuterLinkVisitor visit) const;
+  absl::Status VisitPacks(Fate fate, const std::set<std::string>& except,
+                          objects::OuterLinkVisitor visit) const;
 
   storage::FileSystem* fs_;
   const StagedChanges* changes_;

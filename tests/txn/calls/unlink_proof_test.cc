@@ -59,6 +59,13 @@ class UnlinkProofTest : public RepackWorld {
               " && rm -rf part && git clone -q --depth=1 -b at5 --no-local file://$PWD/work part");
     ASSERT_OK(world_.Push("part", commits_[5], path, "refs/heads/cut"));
   }
+  // Adds c<n> down to c<known>. A ref would leave it in the ref history.
+  void AddGarbage(const RepositoryId& id, const std::string& path, int n, int known) {
+    const Pushing push = Stage(n, known, path);
+    const auto t = store().Begin(push.begin).value();
+    ASSERT_OK(t->AddPack(id, push.staging));
+    ASSERT_OK(t->Commit().status);
+  }
   void Deepen(const RepositoryId& id, const std::string& path) {
     Push(4, "refs/heads/old", -1, path);
     ASSERT_OK(world_.Do([&](Txn& t) { return t.RemoveFile(id, "shallow"); }));
@@ -107,12 +114,7 @@ class SharingRaceTest : public UnlinkProofTest {
     const RepositoryId pool = PoolOf(id_);
     EXPECT_OK(world_.Do([&](Txn& t) { return txn::SetSharing(t, sibling, true); }));
     Push(3, "refs/heads/topic", 2, "sibling");
-    // A ref would leave c3 in the ref history of "r".
-    Pushing push = Stage(3, 2);
-    push.transaction = store().Begin(push.begin).value();
-    EXPECT_OK(push.transaction->AddPack(id_, push.staging));
-    EXPECT_OK(push.transaction->Commit().status);
-    push = {};
+    AddGarbage(id_, "r", 3, 2);
     Push(4, "refs/heads/topic", 3, "dev");
     const std::string index = git().Line(
         absl::StrCat("cd ", GitStore::Directory(dev_), "/objects/pack && ls *.idx | head -1"));
@@ -216,6 +218,44 @@ TEST_P(UnlinkProofTest, RefusesToLoseWhatAStagedRefNames) {
   }));
 }
 
+TEST_P(UnlinkProofTest, AFounderThatBorrowedIsProvedByTheNamesOfItsPacks) {
+  const RepositoryId founder = Fork(id_, "founder");
+  Push(3, "refs/heads/main", 2, "founder");
+  const RepositoryId borrower = Fork(founder, "borrower");
+  Push(4, "refs/heads/main", 3, "borrower");
+  const int64_t read = ProbeCount("txn.proof_read_a_pack");
+  const auto join = store().Begin({}).value();
+  ASSERT_OK(join->JoinNetwork(founder));
+  Push(6, "refs/heads/main", 2);
+  ASSERT_OK(join->Commit().status);
+  EXPECT_EQ(ProbeCount("txn.proof_read_a_pack"), read);
+  ExpectSoundAtRest({founder, borrower});
+}
+
+TEST_P(UnlinkProofTest, AFounderIsReadOnceItsSourceHasMergedPacks) {
+  Push(3, "refs/heads/main", 2);
+  const RepositoryId founder = Fork(id_, "founder");
+  const int64_t read = ProbeCount("txn.proof_read_a_pack");
+  const auto join = store().Begin({}).value();
+  ASSERT_OK(join->JoinNetwork(founder));
+  ASSERT_OK(world_.Do([&](Txn& t) { return t.MergePacks(id_, {.all = true}).status(); }));
+  ASSERT_OK(join->Commit().status);
+  EXPECT_GT(ProbeCount("txn.proof_read_a_pack"), read);
+  ExpectSoundAtRest({founder});
+}
+
+TEST_P(UnlinkProofTest, RefusesAJoinThatLosesWhatTheMemberNames) {
+  NetworkFork(id_, "other");
+  const RepositoryId source = Fork(id_, "source");
+  const RepositoryId middle = world_.Create("middle");
+  ASSERT_OK(world_.Do([&](Txn& t) { return t.LinkAlternate(middle, source); }));
+  AddGarbage(middle, "middle", 4, 2);
+  const RepositoryId member = Fork(middle, "member");
+  AddGarbage(member, "member", 5, 4);
+  const PlantedBug bug("check.borrower_needs");
+  ExpectLossIsRefused(world_.Do([&](Txn& t) { return t.JoinNetwork(member).status(); }));
+}
+
 TEST_P(UnlinkProofTest, OldDamageDoesNotBlockTheCommit) {
   const RepositoryId member = Fork(id_, "member");
   const RepositoryId borrower = Fork(member, "borrower");
@@ -292,11 +332,7 @@ TEST_P(HistoryBehindACutTest, AMemberKeepsTheParentsThatItHoldsForAnotherPool) {
   Push(4, "refs/heads/topic", 2);
   DeleteRef("refs/heads/topic");
   const RepositoryId member = NetworkFork(id_, "member");
-  Pushing push = Stage(4, 2, "member");
-  push.transaction = store().Begin(push.begin).value();
-  ASSERT_OK(push.transaction->AddPack(member, push.staging));
-  ASSERT_OK(push.transaction->Commit().status);
-  push = {};
+  AddGarbage(member, "member", 4, 2);
   ASSERT_OK(world_.Do([&](Txn& t) { return t.LinkAlternate(member, source_); }));
   ASSERT_OK(Unlink(member, PoolOf(member)));
   EXPECT_TRUE(Exists(4, "member"));
