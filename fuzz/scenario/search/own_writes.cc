@@ -83,7 +83,8 @@ class OwnWriteLister {
     if (first.info().kind != VerbKind::kWrite || !one.can_be_rival()) return;
     for (const FixtureMove* second : writes_.at(first.fixture)) {
       const Move& two = *second->move;
-      if (paired_.contains({one.info().verb, two.info().verb}) || second->letter != first.letter ||
+      const bool is_elsewhere = second->letter != first.letter && !LettersOf(two.modelled).empty();
+      if (paired_.contains({one.info().verb, two.info().verb}) || is_elsewhere ||
           (!races_.is_whole() && !IsDueInCore(one, two)))
         continue;
       if (must_succeed && (!after_.contains(&one) || !two.prediction.is_ok())) continue;
