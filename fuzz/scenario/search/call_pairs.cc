@@ -26,6 +26,10 @@ constexpr RaceShape kPairAndFork = {
 // The rival commits first, and may take away an object that only the member's own ref still needs.
 constexpr RaceShape kUnlinkAndRival = {
     "unlink and a rival", "SETUP; set-ref A refs/heads/main c1; T1 CALL; RIVAL; T1 commit"};
+// The commit has proved its state by then, so only its locks can stop the same rival.
+constexpr RaceShape kUnlinkAndLateRival = {
+    "unlink and a late rival",
+    "SETUP; set-ref A refs/heads/main c1; T1 CALL; T1 commit @partition; RIVAL"};
 
 // Whether it changes links, or moves objects between packs.
 bool Rearranges(const Move& move) {
@@ -84,7 +88,10 @@ class PairLister {
     if (Unlinks(first) && Unlinks(second))
       AddIfNew(pair, place, Format(first.modelled), Format(second.modelled));
     // An unlink must not rely on a second link for the objects that it leaves behind.
-    if (place == "two-ways" && Unlinks(first) && HasRepack(pair)) AddAs(kUnlinkAndRival, pair);
+    if (place == "two-ways" && Unlinks(first) && HasRepack(pair)) {
+      AddAs(kUnlinkAndRival, pair);
+      AddAs(kUnlinkAndLateRival, pair);
+    }
     if (place == "far-copies") {
       if (HasRepack(pair) && (Unlinks(first) || Unlinks(second))) AddAs(kPairAndRead, pair);
       return;
