@@ -141,6 +141,8 @@ class RaceWriter {
       AddReads(/*only_lookups=*/word == "LOOKUPS");
     } else if (word == "PROBES") {
       AddProbes(slot);
+    } else if (word == "NEIGHBORS") {
+      AddNeighbors(slot);
     } else if (absl::ConsumePrefix(&word, "NEW-")) {
       Move moved = *MoveFor(word);
       for (Step& step : moved.steps) step.arguments.front() = kFirstNewLetter;
@@ -178,6 +180,17 @@ class RaceWriter {
         steps_.emplace_back(move.steps.back()).slot = 2;
     }
     steps_.push_back({2, Verb::kAbort});
+  }
+
+  void AddNeighbors(int slot) {
+    const Step& rival = race_.rival->modelled;
+    for (const Move& move : race_.fixture->moves) {
+      const VerbInfo& info = move.info();
+      if (info.kind == VerbKind::kRead && !info.needs_git &&
+          SubjectOf(info.verb) == SubjectOf(rival.verb) &&
+          (LettersOf(rival).empty() || LettersOf(move.modelled) == LettersOf(rival)))
+        steps_.emplace_back(move.steps.back()).slot = slot;
+    }
   }
 
   void AddProbes(int slot) {

@@ -18,7 +18,8 @@ struct RaceShape {
   // invalidates, and AGE leaves deleted refs below several reftables or packings. NEW- takes the
   // step in the repository that the first one has created. READS are all reads of the fixture, and
   // LOOKUPS ask for each object everywhere. PROBES are the reads that the rival changes and one of
-  // each other kind, and LARGE- gives a file more content than the log holds inline.
+  // each other kind, and LARGE- gives a file more content than the log holds inline. NEIGHBORS
+  // are all reads of the rival's subject in its repository, with every argument.
   const char* steps;
   bool is_basic = false;     // The core runs every call in it.
   bool needs_git = false;    // Its own steps do, whatever the moves are.

@@ -24,6 +24,15 @@ constexpr RaceShape kSameReadAgain = {"same read again",
 // The first read does not conflict, but may have loaded more than it has returned.
 constexpr RaceShape kReadsAroundExtend = {"reads around extend",
                                           "SETUP; T1 CALL; RIVAL; T1 extend; T1 PROBES; T1 commit"};
+// A write must also stay out of the reads that it does not change, whatever their bounds are.
+constexpr RaceShape kEveryBound = {
+    "every bound", "SETUP; T1 RIVAL; T1 NEIGHBORS; T1 commit; T2 NEIGHBORS; T2 abort"};
+// An outcome is read from memory, then from its row, and then again from memory for the next one.
+constexpr RaceShape kOutcomesAroundCall = {
+    "outcomes around a call",
+    "SETUP; T3 begin-request p; T3 put-key store e x; T3 commit; outcome T3; request-outcome p;"
+    "materialize; T1 begin-request q; T1 RIVAL; T1 commit; outcome T1; request-outcome q;"
+    "outcome T3; checkpoint; outcome T1; request-outcome q; request-outcome p"};
 
 class RepeatedReadLister {
  public:
@@ -45,6 +54,12 @@ class RepeatedReadLister {
     }
     if (!call.central.empty() && !info.needs_git && races_.IsNew("undo", info.name, call.central))
       races_.Add({call.fixture, call.move, call.move}, kReadsAroundUndo);
+    if (!info.is_call() || info.needs_git || !call.move->prediction.changes()) return;
+    if (!call.central.empty() && SubjectOf(info.verb) != Subject::kNone &&
+        races_.IsNew("bounds", call.fixture->name, call.move->effects))
+      races_.Add({call.fixture, call.move, call.move}, kEveryBound);
+    if (races_.IsNew("outcomes", info.name))
+      races_.Add({call.fixture, call.move, call.move}, kOutcomesAroundCall);
   }
 
   // A write is a read too, since its result depends on the state.
