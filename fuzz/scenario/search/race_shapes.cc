@@ -186,10 +186,24 @@ class RaceWriter {
     const Step& rival = race_.rival->modelled;
     for (const Move& move : race_.fixture->moves) {
       const VerbInfo& info = move.info();
-      if (info.kind == VerbKind::kRead && !info.needs_git &&
-          SubjectOf(info.verb) == SubjectOf(rival.verb) &&
-          (LettersOf(rival).empty() || LettersOf(move.modelled) == LettersOf(rival)))
-        steps_.emplace_back(move.steps.back()).slot = slot;
+      if (info.kind != VerbKind::kRead || info.needs_git ||
+          SubjectOf(info.verb) != SubjectOf(rival.verb) ||
+          (!LettersOf(rival).empty() && LettersOf(move.modelled) != LettersOf(rival)))
+        continue;
+      Step read = move.steps.back();
+      read.slot = slot;
+      steps_.push_back(read);
+      // The moves of a fixture only have the first page of a listing.
+      const auto after = std::ranges::find(info.arguments, Argument::kAfter);
+      if (after == info.arguments.end()) continue;
+      std::vector<std::string> starts = InfoOf(Argument::kAfter).samples;
+      for (size_t i = 0; i < rival.arguments.size(); ++i) {
+        if (InfoOf(rival.verb).arguments[i] == Argument::kRef) starts.push_back(rival.arguments[i]);
+      }
+      for (const std::string& start : starts) {
+        read.arguments[static_cast<size_t>(after - info.arguments.begin())] = start;
+        steps_.push_back(read);
+      }
     }
   }
 
