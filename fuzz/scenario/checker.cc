@@ -8,7 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "fuzz/scenario/conflict_rules.h"
+#include "fuzz/scenario/model/conflict_rules.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/state_check.h"
 #include "fuzz/scenario/store/settings.h"

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "fuzz/scenario/history.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 #include "fuzz/scenario/outcome_check.h"
 
 namespace repotxn::scenario {

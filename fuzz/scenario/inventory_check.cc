@@ -4,7 +4,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
 #include "fuzz/scenario/table_observer.h"

@@ -4,7 +4,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/model/model_graph.h"
 
 namespace repotxn::scenario {
 namespace {

@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/model/model_graph.h"
 #include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/deletion_crashes.h"
 #include "fuzz/scenario/search/held_readers.h"

@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/model/model_graph.h"
 #include "fuzz/scenario/search/relation.h"
 
 namespace repotxn::scenario {

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 #include "fuzz/scenario/search/relation.h"
 #include "storage/base/check.h"
 

@@ -1,7 +1,7 @@
 #include "fuzz/scenario/search/prediction.h"
 
 #include "absl/algorithm/container.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 
 namespace repotxn::scenario {
 

@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 
 namespace repotxn::scenario {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/model/model_graph.h"
 
 namespace repotxn::scenario {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
+#include "fuzz/scenario/model/row_view.h"
 #include "fuzz/scenario/observer.h"
-#include "fuzz/scenario/row_view.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"

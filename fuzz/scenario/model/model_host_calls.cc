@@ -1,8 +1,8 @@
 // The model's rules for the calls of txn/git_operations.h and txn/quota.h.
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "fuzz/scenario/model.h"
-#include "fuzz/scenario/model_trees.h"
+#include "fuzz/scenario/model/model.h"
+#include "fuzz/scenario/model/model_trees.h"
 #include "fuzz/scenario/sample_objects.h"
 
 namespace repotxn::scenario {

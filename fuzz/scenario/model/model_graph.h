@@ -3,14 +3,14 @@
 // The API leaves open which unreachable objects an unlink copies or a repack keeps. The model
 // therefore bounds each repository's objects from both sides: an object row with the value
 // kOptionalObject may or may not be on disk.
-#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_
-#define REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_GRAPH_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_GRAPH_H_
 
 #include <set>
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 
 namespace repotxn::scenario {
 
@@ -53,4 +53,4 @@ Names RepositoriesIn(const Rows& rows);
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_GRAPH_H_

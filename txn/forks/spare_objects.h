@@ -1,7 +1,7 @@
 // Decides the fate of the objects that an unlink has set aside (StagedUnlink::spares). Private to
 // txn/. Both functions may run Git. Not thread-safe.
-#ifndef REPOTXN_TXN_CALLS_SPARE_OBJECTS_H_
-#define REPOTXN_TXN_CALLS_SPARE_OBJECTS_H_
+#ifndef REPOTXN_TXN_FORKS_SPARE_OBJECTS_H_
+#define REPOTXN_TXN_FORKS_SPARE_OBJECTS_H_
 
 #include "absl/status/status.h"
 #include "txn/staging/object_stager.h"
@@ -20,4 +20,4 @@ absl::Status SettleSpares(CommittedState& committed, TransactionValidator& valid
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_CALLS_SPARE_OBJECTS_H_
+#endif  // REPOTXN_TXN_FORKS_SPARE_OBJECTS_H_

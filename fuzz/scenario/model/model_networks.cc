@@ -2,7 +2,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
 

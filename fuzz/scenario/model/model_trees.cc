@@ -1,4 +1,4 @@
-#include "fuzz/scenario/model_trees.h"
+#include "fuzz/scenario/model/model_trees.h"
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"

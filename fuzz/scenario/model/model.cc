@@ -1,10 +1,10 @@
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "fuzz/scenario/model_trees.h"
+#include "fuzz/scenario/model/model_trees.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
 

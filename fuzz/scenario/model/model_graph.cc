@@ -1,4 +1,4 @@
-#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/model/model_graph.h"
 
 #include <algorithm>
 

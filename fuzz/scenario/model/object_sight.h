@@ -3,14 +3,14 @@
 // A lookup is not isolated: it may follow the links of one state and read the packs of another. So
 // it may find what any of the states can have, and miss what any of them need not have. A commit
 // that only adds objects therefore excuses no miss, and one that only removes them no find.
-#ifndef REPOTXN_FUZZ_SCENARIO_OBJECT_SIGHT_H_
-#define REPOTXN_FUZZ_SCENARIO_OBJECT_SIGHT_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_OBJECT_SIGHT_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_OBJECT_SIGHT_H_
 
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/model_graph.h"
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/model_graph.h"
+#include "fuzz/scenario/model/row_view.h"
 
 namespace repotxn::scenario {
 
@@ -38,4 +38,4 @@ class ObjectSight {
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_OBJECT_SIGHT_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_OBJECT_SIGHT_H_

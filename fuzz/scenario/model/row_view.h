@@ -1,6 +1,6 @@
 // A model transaction's view of the rows: a base state, its own writes, and a record of its reads.
-#ifndef REPOTXN_FUZZ_SCENARIO_ROW_VIEW_H_
-#define REPOTXN_FUZZ_SCENARIO_ROW_VIEW_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_ROW_VIEW_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_ROW_VIEW_H_
 
 #include <map>
 #include <optional>
@@ -71,4 +71,4 @@ class RowView {
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_ROW_VIEW_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_ROW_VIEW_H_

@@ -7,8 +7,8 @@
 // The rows "logged:OBJECT" have the time at which a ref was last set to that object or left it, and
 // "first:OBJECT" name those with which the repository was created. A prune writes "removed:OBJECT"
 // for each object that it may remove, and whoever relies on that object reads it.
-#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
-#define REPOTXN_FUZZ_SCENARIO_MODEL_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_H_
 
 #include <functional>
 #include <map>
@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "fuzz/scenario/history.h"
-#include "fuzz/scenario/model_graph.h"
-#include "fuzz/scenario/object_sight.h"
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/model_graph.h"
+#include "fuzz/scenario/model/object_sight.h"
+#include "fuzz/scenario/model/row_view.h"
 
 namespace repotxn::scenario {
 
@@ -201,4 +201,4 @@ class ModelTransaction {
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_H_

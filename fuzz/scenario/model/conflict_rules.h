@@ -3,8 +3,8 @@
 // A replay cannot notice a blind write that has lost, or a row that was changed and changed back.
 // The model's own record of reads does not serve here, because it has all that may explain an
 // abort. These rules have only what must cause one.
-#ifndef REPOTXN_FUZZ_SCENARIO_CONFLICT_RULES_H_
-#define REPOTXN_FUZZ_SCENARIO_CONFLICT_RULES_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_CONFLICT_RULES_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_CONFLICT_RULES_H_
 
 #include <string>
 
@@ -19,4 +19,4 @@ bool MustConflict(const TransactionRecord& record, const Call& call, const Rows&
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_CONFLICT_RULES_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_CONFLICT_RULES_H_

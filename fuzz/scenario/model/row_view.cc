@@ -1,4 +1,4 @@
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 
 #include "absl/algorithm/container.h"
 

@@ -4,7 +4,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/model/model.h"
 
 namespace repotxn::scenario {
 namespace {

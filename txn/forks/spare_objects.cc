@@ -1,4 +1,4 @@
-#include "txn/calls/spare_objects.h"
+#include "txn/forks/spare_objects.h"
 
 #include <memory>
 #include <set>

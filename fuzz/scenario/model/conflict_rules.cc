@@ -1,4 +1,4 @@
-#include "fuzz/scenario/conflict_rules.h"
+#include "fuzz/scenario/model/conflict_rules.h"
 
 #include <string>
 #include <vector>
@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
-#include "fuzz/scenario/model_graph.h"
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/model_graph.h"
+#include "fuzz/scenario/model/row_view.h"
 #include "fuzz/scenario/sample_objects.h"
 
 namespace repotxn::scenario {

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/object_sight.h"
+#include "fuzz/scenario/model/object_sight.h"
 
 #include <set>
 

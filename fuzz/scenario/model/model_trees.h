@@ -1,12 +1,12 @@
 // The model's rules for files, ref formats, groups and keys. Each function returns the result of
 // the call.
-#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_
-#define REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_TREES_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_TREES_H_
 
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/row_view.h"
+#include "fuzz/scenario/model/row_view.h"
 
 namespace repotxn::scenario {
 
@@ -29,4 +29,4 @@ std::string ApplyKeyCall(RowView& view, const Call& call);
 
 }  // namespace repotxn::scenario
 
-#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_MODEL_TREES_H_
