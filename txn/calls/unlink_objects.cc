@@ -86,24 +86,20 @@ class Unlink {
                                    *lost_, scan, &unused, &request_.tips);
   }
 
-  // The walk passes a shallow commit whose parents a borrower needs, but only if Git can, and only
-  // if it meets the commit. One in another pool stays visible even if nothing leads to it.
+  // The walk passes a shallow commit whose parents a borrower needs, but only if it meets the
+  // commit. One in another pool stays visible even if nothing leads to it.
   absl::Status AddParentsThatTheWalkMisses() {
-    const std::vector<CopyBoundary::Crossing>& crossings = copier_.boundary().crossings;
-    if (crossings.empty()) return absl::OkStatus();
-    std::vector<ObjectId> commits;
-    commits.reserve(crossings.size());
-    for (const CopyBoundary::Crossing& crossing : crossings) commits.push_back(crossing.commit);
-    std::set<ObjectId> staying, parents;
+    const CopyBoundary& boundary = copier_.boundary();
+    std::set<ObjectId> parents;
+    REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost_, boundary.roots, &parents));
     REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed_, changes_).Pools(member_.id));
     for (const RepositoryId& other : pools) {
-      if (other == pool_) continue;
+      if (other == pool_ || boundary.crossings.empty()) continue;
       REPOTXN_ASSIGN_OR_RETURN(const auto theirs, ListChainOf(other));
-      REPOTXN_RETURN_IF_ERROR(AddThoseIn(*theirs, commits, &staying));
-    }
-    for (const CopyBoundary::Crossing& crossing : crossings) {
-      if (!crossing.is_whole || staying.contains(crossing.commit))
-        REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost_, crossing.parents, &parents));
+      for (const auto& [commit, behind] : boundary.crossings) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool stays, theirs->Holds(commit));
+        if (stays) REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost_, behind, &parents));
+      }
     }
     absl::c_copy(parents, std::back_inserter(request_.tips));
     return absl::OkStatus();
@@ -130,9 +126,9 @@ class Unlink {
     // of the commits that another of its pools lists, whether or not it reaches them.
     REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(member_.id));
     for (const RepositoryId& id : chain) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto cut,
-                               ReadContentOrEmpty(committed_, changes_, id, "shallow"));
-      if (!cut.empty()) return false;
+      const auto cut = ReadContentOrEmpty(committed_, changes_, id, "shallow");
+      if (!absl::IsDataLoss(cut.status())) REPOTXN_RETURN_IF_ERROR(cut.status());
+      if (!cut.ok() || !cut->empty()) return false;
     }
     return !member_.files.contains("shallow");
   }

@@ -13,20 +13,31 @@
 namespace repotxn::txn {
 namespace {
 
-// The commit with those of its parents that `lookup` has. An absent commit has none.
-absl::StatusOr<CopyBoundary::Crossing> LookBehind(objects::ObjectLookup& lookup,
-                                                  const ObjectId& commit) {
-  CopyBoundary::Crossing crossing{commit, {}};
+// A damaged file counts as empty, which can only make the copy larger.
+absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
+                                            const RepositoryId& id, ObjectFormat format) {
+  auto listed = ReadBoundary(committed, changes, id, format);
+  return absl::IsDataLoss(listed.status()) ? Boundary() : listed;
+}
+
+struct VisibleParents {
+  std::vector<ObjectId> ids;
+  bool are_all = true;
+};
+
+// A commit that `lookup` lacks has none.
+absl::StatusOr<VisibleParents> LookBehind(objects::ObjectLookup& lookup, const ObjectId& commit) {
+  VisibleParents visible;
   const auto parents = lookup.CommitParents(commit);
   if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status()))
-    return crossing;
+    return visible;
   REPOTXN_RETURN_IF_ERROR(parents.status());
   for (const ObjectId& parent : *parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(parent));
-    if (exists) crossing.parents.push_back(parent);
-    crossing.is_whole &= exists;
+    if (exists) visible.ids.push_back(parent);
+    visible.are_all &= exists;
   }
-  return crossing;
+  return visible;
 }
 
 }  // namespace
@@ -84,22 +95,29 @@ absl::StatusOr<CopyBoundary> FindCopyBoundary(CommittedState& committed,
                                               const StagedRepository& repository) {
   REPOTXN_ASSIGN_OR_RETURN(
       CutParents behind, CutParents::Read(committed, changes, repository.id, repository.format()));
-  CopyBoundary boundary{behind.cuts(), {}};
+  CopyBoundary boundary{behind.cuts(), {}, {}};
   if (boundary.cuts.empty()) return boundary;
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto members,
+      LinkGraph(committed, changes).Members(repository.id, LinkGraph::Deleted::kInclude));
+  if (members.empty()) return boundary;
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
   REPOTXN_DCHECK(lookup != nullptr);
-  std::vector<CopyBoundary::Crossing> all;
+  std::map<ObjectId, VisibleParents> all;
   for (const ObjectId& commit : boundary.cuts) {
     REPOTXN_RETURN_IF_ERROR(changes->limit.Check());
-    REPOTXN_ASSIGN_OR_RETURN(all.emplace_back(), LookBehind(*lookup, commit));
-    behind.HoldBack(commit, all.back().parents);
+    REPOTXN_ASSIGN_OR_RETURN(all[commit], LookBehind(*lookup, commit));
+    behind.HoldBack(commit, all[commit].ids);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto needed, behind.Needed(committed, validator, changes));
-  for (CopyBoundary::Crossing& crossing : all) {
-    std::erase_if(crossing.parents, [&](const ObjectId& oid) { return !needed.contains(oid); });
-    if (crossing.parents.empty()) continue;
-    boundary.cuts.erase(crossing.commit);
-    boundary.crossings.push_back(std::move(crossing));
+  for (auto& [commit, parents] : all) {
+    const auto is_unneeded = [&](const ObjectId& oid) { return !needed.contains(oid); };
+    if (std::erase_if(parents.ids, is_unneeded) == 0 && parents.are_all && !parents.ids.empty()) {
+      boundary.cuts.erase(commit);
+      boundary.crossings.emplace(commit, std::move(parents.ids));
+    } else {
+      absl::c_copy(parents.ids, std::back_inserter(boundary.roots));
+    }
   }
   return boundary;
 }

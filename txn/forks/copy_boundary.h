@@ -47,18 +47,14 @@ class CutParents {
   std::map<ObjectId, std::vector<ObjectId>> parents_;
 };
 
-// Each commit that the repository lists is in one of the two fields.
+// Each commit that the repository lists is among the cuts or the crossings.
 struct CopyBoundary {
-  struct Crossing {
-    ObjectId commit;
-    // Those that a borrower reads through the repository. Never empty.
-    std::vector<ObjectId> parents;
-    // Whether the repository sees every parent of the commit, so that Git can walk past it.
-    bool is_whole = true;
-  };
-
+  // A walk ends at these.
   Boundary cuts;
-  std::vector<Crossing> crossings;
+  // It passes these, each with its parents, because borrowers need all of them.
+  std::map<ObjectId, std::vector<ObjectId>> crossings;
+  // Where borrowers need only some parents of a merge, the commit is a cut and those are here.
+  std::vector<ObjectId> roots;
 };
 
 // For the repository that receives the copy. With a bucket the snapshot may advance.

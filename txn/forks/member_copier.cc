@@ -142,9 +142,6 @@ absl::StatusOr<std::vector<RepositoryId>> MemberCopier::KeptChain(const Reposito
 absl::StatusOr<std::shared_ptr<StagedObjects>> MemberCopier::MakeDirectory() {
   std::string shallow;
   for (const ObjectId& cut : boundary_.cuts) absl::StrAppend(&shallow, cut.ToHex(), "\n");
-  for (const CopyBoundary::Crossing& crossing : boundary_.crossings) {
-    if (!crossing.is_whole) absl::StrAppend(&shallow, crossing.commit.ToHex(), "\n");
-  }
   REPOTXN_ASSIGN_OR_RETURN(auto staged,
                            stager_.StageObjectsOf(changes_->id, member_.live, member_.format(),
                                                   {.shallow = std::move(shallow)}));

@@ -166,7 +166,7 @@ absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<R
   const auto boundary = FindCopyBoundary(committed_, validator_, changes_, *changes_->Find(user));
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, boundary.status()));
   const auto used = FindUsedObjects(committed_, validator_, stager_, history, changes_, users,
-                                    borrowers, boundary->cuts, request, to->format());
+                                    borrowers, *boundary, request, to->format());
   REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
   request.only = &*used;
   return Link(user, request, to);

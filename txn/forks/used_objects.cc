@@ -113,8 +113,8 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
                                             const HistoryTable* history, StagedChanges* changes,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
-                                            const Boundary& cuts, const LinkedObjects& request,
-                                            ObjectFormat format) {
+                                            const CopyBoundary& boundary,
+                                            const LinkedObjects& request, ObjectFormat format) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
@@ -135,6 +135,7 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
     remembered.insert(roots.begin(), roots.end());
   }
   std::vector<ObjectId> open(remembered.begin(), remembered.end());
+  open.insert(open.end(), boundary.roots.begin(), boundary.roots.end());
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_ASSIGN_OR_RETURN(
       auto offered,
@@ -152,9 +153,9 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
   directories.insert(directories.end(), sources.begin(), sources.end());
   const auto lookup = LookupOver(committed, directories, format, is_removed);
   REPOTXN_RETURN_IF_ERROR(
-      AddParentsOfCuts(committed, changes, request.except, cuts, *lookup, &open));
+      AddParentsOfCuts(committed, changes, request.except, boundary.cuts, *lookup, &open));
 
-  UseWalk walk(*offered, *kept, cuts, *lookup, format, changes->limit);
+  UseWalk walk(*offered, *kept, boundary.cuts, *lookup, format, changes->limit);
   REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] { return walk.Run(open); }));
   return walk.Take();
 }

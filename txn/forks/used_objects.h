@@ -7,23 +7,23 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "txn/forks/copy_boundary.h"
 #include "txn/forks/linked_objects.h"
 #include "txn/history/history_table.h"
-#include "txn/staging/shallow_rules.h"
 
 namespace repotxn::txn {
 
 // The committed objects of `request.from` that `request.except` lack, and that the committed refs,
 // objects or ref history of `users` lead to. Those of them that are `borrowers` do not lead to what
-// they have among themselves. A null `history` adds nothing. The walk does not go behind `cuts`.
+// they have among themselves. A null `history` adds nothing. The walk ends at `boundary`.
 // The snapshot may advance. kDataLoss: one is damaged.
 absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
                                             TransactionValidator& validator, ObjectStager& stager,
                                             const HistoryTable* history, StagedChanges* changes,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
-                                            const Boundary& cuts, const LinkedObjects& request,
-                                            ObjectFormat format);
+                                            const CopyBoundary& boundary,
+                                            const LinkedObjects& request, ObjectFormat format);
 
 }  // namespace repotxn::txn
 

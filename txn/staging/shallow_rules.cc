@@ -160,8 +160,7 @@ absl::StatusOr<IncompleteCommits> CheckUnlisted(CommittedState& committed, Stage
   return unlisted;
 }
 
-// Checks the commits that are in `after` and not in `before`. Of the whole ones, the result has
-// only those that a borrower does not list, because nobody else needs their parents.
+// Checks the commits that are in `after` and not in `before`.
 absl::StatusOr<IncompleteCommits> CheckListed(CommittedState& committed, StagedChanges* changes,
                                               const StagedRepository* repository,
                                               const Boundary& before, const Boundary& after) {
@@ -172,22 +171,17 @@ absl::StatusOr<IncompleteCommits> CheckListed(CommittedState& committed, StagedC
         "shallow lists object ", added.not_commits.begin()->ToHex(), ": expected a commit"));
   }
   added.lacking_parents.merge(added.absent);
-  if (added.lacking_parents.empty() && added.whole.empty()) return added;
+  if (added.lacking_parents.empty()) return added;
   REPOTXN_ASSIGN_OR_RETURN(
       const auto borrowers,
       LinkGraph(committed, changes).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
-  Boundary listed_by_all = after;
-  // Damage in a borrower matters only if the answer could be a refusal.
-  const auto read = added.lacking_parents.empty() ? ReadIntactBoundary : ReadBoundary;
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             read(committed, changes, borrower, repository->format()));
+                             ReadBoundary(committed, changes, borrower, repository->format()));
     Boundary cut = added.lacking_parents;
     std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
-    std::erase_if(listed_by_all, [&listed](const ObjectId& oid) { return !listed.contains(oid); });
   }
-  std::erase_if(added.whole, [&](const auto& each) { return listed_by_all.contains(each.first); });
   return added;
 }
 
@@ -206,12 +200,6 @@ absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* 
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                            ReadContentOrEmpty(committed, changes, id, "shallow"));
   return ParseBoundary(content, format);
-}
-
-absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
-                                            const RepositoryId& id, ObjectFormat format) {
-  auto listed = ReadBoundary(committed, changes, id, format);
-  return absl::IsDataLoss(listed.status()) ? Boundary() : listed;
 }
 
 absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at) {
@@ -237,7 +225,10 @@ absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* change
   REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits listed,
                            CheckListed(committed, changes, repository, before, after));
   KeepParents(unlisted.whole, repository);
-  KeepParents(listed.whole, repository);
+  // A borrower may rely on these parents, so no rival may prune them. But they are only lookups,
+  // because an unlink of this transaction finds out by itself whether one does.
+  for (const auto& [commit, parents] : listed.whole)
+    absl::c_copy(parents, std::back_inserter(repository->found_objects));
   return absl::OkStatus();
 }
 

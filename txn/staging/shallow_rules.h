@@ -31,9 +31,6 @@ Boundary ParseBoundary(absl::string_view content, ObjectFormat format);
 // The file of `id` as the transaction sees it. A declared read.
 absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
                                       const RepositoryId& id, ObjectFormat format);
-// The same, but a damaged file counts as empty, for a caller that then only keeps more objects.
-absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
-                                            const RepositoryId& id, ObjectFormat format);
 // The file at `at`, a snapshot in use. Declares no read.
 absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at);
 // No value if the transaction leaves the file as it is.

@@ -393,7 +393,25 @@ TEST_P(UnlinkProofTest, ABorrowerThatListsNoCutKeepsTheHistoryBehindIt) {
   ExpectSoundAtRest({member, borrower});
 }
 
-TEST_P(UnlinkProofTest, SoDoesTheBorrowerOfABorrowerThatHasTheCut) {
+TEST_P(UnlinkProofTest, ABorrowerGetsOnlyTheParentOfAMergeThatItLacks) {
+  const std::string tree = commits_[2] + "^{tree}";
+  const std::string side = git().Line("git -C work commit-tree -m side " + tree);
+  const std::string merge = git().Line(
+      absl::StrCat("git -C work commit-tree -m merge -p ", commits_[4], " -p ", side, " ", tree));
+  ASSERT_OK(world_.Push("work", merge, "r", "refs/heads/merge"));
+  const RepositoryId member = Fork(id_, "member");
+  const RepositoryId borrower = Fork(member, "borrower");
+  Push(4, "refs/heads/own", -1, "borrower");
+  // The line is only staged, which must have the same effect.
+  ASSERT_OK(world_.Do([&](Txn& t) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(t.PutFile(member, "shallow", {.content = merge + "\n"}));
+    return t.UnlinkAlternate(member, id_);
+  }));
+  EXPECT_FALSE(Exists(4, "member"));
+  ExpectSoundAtRest({member, borrower});
+}
+
+TEST_P(UnlinkProofTest, ABorrowersCutKeepsItsParentsForTheNextBorrower) {
   LeaveBehind();
   const RepositoryId member = Fork(id_, "member");
   const RepositoryId near = Fork(member, "near");
