@@ -50,19 +50,19 @@ class ObjectsInReach {
     }
     return false;
   }
-  absl::StatusOr<std::set<std::string>> PackNames(CommittedState& committed) const {
+  absl::StatusOr<std::set<std::string>> PackChecksums(CommittedState& committed) const {
     std::set<std::string> all;
     for (const ObjectListing* listing : chain_) {
-      REPOTXN_ASSIGN_OR_RETURN(auto names, listing->PackNames(committed, moment_));
-      all.merge(names);
+      REPOTXN_ASSIGN_OR_RETURN(auto checksums, listing->PackChecksums(committed, moment_));
+      all.merge(checksums);
     }
     return all;
   }
   // Whether it has every pack, loose object and cut of `other`, so that whatever was whole there is
-  // whole here. Packs are named by their content.
+  // whole here. An adopted pack may have any name, so this goes by checksums.
   absl::StatusOr<bool> Covers(CommittedState& committed, const ObjectsInReach& other) const {
-    REPOTXN_ASSIGN_OR_RETURN(const auto ours, PackNames(committed));
-    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, other.PackNames(committed));
+    REPOTXN_ASSIGN_OR_RETURN(const auto ours, PackChecksums(committed));
+    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, other.PackChecksums(committed));
     if (!absl::c_includes(ours, theirs) || !absl::c_includes(cuts_, other.cuts_)) return false;
     for (const ObjectListing* listing : other.chain_) {
       for (const ObjectId& oid : listing->loose()) {
@@ -257,7 +257,7 @@ class LossSearch {
         continue;
       REPOTXN_ASSIGN_OR_RETURN(const auto before, listings_.Open(id, format_, Moment::kBefore));
       REPOTXN_ASSIGN_OR_RETURN(const bool covers, after.Covers(committed_, before));
-      if (covers) return before.PackNames(committed_);
+      if (covers) return before.PackChecksums(committed_);
     }
     return std::set<std::string>();
   }

@@ -9,7 +9,7 @@
 //   Gets refs or packs                           Those
 //   Drops a line, or sees a pool that has one    The parents of that commit
 //
-// Founding a network only moves whole packs. There it is enough to compare their names.
+// Founding a network only moves whole packs. There it is enough to compare their checksums.
 //
 // A link that was broken before the transaction does not count, and neither does an object that
 // cannot be read. Writes after the check are left to the locks and to ObjectLooks.

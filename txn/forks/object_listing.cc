@@ -1,10 +1,12 @@
 #include "txn/forks/object_listing.h"
 
 #include <map>
+#include <optional>
 #include <set>
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "storage/base/check.h"
@@ -83,7 +85,8 @@ absl::Status ObjectListing::AddPack(const storage::StorePath& objects, const std
   const bool is_committed = fate == Fate::kKept || fate == Fate::kRemoved;
   if (is_committed && objects::IsUnreadable(index.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(index.status());
-  packs_.push_back({objects, name, fate, *std::move(index)});
+  REPOTXN_ASSIGN_OR_RETURN(std::string checksum, (*index)->PackChecksum());
+  packs_.push_back({objects, name, std::move(checksum), fate, *std::move(index)});
   return absl::OkStatus();
 }
 
@@ -99,20 +102,22 @@ absl::StatusOr<bool> ObjectListing::Has(const ObjectId& oid, Moment moment) cons
   return false;
 }
 
-absl::StatusOr<std::set<std::string>> ObjectListing::PackNames(CommittedState& committed,
-                                                               Moment moment) const {
-  std::set<std::string> names;
-  for (const Pack& pack : packs_) {
-    if (pack.IsThere(moment)) names.insert(pack.name);
-  }
-  if (moment == Moment::kAfter) return names;
+absl::StatusOr<std::set<std::string>> ObjectListing::PackChecksums(CommittedState& committed,
+                                                                   Moment moment) const {
+  std::optional<std::vector<std::string>> old;
   REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id_, changes_->snapshot_lsn));
-  if (!row) return names;
-  const auto old = ListPacksAt(committed, *committed.OpenState(id_, *row), changes_->snapshot_lsn);
-  // After a merge, a newer pack may have objects of the snapshot.
-  if (absl::IsAborted(old.status())) return names;
-  REPOTXN_RETURN_IF_ERROR(old.status());
-  return std::set(old->begin(), old->end());
+  if (row && moment == Moment::kBefore) {
+    auto listed = ListPacksAt(committed, *committed.OpenState(id_, *row), changes_->snapshot_lsn);
+    // After a merge, a newer pack may have objects of the snapshot.
+    if (!absl::IsAborted(listed.status())) REPOTXN_RETURN_IF_ERROR(listed.status());
+    if (listed.ok()) old = *std::move(listed);
+  }
+  std::set<std::string> checksums;
+  for (const Pack& pack : packs_) {
+    if (pack.IsThere(moment) && (!old || absl::c_binary_search(*old, pack.name)))
+      checksums.insert(pack.checksum);
+  }
+  return checksums;
 }
 
 std::vector<storage::StorePath> ObjectListing::Directories() const {
@@ -138,7 +143,7 @@ absl::Status ObjectListing::VisitAddedLinks(const std::set<std::string>& except,
 absl::Status ObjectListing::VisitPacks(Fate fate, const std::set<std::string>& except,
                                        objects::OuterLinkVisitor visit) const {
   for (const Pack& pack : packs_) {
-    if (pack.fate != fate || except.contains(pack.name)) continue;
+    if (pack.fate != fate || except.contains(pack.checksum)) continue;
     REPOTXN_PROBE("txn.proof_read_a_pack");
     const auto opened = objects::Pack::OpenForPass(*fs_, pack.objects / "pack", pack.name, format_);
     if (fate == Fate::kKept && objects::IsUnreadable(opened.status())) continue;

@@ -30,16 +30,18 @@ class ObjectListing {
                                             const RepositoryId& id, ObjectFormat format);
 
   absl::StatusOr<bool> Has(const ObjectId& oid, Moment moment) const;
-  // The names of the packs. Those before leave out what was pushed after the snapshot, if that
+  // The checksums of the packs. Those before leave out what was pushed after the snapshot, if that
   // can be told.
-  absl::StatusOr<std::set<std::string>> PackNames(CommittedState& committed, Moment moment) const;
+  absl::StatusOr<std::set<std::string>> PackChecksums(CommittedState& committed,
+                                                      Moment moment) const;
   const absl::flat_hash_set<ObjectId>& loose() const { return loose_; }
   // The object directories that hold any of them.
   std::vector<storage::StorePath> Directories() const;
 
   // Show the links of the committed objects that stay, and of those that the entry adds. A link
-  // within a pack is left out. So is the pushed pack, which ObjectLooks proves. They read nothing
-  // at the snapshot, and end at the transaction's deadline.
+  // within a pack is left out. So is the pushed pack, which ObjectLooks proves, and the packs whose
+  // checksums are in `except`. They read nothing at the snapshot, and end at the transaction's
+  // deadline.
   absl::Status VisitKeptLinks(objects::OuterLinkVisitor visit) const;
   absl::Status VisitAddedLinks(const std::set<std::string>& except,
                                objects::OuterLinkVisitor visit) const;
@@ -49,7 +51,7 @@ class ObjectListing {
   enum class Fate : uint8_t { kKept, kRemoved, kAdded, kPushed };
   struct Pack {
     storage::StorePath objects;
-    std::string name;
+    std::string name, checksum;
     Fate fate = Fate::kKept;
     std::unique_ptr<objects::PackIndex> index;
 

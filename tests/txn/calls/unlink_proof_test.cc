@@ -218,7 +218,7 @@ TEST_P(UnlinkProofTest, RefusesToLoseWhatAStagedRefNames) {
   }));
 }
 
-TEST_P(UnlinkProofTest, AFounderThatBorrowedIsProvedByTheNamesOfItsPacks) {
+TEST_P(UnlinkProofTest, AFounderThatBorrowedIsProvedByTheChecksumsOfItsPacks) {
   const RepositoryId founder = Fork(id_, "founder");
   Push(3, "refs/heads/main", 2, "founder");
   const RepositoryId borrower = Fork(founder, "borrower");
