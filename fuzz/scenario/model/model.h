@@ -111,7 +111,7 @@ class ModelTransaction {
   std::string Fork(const Context& c);
   std::string Pool(const Context& c);
 
-  // These are in store/model_networks.cc. Join() returns the pool, or nothing if it is refused.
+  // These are in model_networks.cc. Join() returns the pool, or nothing if it is refused.
   std::optional<std::string> NetworkPoolOf(const std::string& repository);
   std::optional<std::string> Join(const Context& c, const std::string& repository);
   void Relink(const Context& c, const std::string& member, const std::string& target);
@@ -130,7 +130,7 @@ class ModelTransaction {
   std::string ApplySharingCall(const Context& c);
   std::string SharePacks(const Context& c);
 
-  // These are in store/model_host_calls.cc.
+  // These are in model_host_calls.cc.
   std::string ApplyHostCall(const Context& c);
   std::string Combine(const Context& c);
   std::string CopyCommits(const Context& c);
