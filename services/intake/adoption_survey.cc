@@ -16,6 +16,7 @@
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/error_detail.h"
+#include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
@@ -401,10 +402,27 @@ class Surveyor {
     return absl::StrCat("pack-", absl::BytesToHexString(checksum));
   }
 
-  // A log entry can only add or remove a pack named pack-<hash>, so every other pack gets such a name.
+  // Whether the hash in the name is the pack's checksum, or that of its object ids, as Git had it before 1.9.
+  absl::StatusOr<bool> IsNamedAfterContent(const std::string& stem) const {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string name, NameFromChecksum(stem));
+    if (name == stem) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
+    objects::Checksum ids(survey_.report.format);
+    REPOTXN_RETURN_IF_ERROR(index->ForEach([&ids](const ObjectId& oid, int64_t) {
+      ids.Add(oid.bytes());
+      return absl::OkStatus();
+    }));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, ids.Digest());
+    return stem == absl::StrCat("pack-", absl::BytesToHexString(digest));
+  }
+
+  // A log entry can only add or remove a pack named pack-<hash>, and forks and pools take packs of one name for the same. So every
+  // other pack gets such a name. Damage in an index is left to the checks of the content.
   absl::Status RenamePacks() {
     std::set<std::string> stems = packs_;
-    std::erase_if(stems, [this](const std::string& stem) { return objects::FormatOfPackName(stem) == survey_.report.format; });
+    std::erase_if(stems, [this](const std::string& stem) {
+      return objects::FormatOfPackName(stem) == survey_.report.format && IsNamedAfterContent(stem).value_or(true);
+    });
     if (stems.empty()) return absl::OkStatus();
     for (const std::string& stem : stems) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string name, NameFromChecksum(stem));

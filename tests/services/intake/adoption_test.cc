@@ -384,6 +384,20 @@ TEST_F(GitAdoptionTest, KeepsTheObjectsOfPacksWithAnyName) {
   }
 }
 
+TEST_F(GitAdoptionTest, RenamesAPackWhoseHashIsNotThatOfItsContent) {
+  const std::string names = git_.Line(
+      "cd store/incoming/a.git && n=0 && for name in " + std::string(40, 'a') + " old; do "
+      "n=$((n + 1)) && b=$(echo $n | git hash-object -w --stdin) && git tag blob$n $b && h=$(echo $b | git pack-objects -q new) && "
+      "if [ $name = old ]; then name=$(env printf $(echo $b | sed 's/../\\\\x&/g') | sha1sum | cut -c1-40); printf %s $name; "
+      "else printf '%s ' $h; fi && "
+      "mv new-$h.pack objects/pack/pack-$name.pack && mv new-$h.idx objects/pack/pack-$name.idx || exit 1; done && git prune-packed");
+  ASSERT_OK_AND_ASSIGN(const AdoptionReport report, store_->Adopt("incoming/a.git", Path("a"), {}));
+  const std::string packs = git_.Run("cd " + DirectoryOf(report) + " && git fsck --no-progress --no-dangling && ls objects/pack");
+  EXPECT_THAT(packs, ::testing::Not(HasSubstr(std::string(40, 'a'))));
+  // The second name is the one that an old Git gives.
+  for (const std::string& name : {names.substr(0, 40), names.substr(41)}) EXPECT_THAT(packs, HasSubstr("pack-" + name + ".pack"));
+}
+
 TEST_F(GitAdoptionTest, RefusesToReplaceADifferentPackWhenRenaming) {
   git_.Run("cd store/incoming/a.git && h=$(echo x | git hash-object -w --stdin | git pack-objects -q objects/pack/loose) && "
            "cd objects/pack && rm -f *.bitmap *.rev && mv pack-*.pack pack-$h.pack && mv pack-*.idx pack-$h.idx");
