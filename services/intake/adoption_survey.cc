@@ -416,8 +416,8 @@ class Surveyor {
     return stem == absl::StrCat("pack-", absl::BytesToHexString(digest));
   }
 
-  // A log entry can only add or remove a pack named pack-<hash>, and forks and pools take packs of one name for the same. So every
-  // other pack gets such a name. Damage in an index is left to the checks of the content.
+  // A log entry can only add or remove a pack named pack-<hash>, and forks and pools assume that the name identifies the content.
+  // So every other pack gets such a name. Damage in an index is left to the checks of the content.
   absl::Status RenamePacks() {
     std::set<std::string> stems = packs_;
     std::erase_if(stems, [this](const std::string& stem) {

@@ -70,7 +70,7 @@ class NeedsOfBorrower {
     if (how.stops_at_shallow_commits) {
       REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(*state_, changes_, borrower->id(), borrower->format()));
     }
-    // This may hold one of its own borrowers besides.
+    // While the borrower is still held, this may also hold its own borrowers, one at a time.
     const auto consider_parents = [&]() -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(*state_, *validator_, changes_));
       for (const ObjectId& parent : parents) REPOTXN_RETURN_IF_ERROR(consider(parent));
