@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from git_servers import BenchmarkError, packets
+from git_servers import BenchmarkError, checked_log, packets
 
 MIB = 1 << 20
 LARGE_REPOSITORIES = 4
@@ -158,9 +158,10 @@ class Benchmark:
 
     @contextmanager
     def _serve(self) -> Iterator[BackupServer]:
-        with subprocess.Popen([self._binaries / "repotxnd", "serve", "--store", self._store, "--listen", "127.0.0.1:0",
-                               "--create-on-push", "--access-log", "off", "--backup-directory", self._backups],
-                              stdout=subprocess.PIPE, text=True) as process:
+        command = [str(self._binaries / "repotxnd"), "serve", "--store", str(self._store), "--listen", "127.0.0.1:0",
+                   "--create-on-push", "--access-log", "off", "--backup-directory", str(self._backups)]
+        with (checked_log(Path(f"{self._store}.log")) as log,
+              subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as process):
             try:
                 yield BackupServer(process)
             finally:

@@ -17,12 +17,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from backup_bench import Commit
-from git_servers import PUSH_SETTINGS, BenchmarkError, Repotxnd, git, pack_of
+from git_servers import PUSH_SETTINGS, BenchmarkError, Repotxnd, checked_cluster, git, pack_of
 from http_servers import RepotxnSite, Site, http_backend
 from repository_bench import MAIN, WARM_UP_CLONES, History, Step, parse_options
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
-from local_cluster import LocalCluster  # noqa: E402
 
 CLIENTS = 8
 SMALL_CLIENTS = 32
@@ -190,7 +187,7 @@ def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: 
         server.stop()
     if is_history_only:
         return rates
-    with LocalCluster(binaries, directory / "cluster", lease="3s") as cluster:
+    with checked_cluster(binaries, directory / "cluster", lease="3s") as cluster:
         cluster.start()
         owner = RepotxnSite("the cluster", int(cluster.owner().url.rsplit(":", 1)[1]))
         rates["small pushes to three nodes, against one Git"] = [work.small_pushes(owner), rates[SMALL_PUSHES][1]]

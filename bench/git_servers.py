@@ -8,11 +8,16 @@ import re
 import resource
 import shutil
 import subprocess
+import sys
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
+from typing import BinaryIO
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
+from local_cluster import LocalCluster  # noqa: E402
 
 GIT_ENVIRONMENT = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C",
                    "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_SYSTEM": os.devnull}
@@ -30,6 +35,31 @@ Update = tuple[str, str, str]
 
 class BenchmarkError(Exception):
     """The input is unusable, or a server gave a wrong answer."""
+
+
+def check_log(path: Path) -> None:
+    """Fails if a server has logged an error, because its figures may then be those of repairs and retries."""
+    with open(path, errors="replace") as log:
+        errors = [line.strip() for line in log if "[repotxn] [error]" in line]
+    if errors:
+        raise BenchmarkError(f"errors in {path.name}: {len(errors)}; the first is: {errors[0]}")
+
+
+@contextmanager
+def checked_log(path: Path) -> Iterator[BinaryIO]:
+    """A file for a server's standard error. The server must have ended when the block ends."""
+    with open(path, "wb") as log:
+        yield log
+    check_log(path)
+
+
+@contextmanager
+def checked_cluster(binaries: Path, directory: Path, lease: str) -> Iterator[LocalCluster]:
+    """Three nodes that are not started yet. Their logs are checked when they have stopped."""
+    with LocalCluster(binaries, directory, lease=lease) as cluster:
+        yield cluster
+    for node in cluster.nodes:
+        check_log(Path(node.log))
 
 
 def git(directory: Path, *words: str, data: bytes = b"", protocol: str = "") -> bytes:
@@ -128,7 +158,8 @@ class Repotxnd(Server):
         self._cli = binaries / "repotxn"
         self._store = directory
         self.repository = "r"  # The one that the following calls concern.
-        with open(f"{directory}.log", "wb") as log:
+        self._log = Path(f"{directory}.log")
+        with open(self._log, "wb") as log:
             self._process = subprocess.Popen(
                 [binaries / "repotxnd", "serve", "--store", directory, "--listen", "127.0.0.1:0", *flags],
                 stdout=subprocess.PIPE, stderr=log, text=True)
@@ -136,7 +167,7 @@ class Repotxnd(Server):
         address = re.search(r"127\.0\.0\.1:(\d+)", self._process.stdout.readline())
         if address is None:
             self.stop()
-            raise BenchmarkError(f"repotxnd did not start: {Path(f'{directory}.log').read_text()}")
+            raise BenchmarkError(f"repotxnd did not start: {self._log.read_text()}")
         self.port = int(address[1])
 
     def create_repository(self, ref_format: str = "files") -> None:
@@ -162,11 +193,15 @@ class Repotxnd(Server):
         self._admin("repo", "migrate", self.repository, "--ref-format", ref_format)
 
     def stop(self) -> float:
-        """Returns the CPU seconds of the server's whole life, with its children; 0 if it was stopped before."""
+        """Returns the CPU seconds of the server's whole life, with its children; 0 if it was stopped before.
+
+        Fails if the server has logged an error.
+        """
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
         if self._process.returncode is None:
             self._process.terminate()
             self._process.communicate()
+            check_log(self._log)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 

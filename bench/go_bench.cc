@@ -60,6 +60,7 @@ class GoBench final : public Program {
     REPOTXN_ASSIGN_OR_RETURN(const auto child, storage::ChildProcess::Start(command));
     REPOTXN_ASSIGN_OR_RETURN(const auto output,
                              child->Communicate("", {}, length() + absl::Minutes(1)));
+    REPOTXN_RETURN_IF_ERROR(CheckLogOfChild(output.err));
     int64_t done = 0, nanoseconds = 0;
     if (!output.exit.ok() || !(std::istringstream(output.out) >> done >> nanoseconds)) {
       return absl::UnknownError("the Go program failed: " + output.err);

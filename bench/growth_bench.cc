@@ -226,7 +226,7 @@ int main(int argc, char** argv) try {
   const absl::Status status =
       sizes.ok() ? bench::GrowthBench(bench::OptionsOfProgram(&argc, argv, true), *sizes).Run()
                  : sizes.status();
-  if (status.ok()) return 0;
+  if (status.ok()) return bench::ExitCodeOf(bench::CheckNoErrorWasLogged());
   absl::FPrintF(stderr, "growth_bench: %s\n", status.message());
   return sizes.ok() ? 1 : 2;
 } catch (const std::exception& error) {

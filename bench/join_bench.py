@@ -20,7 +20,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from backup_bench import MIB, Commit
-from git_servers import BenchmarkError, packets
+from git_servers import BenchmarkError, checked_cluster, packets
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
 from local_cluster import LocalCluster, wait_for  # noqa: E402
@@ -168,7 +168,7 @@ def main() -> int:
     # Unwinds, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     try:
-        with LocalCluster(options.binaries, options.dir, lease="3s") as cluster:
+        with checked_cluster(options.binaries, options.dir, lease="3s") as cluster:
             benchmark = Benchmark(cluster, options.mib * MIB // options.repositories)
             benchmark.start()
             benchmark.add_repositories(options.repositories // (10 if options.quick else 1))

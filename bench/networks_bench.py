@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from backup_bench import BackupServer, Commit
-from git_servers import BenchmarkError
+from git_servers import BenchmarkError, checked_log
 
 FEW_FORKS = 10
 # One fork in so many has a commit of its own.
@@ -121,7 +121,8 @@ class Network:
 def started(binaries: Path, store: Path) -> Iterator[BackupServer]:
     command = [str(binaries / "repotxnd"), "serve", "--store", str(store), "--listen", "127.0.0.1:0",
                "--create-on-push", "--access-log", "off"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
+    with (checked_log(Path(f"{store}.log")) as log,
+          subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as process):
         try:
             yield BackupServer(process)
         finally:

@@ -17,13 +17,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from git_servers import BenchmarkError, Repotxnd, git
+from git_servers import BenchmarkError, Repotxnd, checked_cluster, git
 from http_servers import RepotxnSite
 from report import Row, print_table
 from repository_bench import MAIN, Step, positive, push
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
-from local_cluster import LocalCluster  # noqa: E402
 
 CLUSTER_CLIENTS = 32
 STRACE = ("strace", "-D", "-f", "--seccomp-bpf", "-y", "-s0", "-e", "trace=fsync,fdatasync,syncfs,pwrite64", "-o")
@@ -61,7 +58,7 @@ def flood_cluster(binaries: Path, directory: Path, steps: list[Step], counts_syn
     """Each client pushes to its own repository. Returns pushes a second, and the CPU ms and syncs of one."""
     # It stays until the end, because ext4 can be slow to create files after many were deleted.
     name = tempfile.mkdtemp(dir=directory)
-    with LocalCluster(binaries, name, lease="10s") as cluster:
+    with checked_cluster(binaries, Path(name), lease="10s") as cluster:
         for node in cluster.nodes:
             tracer = [*STRACE, f"{node.log}.trace"] if counts_syncs else []
             node.command = [*tracer, *node.command, "--access-log", "off"]

@@ -77,6 +77,18 @@ absl::Status ChooseOldFiles(RealHistory& history, int64_t bytes) {
   return absl::OkStatus();
 }
 
+// Every pack of a store has a reverse index, but `git fast-import` writes none.
+absl::Status AddReverseIndexes(const std::string& repository) {
+  namespace fs = std::filesystem;
+  for (const auto& entry : fs::directory_iterator(repository + "/objects/pack")) {
+    const fs::path& file = entry.path();
+    if (file.extension() != ".pack" || fs::exists(fs::path(file).replace_extension(".rev")))
+      continue;
+    REPOTXN_RETURN_IF_ERROR(RunGit({"-C", repository, "index-pack", "--rev-index", file}).status());
+  }
+  return absl::OkStatus();
+}
+
 // The history's own merges would write no new trees, and libgit2 may resolve them differently.
 // Instead, half of these commits change the first line of one file, and half change its last.
 absl::Status PrepareMerges(RealHistory& history) {
@@ -95,6 +107,7 @@ absl::Status PrepareMerges(RealHistory& history) {
   REPOTXN_ASSIGN_OR_RETURN(
       const Fields ids,
       GitFields(history.copy.directory, {"fast-import", "--quiet", "--depth=0"}, '\n', stream));
+  REPOTXN_RETURN_IF_ERROR(AddReverseIndexes(history.copy.directory));
   for (size_t n = 0; n < kEachSide * kEachSide; ++n) {
     history.merges.push_back(
         {ids[1 + n % kEachSide], ids[1 + kEachSide + (n + n / kEachSide) % kEachSide]});

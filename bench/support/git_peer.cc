@@ -74,7 +74,8 @@ absl::StatusOr<History> MakeHistory(const std::string& directory, int commits) {
   REPOTXN_RETURN_IF_ERROR(RunGit({"init", "-q", "--bare", "-b", "main", directory}).status());
   const std::string at = absl::StrCat("--git-dir=", directory);
   REPOTXN_RETURN_IF_ERROR(RunGit({at, "fast-import", "--quiet"}, stream).status());
-  REPOTXN_RETURN_IF_ERROR(RunGit({at, "repack", "-adq"}).status());
+  // Every pack of a store has a reverse index, which older versions of Git write only on request.
+  REPOTXN_RETURN_IF_ERROR(RunGit({at, "-c", "pack.writeReverseIndex", "repack", "-adq"}).status());
   REPOTXN_ASSIGN_OR_RETURN(const std::string listed,
                            RunGit({at, "rev-list", "--reverse", "refs/heads/main"}));
   History history{directory, {}};

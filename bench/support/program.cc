@@ -1,11 +1,12 @@
 #include "bench/support/program.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 
 #include "absl/strings/str_cat.h"
-#include "storage/log.h"
+#include "bench/support/logged_errors.h"
 
 namespace repotxn::bench {
 
@@ -24,20 +25,21 @@ Options OptionsOfProgram(int* argc, char** argv, bool needs_directory, bool take
                  program_invocation_short_name);
     std::exit(2);
   }
-  storage::SetLogLevel(storage::LogLevel::kError);
+  WatchLoggedErrors();
   return options;
 }
 
+int ExitCodeOf(const absl::Status& status) {
+  if (status.ok()) return 0;
+  std::fprintf(stderr, "%s: %s\n", program_invocation_short_name, status.ToString().c_str());
+  return 1;
+}
+
 int RunProgram(Program* program, const Options& options) {
-  const auto fail = [](const absl::Status& status) {
-    std::fprintf(stderr, "%s: %s\n", program_invocation_short_name, status.ToString().c_str());
-    return 1;
-  };
   const auto questions = program->Prepare();
-  if (!questions.ok()) return fail(questions.status());
+  if (!questions.ok()) return ExitCodeOf(questions.status());
   const int code = RunRounds(options, *questions);
-  const absl::Status finished = program->Finish();
-  return finished.ok() ? code : fail(finished);
+  return std::max(code, ExitCodeOf(program->Finish()));
 }
 
 }  // namespace repotxn::bench

@@ -7,6 +7,7 @@
 #ifndef REPOTXN_BENCH_PROGRAM_H_
 #define REPOTXN_BENCH_PROGRAM_H_
 
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "bench/support/logged_errors.h"
 #include "bench/support/rounds.h"
 
 namespace repotxn::bench {
@@ -41,6 +43,9 @@ class Program {
   const Options options_;
 };
 
+// Returns 0, or prints the error and returns 1.
+int ExitCodeOf(const absl::Status& status);
+
 // Exit code: 0; 1 when something failed; 2 for a wrong command line.
 int RunProgram(Program* program, const Options& options);
 
@@ -50,8 +55,11 @@ Options OptionsOfProgram(int* argc, char** argv, bool needs_directory, bool take
 template <typename T>
 int RunProgram(int argc, char** argv, bool needs_directory = true, bool takes_operands = false) {
   const Options options = OptionsOfProgram(&argc, argv, needs_directory, takes_operands);
-  T program(options);
-  return RunProgram(&program, options);
+  auto program = std::make_unique<T>(options);
+  const int code = RunProgram(program.get(), options);
+  // A store that is closed by its destructor can only log that this failed.
+  program.reset();
+  return code != 0 ? code : ExitCodeOf(CheckNoErrorWasLogged());
 }
 
 }  // namespace repotxn::bench

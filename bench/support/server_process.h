@@ -19,10 +19,13 @@ class ServerProcess {
 
   int pid() const { return child_->pid(); }
   int port() const { return port_; }
-  // Sends SIGTERM and expects a clean exit.
+  // Sends SIGTERM and expects a clean exit, with no error in the log.
   absl::Status Stop();
 
  private:
+  std::string ReadLog() const;
+
+  std::string log_path_;
   std::unique_ptr<storage::ChildProcess> child_;
   int port_ = 0;
 };
