@@ -5,11 +5,13 @@ find_package(benchmark REQUIRED)
 # What the programs share: rounds, peers, fixtures.
 file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
 file(GLOB beside_libgit2 CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libgit2/*.cc)
+file(GLOB beside_release CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/release/*.cc)
 
 # The job `lint` checks that they compile, which takes a fraction of building them.
 if(REPOTXN_TESTING)
-  add_library(repotxn_bench_syntax OBJECT EXCLUDE_FROM_ALL ${shared} ${beside_libgit2} ${benchmarks})
-  set_source_files_properties(${benchmarks} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  add_library(repotxn_bench_syntax OBJECT EXCLUDE_FROM_ALL ${shared} ${beside_libgit2} ${beside_release}
+    ${benchmarks})
+  set_source_files_properties(${benchmarks} release/side_main.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(repotxn_bench_syntax PRIVATE repotxn_daemon repotxn_flags)
   target_compile_definitions(repotxn_bench_syntax PRIVATE REPOTXND_PATH="")
   target_compile_options(repotxn_bench_syntax PRIVATE -fsyntax-only
@@ -68,3 +70,9 @@ list(FILTER beside_libgit2 EXCLUDE REGEX "/peer_[^/]*$")
 target_sources(libgit2_bench PRIVATE ${beside_libgit2})
 target_link_libraries(libgit2_bench PRIVATE xxhash::xxhash)
 add_dependencies(libgit2_bench libgit2_peer)
+
+# release_bench.py runs this program of two releases in turns.
+add_executable(release_side ${beside_release} ${beside_libgit2})
+target_link_libraries(release_side PRIVATE repotxn_bench repotxn_flags xxhash::xxhash)
+repotxn_use_pch(release_side repotxn_pch)
+add_dependencies(benchmarks release_side)

@@ -147,8 +147,8 @@ class Workload:
         return count / sum(seconds[warm_up:])
 
 
-def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
-    """Returns our rate or size and the faster Git's for each row, but only our value for SMALL_PUSH_CPU."""
+def loads_of(work: Workload, is_history_only: bool) -> dict[str, Callable[[Site], float]]:
+    """The rows, in the order in which they must run."""
     loads: dict[str, Callable[[Site], float]] = {} if is_history_only else {
         SMALL_PUSHES: work.small_pushes,
         "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES)}
@@ -164,6 +164,11 @@ def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: 
         "version 0: fetch of one commit": lambda site: work.old_fetches(site, 8, "have {}"),
         "version 0: clone of depth 1": lambda site: work.old_fetches(site, 5, "deepen 1", warm_up=WARM_UP_CLONES),
         "version 0: full clone": lambda site: work.old_fetches(site, 3)}
+    return loads
+
+
+def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
+    """Returns our rate or size and the faster Git's for each row, but only our value for SMALL_PUSH_CPU."""
     rates = {}
     print("; git with ".join(("repotxn", *PUSH_SETTINGS)), flush=True)
     server = Repotxnd(binaries, directory / "store", "sha1")
@@ -172,7 +177,7 @@ def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: 
             peers = [stack.enter_context(http_backend(directory / f"git{n}", setting))
                      for n, setting in enumerate(PUSH_SETTINGS)]
             ours = RepotxnSite("repotxn", server.port)
-            for row, load in loads.items():
+            for row, load in loads_of(work, is_history_only).items():
                 before = server.cpu_seconds()
                 measured = [load(site) for site in (ours, *peers)]
                 best = max(range(1, len(measured)), key=measured.__getitem__)

@@ -217,6 +217,15 @@ class Repotxnd(Server):
         fields = Path(f"/proc/{self._process.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return self.cpu_seconds() + (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
+    def await_idle(self) -> None:
+        """Waits until background work has rested for longer than it does between two merges."""
+        for _ in range(1000):
+            before = self.cpu_seconds_with_children()
+            time.sleep(0.3)
+            if self.cpu_seconds_with_children() - before < 0.005 and self.children_memory_mib() == 0:
+                return
+        raise BenchmarkError("repotxnd did not become idle within five minutes")
+
     def pause_housekeeping(self) -> None:
         self._admin("housekeeping", "pause")
 

@@ -1,27 +1,33 @@
 #!/usr/bin/env python3
-"""Compares repotxnd with that of another release, in both ref formats. See bench/README.md."""
+"""Compares the library and repotxnd with those of another release. See bench/README.md."""
 
 import argparse
 import hashlib
 import json
 import os
 import re
+import resource
+import shutil
 import signal
 import statistics
 import sys
 import tempfile
 import time
 import zlib
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from busy_bench import Workload, loads_of
 from git_servers import BenchmarkError, Repotxnd, checked_cluster, git
 from http_servers import RepotxnSite
+from release_turns import SIDE_PROGRAM, Cost, library_rows, print_shares, row_of, sides_in_turn
 from report import Row, print_table
-from repository_bench import MAIN, Step, positive, push
+from repository_bench import MAIN, History, Step, positive, push
 
+MEASUREMENTS = ("library", "push", "listing", "cluster", "busy", "unlink")
 CLUSTER_CLIENTS = 32
 STRACE = ("strace", "-D", "-f", "--seccomp-bpf", "-y", "-s0", "-e", "trace=fsync,fdatasync,syncfs,pwrite64", "-o")
 # The log is opened with O_DSYNC, so each write to it is a sync.
@@ -54,6 +60,11 @@ def make_history(count: int) -> list[Step]:
     return steps
 
 
+def cpu_of_ended_children() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
 def flood_cluster(binaries: Path, directory: Path, steps: list[Step], counts_syncs: bool) -> tuple[float, float, float]:
     """Each client pushes to its own repository. Returns pushes a second, and the CPU ms and syncs of one."""
     # It stays until the end, because ext4 can be slow to create files after many were deleted.
@@ -83,7 +94,14 @@ def flood_cluster(binaries: Path, directory: Path, steps: list[Step], counts_syn
 
         for number in range(CLUSTER_CLIENTS):
             site.create(f"r{number}", "sha1")
-        seconds, cpu_ms, syncs = (end - start for start, end in zip(run(steps[:1]), run(steps[1:])))
+        before = run(steps[:1])
+        seconds, _, syncs = (end - start for start, end in zip(before, run(steps[1:])))
+        # The nodes' CPU time includes their last checkpoint, so work that is put off still counts.
+        others = cpu_of_ended_children()
+        for node in sorted(cluster.nodes, key=lambda node: node is owner):
+            if node.stop() != 0:
+                raise BenchmarkError(f"node {node.name} did not stop cleanly")
+        cpu_ms = 1000 * (cpu_of_ended_children() - others) - before[1]
     pushes = CLUSTER_CLIENTS * (len(steps) - 1)
     return pushes / seconds, cpu_ms / pushes, syncs / pushes
 
@@ -99,6 +117,29 @@ class Comparison:
         self._formats = ["files", "reftable"] if current_git else ["files"]
         self.rows: list[Row] = []
 
+    def library(self, history: str | None, wanted: re.Pattern[str], scale: float) -> None:
+        self.rows.extend(library_rows(self._binaries, self._directory, history, wanted, self._rounds, scale))
+
+    def busy_site(self, history: str) -> None:
+        source, _, revision = history.partition("@")
+        work = Workload(History(Path(source).resolve(), revision or "HEAD", 1), is_quick=False)
+        costs: dict[str, list[list[Cost]]] = defaultdict(lambda: [[], []])
+        for number in range(self._rounds):
+            sites = [RepotxnSite(str(binaries), 0) for binaries in self._binaries]
+            for row, load in loads_of(work, is_history_only=False).items():
+                for side in sides_in_turn(number):
+                    # Each row has a server of its own, so that it pays for its own checkpoint.
+                    with self._server(side, "busy", ("--scrub-interval", "off")) as server:
+                        sites[side].port = server.port
+                        before = server.cpu_seconds_with_children()
+                        rate = load(sites[side])
+                        server.await_idle()
+                        costs[row][side].append(Cost(1, 1 / rate, server.stop() - before))
+            for side in range(2):
+                shutil.rmtree(self._directory / f"busy-{side}")
+        self.rows.extend(row_of(f"busy, CPU of the whole row: {row}", sides, self._rounds)
+                         for row, sides in costs.items())
+
     def pushes(self, count: int) -> None:
         steps = make_history(count)
         for ref_format in self._formats:
@@ -107,8 +148,11 @@ class Comparison:
 
     def cluster_pushes(self, count: int) -> None:
         steps = make_history(1 + max(1, count // CLUSTER_CLIENTS))
-        rounds = [[flood_cluster(binaries, self._directory, steps, False) for binaries in self._binaries]
-                  for _ in range(self._rounds)]
+        rounds = []
+        for number in range(self._rounds):
+            results = {side: flood_cluster(self._binaries[side], self._directory, steps, False)
+                       for side in sides_in_turn(number)}
+            rounds.append([results[0], results[1]])
         self._report("small pushes to three nodes", "/s", [[side[0] for side in sides] for sides in rounds])
         self._report("CPU per push, all nodes", "ms", [[side[1] for side in sides] for sides in rounds])
         self._report("syncs per push, all nodes", "syncs",
@@ -189,42 +233,62 @@ class Comparison:
                           "runs": len(rounds)})
 
 
-def main() -> int:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd and repotxn")
+    parser.add_argument("--binaries", type=Path, required=True,
+                        help=f"the directory of repotxnd, repotxn and {SIDE_PROGRAM}")
     parser.add_argument("--previous", type=Path, required=True, help="the same, of the other release")
     parser.add_argument("--dir", type=Path, required=True, help="scratch space")
     parser.add_argument("--table", type=Path, help="file for the results as JSON")
-    parser.add_argument("--only", choices=("push", "listing", "cluster", "unlink"), help="take only this measurement")
+    parser.add_argument("--only", choices=MEASUREMENTS, nargs="+", default=["push", "listing"],
+                        help="the measurements to take (push listing)")
+    parser.add_argument("--rows", type=re.compile, default="", metavar="REGEX", help="the library rows, by name (all)")
+    parser.add_argument("--scale", type=float, default=1, help="multiplies the length of the library's turns (1)")
+    parser.add_argument("--history", metavar="GIT-DIR[@REV]", help="for busy, and for the library's reads and merges")
     parser.add_argument("--source", type=Path, metavar="GIT-DIR", help="the history for --only unlink")
     parser.add_argument("--pushes", type=positive, default=1000, help="pushes in a round (1000)")
     parser.add_argument("--refs", type=positive, default=1_000_000, help="refs in a listing (1000000)")
-    parser.add_argument("--rounds", type=positive, default=5, help="rounds, of which the median is reported (5)")
+    parser.add_argument("--rounds", type=positive, default=4, help="turns of each side (4)")
     options = parser.parse_args()
     if not options.dir.is_dir():
         parser.error(f"--dir {options.dir}: expected an existing directory")
-    if (options.only == "unlink") != (options.source is not None):
+    if ("unlink" in options.only) != (options.source is not None):
         parser.error("expected --only unlink and --source together")
-    for binaries in (options.binaries, options.previous):
-        if not (binaries / "repotxnd").is_file():
-            parser.error(f"{binaries}: expected a directory with repotxnd and repotxn")
+    if "busy" in options.only and not options.history:
+        parser.error("--only busy needs --history")
+    if not 0.01 <= options.scale <= 1000:
+        parser.error("--scale: expected a number from 0.01 to 1000")
+    programs = {SIDE_PROGRAM if name == "library" else "repotxnd" for name in options.only}
+    for path in (binaries / program for binaries in (options.binaries, options.previous) for program in programs):
+        if not path.is_file():
+            parser.error(f"{path} is missing: expected a build directory with it")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
     current_git = os.environ.get("REPOTXN_CURRENT_GIT")
-    if not current_git:
+    if not current_git and {"push", "listing"} & set(options.only):
         print("REPOTXN_CURRENT_GIT is not set: only the files format is measured")
     # Unwinds, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     try:
         with tempfile.TemporaryDirectory(dir=options.dir.resolve()) as name:
             comparison = Comparison(options, Path(name), current_git)
-            if options.only in (None, "push"):
+            if "library" in options.only:
+                comparison.library(options.history, options.rows, options.scale)
+            if "push" in options.only:
                 comparison.pushes(options.pushes)
-            if options.only in (None, "listing"):
+            if "listing" in options.only:
                 comparison.listings(options.refs)
-            if options.only == "cluster":
+            if "cluster" in options.only:
                 comparison.cluster_pushes(options.pushes)
-            if options.only == "unlink":
+            if "busy" in options.only:
+                comparison.busy_site(options.history)
+            if "unlink" in options.only:
                 comparison.unlinks(options.source.resolve())
-        print_table(comparison.rows)
+        print_shares([row for row in comparison.rows if "cpu_us" in row])
+        print_table([row for row in comparison.rows if "cpu_us" not in row])
         if options.table:
             options.table.write_text(json.dumps(comparison.rows, indent=1) + "\n")
     except (BenchmarkError, OSError, RuntimeError) as error:

@@ -21,6 +21,8 @@ class PairFields(TypedDict, total=False):
     ratio_high: float
     cpu_us: float
     peer_cpu_us: float
+    cpu_ratio_min: float
+    cpu_ratio_max: float
     flushes: float
     peer_flushes: float
     aborted_percent: float

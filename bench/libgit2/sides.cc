@@ -14,19 +14,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "bench/libgit2/store_host.h"
-#include "bench/support/bench_store.h"
+#include "bench/libgit2/hosted_store.h"
 #include "bench/support/many_refs.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {
 namespace {
-
-// Every read is compared, which also warms the caches. Writes never repeat, so a few stand for all.
-int64_t RequestsToCompare(const Workload& workload) {
-  if (!workload.writes()) return std::ssize(workload.requests);
-  return std::max(32 / workload.threads, 2 * workload.repositories_a_thread());
-}
 
 // Stock Git must find each branch where one of the `last` requests left it, with all new objects.
 absl::Status CheckBranches(const std::string& repository, const Workload& workload,
@@ -45,50 +38,21 @@ absl::Status CheckBranches(const std::string& repository, const Workload& worklo
   return RunGit({at, "rev-list", "--objects", "--quiet", "--all", "--not", kMainBranch}).status();
 }
 
-bool IsHousekeeping(txn::Store& store) {
-  return std::ranges::any_of(store.HousekeepingStatus().repositories, [](const auto& repository) {
-    return std::ranges::any_of(repository.tasks, &txn::TaskStatus::is_running);
-  });
-}
-
 class StoreSide final : public Contender {
  public:
-  explicit StoreSide(Workload workload) : workload_(std::move(workload)) {}
+  explicit StoreSide(const Workload& workload) : workload_(workload), hosted_(workload) {}
 
   absl::Status Open(const History& history, const std::string& root) {
-    std::vector<RepositoryId> ids;
-    if (workload_.call == HostCall::kListRefs) {
-      const auto make = [&](const std::string& path) {
-        return MakePacked(history, path, kRefsToList);
-      };
-      REPOTXN_ASSIGN_OR_RETURN(adopted_, Adopt(root, {}, make));
-      ids = {adopted_.id};
-    } else {
-      txn::StoreOptions options;
-      if (workload_.has_equal_cache) options.object_cache_bytes = kPeerCacheBytes;
-      REPOTXN_ASSIGN_OR_RETURN(made_,
-                               BenchStore::Make(&history, root, workload_.repositories, options));
-      for (int n = 0; n < workload_.repositories; ++n) ids.push_back(made_->id(n));
-    }
-    store().PauseHousekeeping(true);
-    if (made_) REPOTXN_RETURN_IF_ERROR(made_->SetRef(0, kMainBranch, history.commits.back()));
-    if (workload_.call == HostCall::kAncestry || workload_.call == HostCall::kMerge) {
-      const auto index = [&](txn::Transaction& txn) {
-        return txn.WriteDerivedIndexes(ids[0]).status();
-      };
-      REPOTXN_RETURN_IF_ERROR(store().Run({}, index).status);
-    }
-    host_ = NewStoreHost(workload_, &store(), std::move(ids));
-    return store().Checkpoint();
+    return hosted_.Open(history, root);
   }
 
-  absl::StatusOr<AnswerDigests> Answers(int64_t count) { return host_->Answers(count); }
+  absl::StatusOr<AnswerDigests> Answers(int64_t count) { return hosted_.host().Answers(count); }
 
   LoadResult Run(absl::Duration duration) override {
     // Readers get no housekeeping, so that both sides keep reading the same pack.
-    if (!workload_.writes()) return host_->Run(duration);
+    if (!workload_.writes()) return hosted_.host().Run(duration);
     store().PauseHousekeeping(false);
-    LoadResult result = host_->Run(duration);
+    LoadResult result = hosted_.host().Run(duration);
     // What the store has deferred counts, and would otherwise slow libgit2's turn.
     AddTo(&result, [this] {
       store().PauseHousekeeping(true);
@@ -102,16 +66,14 @@ class StoreSide final : public Contender {
     if (!workload_.moves_branches()) return store().Close();
     REPOTXN_ASSIGN_OR_RETURN(const auto last, Answers(workload_.repositories_a_thread()));
     REPOTXN_RETURN_IF_ERROR(store().Close());
-    return CheckBranches(made_->Directory(0), workload_, last);
+    return CheckBranches(hosted_.FirstDirectory(), workload_, last);
   }
 
  private:
-  txn::Store& store() { return made_ ? made_->store() : *adopted_.store; }
+  txn::Store& store() { return hosted_.store(); }
 
   const Workload workload_;
-  std::unique_ptr<BenchStore> made_;
-  Adopted adopted_;
-  std::unique_ptr<Host> host_;
+  HostedStore hosted_;
 };
 
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartPeer() {
@@ -193,7 +155,7 @@ absl::Status CompareAnswers(const Workload& workload, const AnswerDigests& ours,
                             const AnswerDigests& theirs) {
   if (ours == theirs) return absl::OkStatus();
   const int64_t index = std::ranges::mismatch(ours, theirs).in1 - ours.begin();
-  const HostRequest& request = workload.RequestAt(index % RequestsToCompare(workload));
+  const HostRequest& request = workload.RequestAt(index % workload.RequestsToCompare());
   return absl::DataLossError(absl::StrCat("the answers differ at request ", index, ": ",
                                           request.commit, " ", request.name));
 }
@@ -211,13 +173,13 @@ Pairing PairWithLibgit2(const History& history, const Workload& workload, Libgit
   pairing.ours = [=](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
     auto side = std::make_unique<StoreSide>(workload);
     REPOTXN_RETURN_IF_ERROR(side->Open(history, directory));
-    REPOTXN_ASSIGN_OR_RETURN(*ours, side->Answers(RequestsToCompare(workload)));
+    REPOTXN_ASSIGN_OR_RETURN(*ours, side->Answers(workload.RequestsToCompare()));
     return side;
   };
   pairing.peer = [=](const std::string& directory) -> absl::StatusOr<std::unique_ptr<Contender>> {
     auto side = std::make_unique<Libgit2Side>(workload);
     REPOTXN_RETURN_IF_ERROR(side->Open(history, directory, setup));
-    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, side->Answers(RequestsToCompare(workload)));
+    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, side->Answers(workload.RequestsToCompare()));
     REPOTXN_RETURN_IF_ERROR(CompareAnswers(workload, *ours, theirs));
     return side;
   };

@@ -2,7 +2,6 @@
 #ifndef REPOTXN_BENCH_LIBGIT2_SIDES_H_
 #define REPOTXN_BENCH_LIBGIT2_SIDES_H_
 
-#include <cstdint>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -11,9 +10,6 @@
 #include "bench/support/pairs.h"
 
 namespace repotxn::bench {
-
-// A workload of HostCall::kListRefs runs among so many packed refs.
-inline constexpr int64_t kRefsToList = 100'000;
 
 // Asks the program libgit2_peer, which must be next to this one.
 absl::StatusOr<std::string> Libgit2PeerVersion();

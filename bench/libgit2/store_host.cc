@@ -69,7 +69,16 @@ class StoreHost final : public Host {
       return txn.UpdateRef(id, {.name = branch, .value = refs::RefValue::Object(tip)});
     });
     if (answer) answer->Add(tip.bytes());
-    return result.status;
+    if (!result.status.ok() || !workload_.is_read_by_git) return result.status;
+    return ReadWithGit(id, thread, number);
+  }
+
+  absl::Status ReadWithGit(const RepositoryId& id, int thread, int64_t number) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto reader, store_->Begin(ReadOnly()));
+    const std::string file = BranchOfThread(thread) + ":" + workload_.RequestAt(number).name;
+    REPOTXN_ASSIGN_OR_RETURN(const auto run, txn::RunGit(*reader, id, {"cat-file", "blob", file}));
+    if (run.output == NewFileContent(thread, number)) return absl::OkStatus();
+    return absl::DataLossError("Git does not see the last commit of " + file);
   }
 
   absl::Status Create(const std::string& name, AnswerDigest* answer) {

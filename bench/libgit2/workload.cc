@@ -8,6 +8,11 @@
 
 namespace repotxn::bench {
 
+int64_t Workload::RequestsToCompare() const {
+  if (!writes()) return std::ssize(requests);
+  return std::max(32 / threads, 2 * repositories_a_thread());
+}
+
 int Workload::RepositoryOf(int thread, int64_t number) const {
   const int each = repositories_a_thread();
   return (thread * each + static_cast<int>(number % each)) % repositories;

@@ -26,6 +26,9 @@ enum class HostCall {
 // The ways to use libgit2. Writers always keep their repositories open.
 enum class Libgit2Setup { kKeptOpen, kReopened, kLoose, kPack, kFsync, kSyncfs };
 
+// A workload of HostCall::kListRefs runs among so many packed refs.
+inline constexpr int64_t kRefsToList = 100'000;
+
 inline constexpr int64_t kPeerCacheBytes = 1 << 30;
 inline constexpr int kLogCommits = 100;
 inline constexpr int kChangesCommits = 200;
@@ -49,12 +52,17 @@ struct Workload {
   int repositories = 1;  // It is 1 or a multiple of `threads`.
   std::vector<HostRequest> requests = {{}};
   bool has_equal_cache = false;  // The store gets as large a cache as libgit2.
+  bool is_read_by_git = false;   // Git reads the file after each kCommit. Only repotxn has this.
 
   bool moves_branches() const {
     return call == HostCall::kMoveRef || call == HostCall::kCommit || call == HostCall::kMerge;
   }
+  bool adds_packs() const { return call == HostCall::kCommit || call == HostCall::kMerge; }
   bool writes() const { return moves_branches() || call == HostCall::kCreate; }
   int repositories_a_thread() const { return std::max(1, repositories / threads); }
+  // Every read is compared, which also warms the caches. Writes never repeat, so a few stand for
+  // all.
+  int64_t RequestsToCompare() const;
   int RepositoryOf(int thread, int64_t number) const;
   const HostRequest& RequestAt(int64_t number) const;
 };

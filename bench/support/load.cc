@@ -1,5 +1,7 @@
 #include "bench/support/load.h"
 
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <atomic>
 #include <thread>
@@ -71,6 +73,16 @@ void AddTo(LoadResult* result, const std::function<absl::Status()>& last) {
   const absl::Time start = absl::Now();
   result->status = last();
   result->elapsed += absl::Now() - start;
+}
+
+absl::Duration CpuTimeSoFar() {
+  absl::Duration sum;
+  for (const auto who : {RUSAGE_SELF, RUSAGE_CHILDREN}) {
+    rusage usage = {};
+    getrusage(who, &usage);
+    sum += absl::DurationFromTimeval(usage.ru_utime) + absl::DurationFromTimeval(usage.ru_stime);
+  }
+  return sum;
 }
 
 void Register(const std::string& name, Measure measure) {

@@ -60,6 +60,9 @@ absl::Status WarmUp(int threads, const Work& work);
 // Adds what is done once, after a load: its time belongs to the load.
 void AddTo(LoadResult* result, const std::function<absl::Status()>& last);
 
+// Returns the CPU time of this process and of its children that have ended.
+absl::Duration CpuTimeSoFar();
+
 // Measures once a round; counters go into the state.
 using Measure = std::function<LoadResult(benchmark::State& state)>;
 

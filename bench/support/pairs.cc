@@ -1,7 +1,5 @@
 #include "bench/support/pairs.h"
 
-#include <sys/resource.h>
-
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -16,16 +14,6 @@
 
 namespace repotxn::bench {
 namespace {
-
-absl::Duration CpuTimeSoFar() {
-  absl::Duration sum;
-  for (const auto who : {RUSAGE_SELF, RUSAGE_CHILDREN}) {
-    rusage usage = {};
-    getrusage(who, &usage);
-    sum += absl::DurationFromTimeval(usage.ru_utime) + absl::DurationFromTimeval(usage.ru_stime);
-  }
-  return sum;
-}
 
 struct MachineTicks {
   double idle = 0, all = 0;

@@ -1,0 +1,82 @@
+#include "bench/libgit2/rows.h"
+
+#include <algorithm>
+#include <iostream>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "bench/libgit2/real_history.h"
+#include "bench/support/many_refs.h"
+#include "objects/read/open_packs.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::bench {
+
+Workload MovingRefs(const History& history, int threads) {
+  std::vector<HostRequest> tips;
+  tips.reserve(history.commits.size());
+  for (const ObjectId& commit : history.commits) tips.push_back({commit.ToHex(), ""});
+  return {HostCall::kMoveRef, threads, 1, std::move(tips)};
+}
+
+Workload CommittingFiles(int threads, int repositories) {
+  std::vector<HostRequest> files(20);
+  for (size_t n = 0; n < files.size(); ++n) files[n].name = absl::StrCat("src/file", n);
+  return {HostCall::kCommit, threads, repositories, std::move(files)};
+}
+
+std::vector<HostRow> SyntheticRows(const History& history, bool is_quick) {
+  std::vector<HostRow> rows;
+  const auto add = [&](const std::string& name, const std::string& text, Workload workload) {
+    rows.push_back({name, text, history, std::move(workload)});
+  };
+  for (const int n : is_quick ? std::vector{1, 64} : std::vector{1, 4, 16, 64, 256}) {
+    add(absl::StrCat("MoveRef/", n),
+        absl::StrCat("move a ref, ", n, n == 1 ? " thread" : " threads"), MovingRefs(history, n));
+  }
+  add("Commit/1", "commit a file, 1 thread", CommittingFiles(1, 1));
+  add("Commit/16", "commit a file, 16 threads", CommittingFiles(16, 1));
+  add("Commit/16x256", "commit a file, 16 threads, 256 repositories", CommittingFiles(16, 256));
+  add("Create", "create a repository", {HostCall::kCreate});
+  add("ListRefs/all", absl::StrCat("list ", kRefsToList, " refs"), {HostCall::kListRefs});
+  add("ListRefs/prefix", absl::StrCat("list ", kRefsADirectory, " of ", kRefsToList, " refs"),
+      {.call = HostCall::kListRefs, .requests = {{"", DirectoryOfRef(kRefsToList / 2)}}});
+  return rows;
+}
+
+absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
+                                                   const std::string& key,
+                                                   const std::string& directory) {
+  const int64_t cache_bytes = objects::OpenPacks::Limits().cached_object_bytes;
+  REPOTXN_ASSIGN_OR_RETURN(const RealHistory history,
+                           CopyRealHistory(source, directory, 3 * cache_bytes));
+  std::vector<HostRow> rows;
+  const auto add = [&](const std::string& name, const std::string& text, HostCall call,
+                       std::vector<HostRequest> requests) {
+    rows.push_back({name + "/" + key,
+                    history.name + ": " + text,
+                    history.copy,
+                    {.call = call, .requests = std::move(requests)}});
+  };
+  add("ReadFile", "read a file", HostCall::kReadFile, history.files);
+  if (history.old_file_bytes > cache_bytes) {
+    add("ReadOldFile", absl::StrCat("read an old file, of ", history.old_file_bytes >> 20, " MiB"),
+        HostCall::kReadFile, history.old_files);
+    add("ReadOldFileEqualCache", "the same with equal caches", HostCall::kReadFile,
+        history.old_files);
+    rows.back().workload.has_equal_cache = true;
+  } else {
+    std::cerr << history.name << ": old files are skipped, because they fit in the cache\n";
+  }
+  add("Log", absl::StrCat("the last ", kLogCommits, " commits"), HostCall::kLog, {HostRequest()});
+  std::vector<HostRequest> few_files = history.files;
+  few_files.resize(std::min<size_t>(few_files.size(), 32));
+  add("FileChanges", absl::StrCat("a file's changes in ", kChangesCommits, " commits"),
+      HostCall::kFileChanges, few_files);
+  add("NearAncestor", "a near ancestor", HostCall::kAncestry, {{"", history.near_commit}});
+  add("FarAncestor", "a far ancestor", HostCall::kAncestry, {{"", history.far_commit}});
+  add("Merge", "merge", HostCall::kMerge, history.merges);
+  return rows;
+}
+
+}  // namespace repotxn::bench
