@@ -233,6 +233,13 @@ class Comparison:
                           "runs": len(rounds)})
 
 
+def pattern(text: str) -> re.Pattern[str]:
+    try:
+        return re.compile(text)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"expected a regular expression: {error}") from None
+
+
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", type=Path, required=True,
@@ -242,7 +249,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--table", type=Path, help="file for the results as JSON")
     parser.add_argument("--only", choices=MEASUREMENTS, nargs="+", default=["push", "listing"],
                         help="the measurements to take (push listing)")
-    parser.add_argument("--rows", type=re.compile, default="", metavar="REGEX", help="the library rows, by name (all)")
+    parser.add_argument("--rows", type=pattern, default="", metavar="REGEX", help="the library rows, by name (all)")
     parser.add_argument("--scale", type=float, default=1, help="multiplies the length of the library's turns (1)")
     parser.add_argument("--history", metavar="GIT-DIR[@REV]", help="for busy, and for the library's reads and merges")
     parser.add_argument("--source", type=Path, metavar="GIT-DIR", help="the history for --only unlink")
