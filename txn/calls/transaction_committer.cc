@@ -168,75 +168,81 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* ch
                                                                Cleanup* cleanup) {
   commit->begun_at = root_->clock()->Monotonic();
   commit->actor = changes->record->actor();
+  absl::Status status = FinishStaging(changes);
+  if (!status.ok()) return NotCommitted(changes->id, std::move(status));
+  const absl::StatusOr<wal::FormatLevel> level = MakeEntry(*changes, commit, cleanup);
+  status = level.ok() ? CheckEntry(*commit, *level, changes) : level.status();
+  if (status.ok()) status = TakeLsn(changes, commit);
+  if (status.ok()) return std::nullopt;
+  CommitResult result = NotCommitted(changes->id, std::move(status));
+  CleanUp(*cleanup, result);
+  return result;
+}
+
+absl::Status TransactionCommitter::FinishStaging(StagedChanges* changes) {
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
-    return NotCommitted(changes->id,
-                        absl::ResourceExhaustedError("too many committed changes are waiting to be "
-                                                     "materialized, or kept for old snapshots"));
+    return absl::ResourceExhaustedError(
+        "too many committed changes are waiting to be materialized, or kept for old snapshots");
   }
-  if (absl::Status settled = SettleSpares(*state_, *validator_, *stager_, changes); !settled.ok())
-    return NotCommitted(changes->id, std::move(settled));
-  if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
-    return NotCommitted(changes->id, std::move(sealed));
+  REPOTXN_RETURN_IF_ERROR(SettleSpares(*state_, *validator_, *stager_, changes));
+  REPOTXN_RETURN_IF_ERROR(SealWrittenPacks(*stager_, changes));
+  // A full disk takes only the commits that are a way out.
   if (absl::Status room = root_->space()->CheckNotFull();
       !room.ok() && !OnlyFreesSpace(*state_, changes))
-    return NotCommitted(changes->id, std::move(room));
-  if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes);
-      !renewed.ok())
-    return NotCommitted(changes->id, std::move(renewed));
-  if (absl::Status proved = ProveNothingIsLost(*state_, *validator_, changes); !proved.ok())
-    return NotCommitted(changes->id, std::move(proved));
-  cleanup->id = changes->id;
-  if (ChangesFiles(*changes) || payloads_->IsHeld(changes->id))
-    cleanup->payload = payloads_->Of(changes->id);
-  auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
-  if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
+    return room;
+  REPOTXN_RETURN_IF_ERROR(RenewDroppedTips(*state_, *validator_, *stager_, changes));
+  // This comes last, because it judges all that the steps above have added.
+  return ProveNothingIsLost(*state_, *validator_, changes);
+}
+
+absl::StatusOr<wal::FormatLevel> TransactionCommitter::MakeEntry(const StagedChanges& changes,
+                                                                 PendingCommit* commit,
+                                                                 Cleanup* cleanup) {
+  cleanup->id = changes.id;
+  if (ChangesFiles(changes) || payloads_->IsHeld(changes.id))
+    cleanup->payload = payloads_->Of(changes.id);
+  // The manifest can be large, so it does not live on while the commit waits.
+  REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest,
+                           BuildManifest(*root_, changes, cleanup->payload.get()));
   if (root_->options().keep_inventories && pipeline_->is_replicated())
-    LogNewInventories(*changes, *pipeline_, &manifest->note);
-  cleanup->file_bytes = LargeFileBytes(*manifest);
-  const wal::FormatLevel level = wal::FormatLevelOf(*manifest);
-  const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
-  // It can be large, and the commit may have to wait.
-  manifest = absl::CancelledError();
+    LogNewInventories(changes, *pipeline_, &manifest.note);
+  cleanup->file_bytes = LargeFileBytes(manifest);
+  const absl::Status prepared = Prepare(changes, manifest, &cleanup->payload, commit);
+  // Some skeletons may have been staged even if that has failed.
   for (const wal::CreateRepository& operation : commit->effects.created)
     cleanup->created.push_back(operation.id);
   cleanup->manifest_bytes = commit->prepared.body_payload.size;
-  const auto refuse = [this, cleanup](absl::Status why) {
-    CommitResult result = NotCommitted(cleanup->id, std::move(why));
-    CleanUp(*cleanup, result);
-    return result;
-  };
-  if (!prepared.ok()) return refuse(prepared);
-  if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
-    return refuse(std::move(set_aside));
-  if (absl::Status intact = CheckNoneIsBlocked(*state_, *changes, commit->effects); !intact.ok())
-    return refuse(std::move(intact));
-  if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
-    return refuse(std::move(writable));
-  if (absl::Status first = YieldToLines(*commit, changes); !first.ok())
-    return refuse(std::move(first));
+  REPOTXN_RETURN_IF_ERROR(prepared);
+  return wal::FormatLevelOf(manifest);
+}
+
+absl::Status TransactionCommitter::CheckEntry(const PendingCommit& commit, wal::FormatLevel level,
+                                              StagedChanges* changes) {
+  REPOTXN_RETURN_IF_ERROR(CheckNotSetAside(commit.effects));
+  REPOTXN_RETURN_IF_ERROR(CheckNoneIsBlocked(*state_, *changes, commit.effects));
+  REPOTXN_RETURN_IF_ERROR(CheckNoneIsReadOnly(*state_, *changes));
+  REPOTXN_RETURN_IF_ERROR(YieldToLines(commit, changes));
   // The level never falls, so a commit that has already lost a conflict must not raise it. A
-  // follower is refused below; its dry run would report a conflict instead.
-  if (level > root_->format_level() && pipeline_->refusal().ok()) {
-    if (absl::Status unopposed = pipeline_->CheckFootprint(*commit); !unopposed.ok())
-      return refuse(std::move(unopposed));
-  }
-  if (absl::Status raised = pipeline_->RequireFormatLevel(level); !raised.ok())
-    return refuse(std::move(raised));
+  // follower is refused later; its dry run would report a conflict instead.
+  if (level > root_->format_level() && pipeline_->refusal().ok())
+    REPOTXN_RETURN_IF_ERROR(pipeline_->CheckFootprint(commit));
+  return pipeline_->RequireFormatLevel(level);
+}
+
+absl::Status TransactionCommitter::TakeLsn(StagedChanges* changes, PendingCommit* commit) {
   pipeline_->AwaitPackMerge(commit->effects, changes->limit);
   ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
   absl::Status reserved;
+  // The critical section only tests whether the looks are still current, and cannot repeat them.
   do {
-    if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
-    if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok())
-      return refuse(std::move(whole));
-    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
-      return refuse(std::move(admitted));
+    REPOTXN_RETURN_IF_ERROR(looks.Take());
+    REPOTXN_RETURN_IF_ERROR(CheckNotDeferred(*changes, commit->effects));
+    REPOTXN_RETURN_IF_ERROR(changes->record->Admit());
     reserved = pipeline_->committer()->Reserve(commit);
     if (!reserved.ok()) changes->record->Reopen();
   } while (commit->are_looks_outdated());
-  if (reserved.ok()) return std::nullopt;
-  if (commit->lost_on) NoteLoss(*commit, *commit->lost_on, changes);
-  return refuse(std::move(reserved));
+  if (!reserved.ok() && commit->lost_on) NoteLoss(*commit, *commit->lost_on, changes);
+  return reserved;
 }
 
 absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,
