@@ -109,7 +109,7 @@ struct StoreOptions {
   // are the same; hot keys burn more retries, and may run out of them.
   bool intent_queue = true;
   // Bytes of unmaterialized versions: past the first bound batches run back to back, past the second commits are
-  // refused with kResourceExhausted.
+  // refused with kResourceExhausted. A quarter of the first also bounds the small packs that wait in memory.
   int64_t overlay_bytes_high = 256 << 20;
   int64_t overlay_bytes_max = 1 << 30;
   // Bytes that are kept only for the snapshots of open transactions: versions that are on disk already, and the
@@ -256,6 +256,9 @@ struct StoreMetrics {
   bool disk_is_full = false;
   bool background_is_failing = false;
   int64_t retries_exhausted = 0;  // calls of Run() that gave up after a conflict
+  // Committed packs that are only in memory and in the log, and the disk space that they will take.
+  int64_t waiting_packs = 0;
+  int64_t waiting_bytes = 0;
 };
 
 // What opening found and did.

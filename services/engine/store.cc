@@ -16,6 +16,7 @@
 #include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -196,7 +197,9 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return KeepingStore(impl_, FileHold(impl_->state().registry(), HoldOwner::kProgram).Share());
+  FileHold hold(impl_->state().registry(), HoldOwner::kProgram);
+  REPOTXN_RETURN_IF_ERROR(impl_->root().waiting()->WriteOutAll());
+  return KeepingStore(impl_, std::move(hold).Share());
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {

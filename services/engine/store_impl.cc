@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/collision_check.h"
 #include "services/engine/store_open.h"
@@ -21,6 +22,7 @@
 #include "txn/state/file_hold.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/usability.h"
+#include "txn/waiting/waiting_packs.h"
 #include "wal/format/entry_codec.h"
 #include "wal/log/payload_journal.h"
 
@@ -175,6 +177,7 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
     REPOTXN_RETURN_IF_ERROR(remembered.ForgetBeingNode());
     storage::LogInfo("this directory has left its cluster, and begins a new incarnation");
   }
+  root_.space()->UncoverWaitingPacks();
   REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
   recovery_report_.was_clean = local.was_clean;
   recovery_report_.torn_bytes_cut = log->torn_bytes();
@@ -369,6 +372,9 @@ absl::Status Store::Impl::RunBackgroundWork() {
   if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
+  note(&deferred, root_.waiting()->WriteOutWhatIsDue());
+  if (root_.waiting()->bytes() == 0 && !root_.space()->CoverWaitingPacks(0))
+    root_.space()->UncoverWaitingPacks();
   note(&failure, checkpointer_->EnsureSpareSegment());
   note(&failure, pipeline_->SealIfIdle());
   note(&failure, checkpointer_
@@ -443,6 +449,8 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
     snapshot = applier_->snapshots()->Share(live.get());
   }
   REPOTXN_RETURN_IF_ERROR(snapshot.status());
+  // A program may run Git there without a hold on the disk, as long as it has no bucket.
+  REPOTXN_RETURN_IF_ERROR(root_.waiting()->WriteOutWithPools(live->id()));
   // The refs of an older directory are still current, so the current packs have their objects.
   const wal::Lsn since = std::max(newest.lsn(), (*snapshot)->lsn());
   REPOTXN_ASSIGN_OR_RETURN(FileHold hold,
@@ -490,6 +498,8 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.snapshots_made = applier_->snapshots()->made();
   metrics.snapshots_shared = applier_->snapshots()->shared();
   metrics.snapshots_live = applier_->snapshots()->live();
+  metrics.waiting_packs = root_.waiting()->count();
+  metrics.waiting_bytes = root_.waiting()->bytes();
   metrics.overlay_bytes = state_->OverlayBytes();
   metrics.repositories = state_->repositories()->open_count();
   metrics.repositories_set_aside = state_->repositories()->set_aside_count();
@@ -497,11 +507,14 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.materialized_lsn = applier_->materialized_lsn().value();
   metrics.oldest_snapshot_lsn = state_->registry()->OldestInUse().value();
   metrics.disk_is_full = root_.space()->is_full();
-  metrics.background_is_failing = !background_.failure().ok() || !applier_->deferred()->empty();
+  metrics.background_is_failing = !background_.failure().ok() || !applier_->deferred()->empty() ||
+                                  root_.waiting()->has_failure();
   return metrics;
 }
 
 absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
+  // Packs that a failed checkpoint leaves are in the log, and the directory is the next process's.
+  const absl::Cleanup drop_waiting = [this] { root_.waiting()->DropAll(); };
   outcomes_->live()->Close();
   // A Git child would keep LOCK from the next process, and work in a store that is no longer ours.
   lock_ban_.emplace(root_.lock_descriptor(), absl::UnavailableError("store is closing"));
@@ -518,6 +531,7 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   }
   root_.space()->Update();
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  root_.space()->UncoverWaitingPacks();
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*state_, *applier_));
   REPOTXN_RETURN_IF_ERROR(pipeline_->queue()->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Release());

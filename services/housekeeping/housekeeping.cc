@@ -78,7 +78,7 @@ absl::StatusOr<FileHold> HoldIfCached(CommittedState& state, const RepositoryId&
     REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, state.BorrowersOf(id, ScopedSnapshot(state.registry()).lsn()));
     ids.insert(ids.end(), borrowers.begin(), borrowers.end());
   }
-  return state.Hold(ids, {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .since = kCurrentFiles});
+  return state.Hold(ids, {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .since = kCurrentFiles, .is_in_process = true});
 }
 
 bool HasPile(const RepositoryState& repository, const HousekeepingRules& rules) {
@@ -601,7 +601,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   }
   const RepositoryId& id = repository->id();
   const PackRequest download{PackUse::kUpkeep, {root_->clock(), run.deadline, run.cancellation}, run.progress};
-  const absl::StatusOr<FileHold> packs = state_->Hold({id}, {.owner = HoldOwner::kUpkeep, .download = download, .since = kCurrentFiles});
+  const absl::StatusOr<FileHold> packs = state_->Hold({id}, {.owner = HoldOwner::kUpkeep, .download = download, .since = kCurrentFiles, .is_in_process = true});
   result->status = packs.status();
   if (!packs.ok()) return;
   if (result->task == HousekeepingTask::kPackRefs) {

@@ -21,8 +21,9 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, repository->NewestLooseRefs());
   if (loose.size() <= static_cast<size_t>(loose_max)) return 0;
   // Loose refs are no reason for a download.
-  const absl::StatusOr<FileHold> packs =
-      state_->Hold({repository->id()}, {HoldOwner::kUpkeep, {PackUse::kIfCached}});
+  const absl::StatusOr<FileHold> packs = state_->Hold(
+      {repository->id()},
+      {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .is_in_process = true});
   if (IsEvicted(packs.status())) return 0;
   REPOTXN_RETURN_IF_ERROR(packs.status());
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, repository->Objects());

@@ -140,6 +140,7 @@ inline std::string Visible(World& world) {
     if (!refs.ok()) return absl::StrCat(text, refs.status().ToString());
     for (const auto& [name, value] : *refs) absl::StrAppend(&text, name.text(), " ", value.ToString(), "\n");
     // What Git reads objects from.
+    if (const auto held = world.store().KeepFilesById(info.id); !held.ok()) return absl::StrCat(text, held.status().ToString());
     const storage::StorePath packs = txn::layout::RepositoryDirectory(info.id) / "objects/pack";
     const auto of_packs = world.fs().List(packs);
     for (const storage::DirectoryEntry& entry : of_packs.ok() ? *of_packs : std::vector<storage::DirectoryEntry>()) {

@@ -61,6 +61,15 @@ class GitStore {
     store_.reset();
   }
 
+  // Lets go of a store that could not be closed.
+  void Drop() { store_.reset(); }
+  // For a test that looks at the files of an open store: writes the packs that wait in memory.
+  void WritePacks() {
+    if (store_ != nullptr) {
+      EXPECT_THAT(store_->KeepFiles(), IsOk());
+    }
+  }
+
   static txn::RepositoryPath Path(absl::string_view path) { return *txn::RepositoryPath::Parse(path); }
 
   RepositoryId Create(absl::string_view path) {

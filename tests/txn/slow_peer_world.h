@@ -52,6 +52,7 @@ class SlowPeerWorld {
   }
   int PacksOf(const RepositoryId& id) {
     EXPECT_OK(store().RunBackgroundWork());
+    world_.WritePacks();
     return std::stoi(
         world_.git().Line("find " + GitStore::Directory(id) + " -name '*.pack' | wc -l"));
   }

@@ -16,6 +16,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
+#include "txn/apply/pack_placer.h"
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/released_directory.h"
@@ -24,6 +25,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
+#include "txn/waiting/waiting_packs.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
@@ -73,6 +75,8 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                                    state->rows(), state->registry(),
                                                    checksums_.get(), root->leftovers())),
       alternates_(std::make_unique<AlternatesWriter>(state, materializer_.get())),
+      placer_(std::make_unique<PackPlacer>(root, state, payloads, materializer_.get(),
+                                           role->is_replica())),
       deferred_(
           std::make_unique<DeferredWork>(state->repositories(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
@@ -205,8 +209,10 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->CreateRepositoryDirectory(created), created.id));
   }
   for (const wal::AddPack& pack : effects.packs) {
-    REPOTXN_RETURN_IF_ERROR(Located(AddPackFiles(pack, id, effects.created_at, lsn), pack.id));
+    REPOTXN_RETURN_IF_ERROR(
+        Located(AddPackFiles(pack, id, effects.created_at, lsn, &effects), pack.id));
   }
+  if (lsn > state_->committed_lsn()) REPOTXN_RETURN_IF_ERROR(placer_->Finish(effects));
   // After the packs that a multi-pack-index names.
   for (const wal::ReplaceDerived& derived : effects.derived) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
@@ -217,13 +223,15 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
 }
 
 absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
-                                        absl::Time created_at, wal::Lsn lsn) {
+                                        absl::Time created_at, wal::Lsn lsn,
+                                        const EntryEffects* effects) {
   const storage::DirectoryScope directories;
   const auto state = state_->repositories()->Find(pack.id);
+  // Redone or owed, it has been settled already.
+  const bool is_published = lsn <= state_->committed_lsn();
+  bool is_new = false;
   if (state != nullptr) {
     bool was_condemned = false;
-    // Redone or owed, it has been settled already.
-    const bool is_published = lsn <= state_->committed_lsn();
     if (!is_published && !state_->condemned().PardonAhead(pack.id, pack.name)) {
       // Whoever unlinks it holds the latch, and looks again under it.
       const storage::MutexLock latch(state->latch());
@@ -235,15 +243,21 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     }
     if (!was_condemned) {
       using PackBefore = RepositoryState::PackBefore;
-      const auto index = layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex);
-      const bool is_live = root_->file_system()->Stat(index).ok();
+      // The disk is asked only about a pack that the inventory does not rule out.
+      const bool is_live =
+          (is_published || state->MayHavePack(pack.name)) &&
+          root_->file_system()
+              ->Stat(layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex))
+              .ok();
+      is_new = !is_live;
       // Before the file is there: who lists the directory asks since when.
       state->NotePackAdded(pack.name, lsn, is_live ? PackBefore::kLive : PackBefore::kNone);
     }
     state_->repositories()->MarkKeeping(pack.id);
   }
-  const auto payload = role_->is_replica() ? nullptr : payloads_->Of(id);
-  const absl::Status linked = materializer_->PlacePack(pack, id, created_at, payload.get());
+  const PackPlacer::Entry entry{id, created_at, lsn, effects};
+  const absl::Status linked =
+      is_published ? placer_->Redo(pack, entry) : placer_->Place(pack, entry, is_new);
   // It may have replaced a pack of the same name.
   if (state != nullptr) state->ClosePack(pack.name);
   REPOTXN_RETURN_IF_ERROR(linked);
@@ -285,10 +299,12 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
     checksums_->NotePurged(id);
   }
   for (const auto& [id, target] : effects.released) {
+    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut({id}));
     REPOTXN_RETURN_IF_ERROR(
         materializer_->ReleaseDirectory(id, target, state_->repositories()->Find(id).get()));
   }
   for (const RepositoryId& id : effects.purged) {
+    root_->waiting()->DropAllOf(id);
     if (absl::Status moved =
             materializer_->CondemnDirectory(id, state_->repositories()->Find(id).get());
         !moved.ok()) {

@@ -23,6 +23,7 @@ namespace repotxn::txn {
 
 class AlternatesWriter;
 class HistoryTable;
+class PackPlacer;
 class ShortLivedPacks;
 
 class EntryApplier {
@@ -85,7 +86,8 @@ class EntryApplier {
   absl::StatusOr<EntryEffects> MakeEffectsOf(const wal::DecodedEntry& entry);
   absl::Status DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn);
   absl::Status AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
-                            absl::Time created_at, wal::Lsn lsn);
+                            absl::Time created_at, wal::Lsn lsn,
+                            const EntryEffects* effects = nullptr);
   absl::Status NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoPurgeWork(const EntryEffects& effects);
@@ -100,6 +102,7 @@ class EntryApplier {
   const std::unique_ptr<FileChecksums> checksums_;
   const std::unique_ptr<Materializer> materializer_;
   const std::unique_ptr<AlternatesWriter> alternates_;
+  const std::unique_ptr<PackPlacer> placer_;
   const std::unique_ptr<DeferredWork> deferred_;
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;

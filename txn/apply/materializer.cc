@@ -362,12 +362,16 @@ absl::Status Materializer::RewriteSkeleton(const wal::CreateRepository& created)
   return absl::OkStatus();
 }
 
+absl::Status Materializer::EnsurePackDirectory(const RepositoryId& id) {
+  const storage::StorePath packs = layout::RepositoryDirectory(id) / "objects/pack";
+  if (const auto info = fs_->Stat(packs); info.ok() && info->kind == storage::FileKind::kDirectory) return absl::OkStatus();
+  return writer_.EnsureDirectory(layout::RepositoryDirectory(id), packs);
+}
+
 absl::Status Materializer::PlacePack(const wal::AddPack& pack, const TransactionId& transaction_id,
                                      absl::Time created_at, TransactionPayload* payload) {
   const storage::StorePath packs = layout::RepositoryDirectory(pack.id) / "objects/pack";
-  if (const auto info = fs_->Stat(packs); !info.ok() || info->kind != storage::FileKind::kDirectory) {
-    REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::RepositoryDirectory(pack.id), packs));
-  }
+  REPOTXN_RETURN_IF_ERROR(EnsurePackDirectory(pack.id));
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     const wal::PayloadFile* const file = &layout::PayloadFileOf(pack, kind);
     if (file->sha256.empty()) {

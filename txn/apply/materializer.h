@@ -88,6 +88,8 @@ class Materializer {
   // The same with the temporary files of `payload`, which may be null.
   absl::Status PlacePack(const wal::AddPack& pack, const TransactionId& transaction_id, absl::Time created_at,
                          TransactionPayload* payload);
+  // Makes objects/pack if it is missing, and moves away what stands in its place.
+  absl::Status EnsurePackDirectory(const RepositoryId& id);
   // Puts or removes a file that Git derives. If we die between any two of an entry, a reader finds each name's file there,
   // old or new (objects/format/derived_path.h), and recovery does all of them again.
   absl::Status ReplaceDerived(const wal::ReplaceDerived& derived, const TransactionId& transaction_id);

@@ -66,6 +66,34 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddPackFile(absl::string_vi
   return file;
 }
 
+bool TransactionPayload::FitsInEntry(int64_t bytes) {
+  const storage::MutexLock lock(&mutex_);
+  if (staged_ == nullptr) staged_ = store_->Begin(id_);
+  return staged_->FitsInline(bytes);
+}
+
+absl::StatusOr<wal::PayloadFile> TransactionPayload::AddWaitingFile(absl::string_view content, std::shared_ptr<const void> claim) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (staged_ != nullptr && staged_->FitsInline(std::ssize(content))) {
+      REPOTXN_ASSIGN_OR_RETURN(wal::PayloadFile file, staged_->AddInline(content));
+      claims_[file.index] = std::move(claim);
+      is_created_.store(true);
+      return file;
+    }
+  }
+  // Another staging of the transaction has taken the room in the entry.
+  return AddPackFile(content);
+}
+
+std::shared_ptr<const void> TransactionPayload::TakeClaim(const wal::PayloadFile& file) {
+  if (!is_created_.load()) return nullptr;
+  const storage::MutexLock lock(&mutex_);
+  const auto claim = claims_.find(file.index);
+  if (claim == claims_.end() || staged_->files()[file.index].sha256 != file.sha256) return nullptr;
+  return std::move(claims_.extract(claim).mapped());
+}
+
 std::optional<storage::StorePath> TransactionPayload::TakeTemporary(const wal::PayloadFile& file) {
   REPOTXN_DCHECK(file.is_inline());
   if (!is_created_.load()) return std::nullopt;

@@ -38,6 +38,13 @@ class TransactionPayload {
   // For a file of a pack. If it fits into the entry, it does not go to the directory. It is written to staging/, so that a full
   // disk shows before the commit, after which only a rename is left to do.
   absl::StatusOr<wal::PayloadFile> AddPackFile(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether so many more bytes can travel in the entry.
+  bool FitsInEntry(int64_t bytes) ABSL_LOCKS_EXCLUDED(mutex_);
+  // AddPackFile() for a pack that will wait in memory. It writes nothing, and keeps `claim` (txn/waiting/waiting_packs.h).
+  absl::StatusOr<wal::PayloadFile> AddWaitingFile(absl::string_view content, std::shared_ptr<const void> claim)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  // Null unless `file` was added so.
+  std::shared_ptr<const void> TakeClaim(const wal::PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
   // Where the inline `file` was written, if it is of this payload. The caller moves or removes it.
   std::optional<storage::StorePath> TakeTemporary(const wal::PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddLinked(const storage::StorePath& source) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -68,6 +75,7 @@ class TransactionPayload {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::unique_ptr<wal::StagedPayload> staged_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<uint32_t, storage::StorePath> temporaries_ ABSL_GUARDED_BY(mutex_);  // in staging/, by index
+  absl::flat_hash_map<uint32_t, std::shared_ptr<const void>> claims_ ABSL_GUARDED_BY(mutex_);  // by index
 };
 
 class TransactionPayloads {

@@ -177,7 +177,8 @@ class TransactionObjects final : public StoredObjects {
           REPOTXN_ASSIGN_OR_RETURN(const auto live,
                                    parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
           REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
-          REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*parts_.state, *parts_.changes, {id_}));
+          REPOTXN_RETURN_IF_ERROR(
+              HoldPacksOf(*parts_.state, *parts_.changes, {id_}, PackReader::kThisProcess));
           // It is used after this call.
           const auto held =
               std::make_shared<std::pair<FileHold, std::shared_ptr<objects::ObjectLookup>>>();

@@ -353,7 +353,8 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     const std::shared_ptr<RepositoryState> live = repository->live;
     if (live == nullptr) return CreatedInSameTransaction();
     if (repository->is_repacked()) return absl::FailedPreconditionError("transaction already repacks a repository");
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
+    // A merge that needs Git makes a staging directory, which writes the waiting packs.
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/false, PackReader::kThisProcess));
     auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
     // A purge on demand does not wait, and may have taken the directory away during the call.
     if (!merge.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());

@@ -32,7 +32,8 @@ storage::StorePath RepositoryDirectory(const RepositoryId& id) {
 }
 
 storage::StorePath PackFile(const RepositoryId& id, absl::string_view name, absl::string_view suffix) {
-  return RepositoryDirectory(id) / absl::StrCat("objects/pack/", name, suffix);
+  const std::string hex = id.ToHex();
+  return storage::StorePath() / absl::StrCat("repositories/@id/", absl::string_view(hex).substr(0, 2), "/", hex, ".git/objects/pack/", name, suffix);
 }
 
 storage::StorePath AdoptionTrash(const RepositoryId& id) {

@@ -7,9 +7,11 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/retention/log_holds.h"
+#include "txn/waiting/waiting_packs.h"
 #include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {
@@ -44,9 +46,10 @@ Checkpointer::Checkpointer(StoreRoot* root, CommittedState* state, NodeRole* rol
       history_expiry_(state, applier->history()) {}
 
 absl::Status Checkpointer::Materialize() {
-  REPOTXN_ASSIGN_OR_RETURN(const Behind behind,
-                           MaterializeTo(state_->committed_lsn(), Materializer::Try::kAll));
-  return behind.empty() ? absl::OkStatus() : behind.front()->fault();
+  const wal::Lsn target = state_->committed_lsn();
+  const absl::Status packs = root_->waiting()->WriteOutAll();
+  REPOTXN_ASSIGN_OR_RETURN(const Behind behind, MaterializeTo(target, Materializer::Try::kAll));
+  return behind.empty() ? packs : behind.front()->fault();
 }
 
 absl::StatusOr<Checkpointer::Behind> Checkpointer::MaterializeTo(wal::Lsn target,
@@ -101,8 +104,9 @@ absl::Status Checkpointer::Checkpoint() {
   absl::Status status = TryCheckpoint();
   if (root_->space()->NoteFailure(status, root_->options().segment_bytes)) status = TryCheckpoint();
   // Deferred work and a failed cleanup do not keep other repositories from taking writes.
-  checkpoint_failure_ =
-      applier_->deferred()->empty() && checkpoints_.load() == completed ? status : absl::OkStatus();
+  const bool is_local = !applier_->deferred()->empty() ||
+                        (root_->waiting()->has_failure() && !storage::IsOutOfSpace(status));
+  checkpoint_failure_ = !is_local && checkpoints_.load() == completed ? status : absl::OkStatus();
   return status;
 }
 
@@ -115,6 +119,8 @@ absl::Status Checkpointer::TryCheckpoint() {
   const PayloadRetention::Totals payload = payloads_->retention()->totals();
   const wal::LogPosition position = state_->publisher()->committed_position();
   REPOTXN_RETURN_IF_ERROR(applier_->deferred()->Retry(Materializer::Try::kAll));
+  if (!REPOTXN_PLANT("waiting.left_by_checkpoint"))
+    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOutAll());
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind,
                            MaterializeTo(position.lsn, Materializer::Try::kAll));
   REPOTXN_RETURN_IF_ERROR(pipeline_->poison());

@@ -7,11 +7,15 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "objects/format/git_path.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/directory_scope.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -21,19 +25,46 @@ constexpr objects::PathKind kUnlinkOrder[] = {
     objects::PathKind::kPackIndex, objects::PathKind::kReverseIndex, objects::PathKind::kPackBitmap,
     objects::PathKind::kCruftTimes, objects::PathKind::kPack};
 
-absl::StatusOr<bool> UnlinkFilesOf(CommittedState& committed, RepositoryState& state, const CondemnedFiles::Pack& pack)
-    ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
-  // Added again meanwhile; and perhaps removed once more, for which others are still there.
-  if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return false;
-  // A hold on all packs of the directory may have begun since the caller has looked. Its owner then waits for the latch.
-  if (committed.registry()->HolderOf(committed.DeletionOf(pack))) return false;
-  committed.condemned().NoteUnlinking(pack);
+absl::Status RemoveFilesOf(CommittedState& committed, const CondemnedFiles::Pack& pack) {
+  // Only a merge is known to have put all objects into a pack that is on the disk. Git may be looking for them.
+  if (pack.redundant_since != wal::Lsn::Zero() && !REPOTXN_PLANT("waiting.kept_packs_stay")) {
+    const absl::Status written = committed.root().waiting()->WriteOutWithPools(pack.id);
+    // This deletion may be the only way to get the space.
+    if (!storage::IsOutOfSpace(written)) REPOTXN_RETURN_IF_ERROR(written);
+  }
   for (const objects::PathKind kind : kUnlinkOrder) {
     const absl::Status removed = committed.file_system()->Remove(layout::PackFile(pack.id, pack.name, kind));
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
   }
-  state.NotePackRemoved(pack.name);
-  return true;
+  return absl::OkStatus();
+}
+
+// Returns the names of those of `packs`, all of one repository, whose files are gone.
+absl::StatusOr<std::vector<std::string>> UnlinkFilesOf(CommittedState& committed, RepositoryState& state, std::vector<CondemnedFiles::Pack> packs)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
+  std::erase_if(packs, [&committed](const CondemnedFiles::Pack& pack) {
+    // Added again meanwhile; and perhaps removed once more, for which others are still there.
+    if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return true;
+    // A hold on all packs of the directory may have begun since the caller has looked. Its owner then waits for the latch.
+    return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
+  });
+  std::vector<std::string> names;
+  if (packs.empty()) return names;
+  for (const CondemnedFiles::Pack& pack : packs) {
+    committed.condemned().NoteUnlinking(pack);
+    committed.root().waiting()->Drop(pack.id, pack.name);
+  }
+  // Most have only waited in memory, and one listing shows which have not.
+  const storage::DirectoryScope directories;
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*committed.file_system(), state.directory() / objects::kPackDirectory));
+  absl::flat_hash_set<absl::string_view> with_files;
+  for (const storage::DirectoryEntry& entry : entries) with_files.insert(absl::string_view(entry.name).substr(0, entry.name.rfind('.')));
+  for (CondemnedFiles::Pack& pack : packs) {
+    if (with_files.contains(pack.name)) REPOTXN_RETURN_IF_ERROR(RemoveFilesOf(committed, pack));
+    state.NotePackRemoved(pack.name);
+    names.push_back(std::move(pack.name));
+  }
+  return names;
 }
 
 absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const RepositoryId& id,
@@ -49,14 +80,8 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
   // Until the rows are gone: whoever adds one of them again waits, and his row, when it is removed again, comes after.
   const storage::MutexLock latch(state->latch());
-  const storage::DirectoryScope directories;
-  std::vector<std::string> unlinked;
-  for (const CondemnedFiles::Pack& pack : packs) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_gone, UnlinkFilesOf(committed, *state, pack));
-    if (!is_gone) continue;
-    batch.Delete(CondemnedKey(id, pack.name));
-    unlinked.push_back(pack.name);
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> unlinked, UnlinkFilesOf(committed, *state, packs));
+  for (const std::string& name : unlinked) batch.Delete(CondemnedKey(id, name));
   if (unlinked.empty()) return absl::OkStatus();
   // A file that comes back after a power cut without its row would be believed, and its objects may name what is gone.
   REPOTXN_RETURN_IF_ERROR(applier.materializer()->NoteSync(
@@ -120,9 +145,8 @@ void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, Reposit
   });
   if (packs.empty() || applier.deferred()->Concerns(repository.id())) return;
   const storage::MutexLock latch(repository.latch());
-  const storage::DirectoryScope directories;
-  for (const CondemnedFiles::Pack& pack : packs) {
-    if (UnlinkFilesOf(committed, repository, pack).value_or(false)) committed.condemned().NoteFilesGone(pack.id, pack.name);
+  for (const std::string& name : UnlinkFilesOf(committed, repository, std::move(packs)).value_or(std::vector<std::string>())) {
+    committed.condemned().NoteFilesGone(repository.id(), name);
   }
 }
 

@@ -67,7 +67,8 @@ absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
   auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, changes, {repository->id}));
+  REPOTXN_RETURN_IF_ERROR(
+      HoldPacksOf(committed, changes, {repository->id}, PackReader::kThisProcess));
   const auto lookup = repository->live->Objects();
   if (!lookup.ok()) return SkipDamagedTip(*repository, lookup.status());
   std::vector<ObjectId> cruft;

@@ -23,7 +23,9 @@
 #include "txn/staging/child_limits.h"
 #include "txn/staging/live_objects.h"
 #include "txn/apply/private_files.h"
+#include "txn/state/committed_state.h"
 #include "txn/state/file_hold.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -46,6 +48,13 @@ absl::StatusOr<std::string> ReadUpTo(const ByteSource& source, int64_t bytes_max
 absl::string_view HeldFile(const objects::IndexedPack& pack, objects::PathKind kind) {
   if (kind == objects::PathKind::kPack) return pack.pack;
   return kind == objects::PathKind::kPackIndex ? pack.index : pack.reverse_index;
+}
+
+// Null if the files of the pack have to be written before the commit.
+WaitingPacks::Claim ClaimMemory(const CommittedState* state, TransactionPayload& payload, const objects::IndexedPack& pack) {
+  const int64_t sizes[] = {std::ssize(pack.pack), std::ssize(pack.reverse_index), std::ssize(pack.index)};
+  if (state == nullptr || !payload.FitsInEntry(sizes[0] + sizes[1] + sizes[2])) return nullptr;
+  return state->root().waiting()->TryClaim(sizes, /*needs_disk_space=*/true);
 }
 
 }  // namespace
@@ -291,6 +300,8 @@ absl::Status StagedObjects::CompleteWithRefs() {
   REPOTXN_RETURN_IF_ERROR(CopyTree(fs, directory_, *hook_directory_));
   if (live_ == nullptr) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(UnlessPurged(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status()));
+  // These refs may be newer than the directory.
+  if (context_.state != nullptr) REPOTXN_RETURN_IF_ERROR(context_.state->root().waiting()->WriteOutWithPools(live_->id()));
   return BreakHardLinks(fs, *hook_directory_);
 }
 
@@ -299,11 +310,15 @@ absl::Status StagedObjects::Seal() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   payload_ = context_.payloads->Of(id_);
   operation_.name = pack_name_;
+  const WaitingPacks::Claim claim = held_ ? ClaimMemory(context_.state, *payload_, held_->files) : nullptr;
+  const auto add = [&](objects::PathKind kind) {
+    if (!held_) return payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind));
+    const absl::string_view content = HeldFile(held_->files, kind);
+    return claim != nullptr ? payload_->AddWaitingFile(content, claim) : payload_->AddPackFile(content);
+  };
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     if (kind == objects::PathKind::kCruftTimes && !is_cruft_) continue;
-    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(operation_, kind),
-                             held_ ? payload_->AddPackFile(HeldFile(held_->files, kind))
-                                   : payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind)));
+    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(operation_, kind), add(kind));
   }
   REPOTXN_RETURN_IF_ERROR(payload_->Seal());
   is_sealed_ = true;

@@ -21,6 +21,7 @@
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/usability.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -147,9 +148,11 @@ std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges&
 }
 
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
-                         absl::Span<const RepositoryId> ids) {
+                         absl::Span<const RepositoryId> ids, PackReader reader) {
   REPOTXN_ASSIGN_OR_RETURN(const VisibleIds visible, ListVisible(committed, changes, ids));
   committed.registry()->HoldForCall(changes.life.get(), visible, changes.snapshot_lsn);
+  if (reader == PackReader::kGit)
+    REPOTXN_RETURN_IF_ERROR(committed.root().waiting()->WriteOut(visible));
   if (committed.gate() == nullptr) return absl::OkStatus();
   if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
   std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
@@ -158,12 +161,13 @@ absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes
   std::erase_if(wanted, [&holds](const RepositoryId& id) { return holds.contains(id); });
   if (wanted.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(
-      FileHold hold,
-      committed.HoldOnly(wanted, {HoldOwner::kTransaction, {changes.pack_use, changes.limit}}));
+      FileHold hold, committed.HoldOnly(wanted, {.owner = HoldOwner::kTransaction,
+                                                 .download = {changes.pack_use, changes.limit},
+                                                 .is_in_process = true}));
   const PackHold shared = std::move(hold).Share();
   for (const RepositoryId& id : wanted) holds.emplace(id, shared);
   // A pool may have been linked and evicted just before the hold began.
-  return HoldPacksOf(committed, changes, ids);
+  return HoldPacksOf(committed, changes, ids, reader);
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
@@ -208,7 +212,8 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
     REPOTXN_RETURN_IF_ERROR(CheckUsable(committed, *repository.live, RepositoryUse::kReadObjects,
                                         changes->snapshot_lsn));
   }
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {repository.id}));
+  REPOTXN_RETURN_IF_ERROR(
+      HoldPacksOf(committed, *changes, {repository.id}, PackReader::kThisProcess));
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && !DiffersFromDisk(&repository)) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
@@ -310,7 +315,8 @@ Condemned RemovedInTransaction(CommittedState& committed, const StagedChanges& c
 }
 
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
-                                      const RepositoryId& id, bool has_borrowers) {
+                                      const RepositoryId& id, bool has_borrowers,
+                                      PackReader reader) {
   std::set<RepositoryId> ids;
   if (has_borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(ids, committed.BorrowersOf(id, changes.snapshot_lsn));
@@ -327,7 +333,7 @@ absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedCha
     REPOTXN_RETURN_IF_ERROR(
         CheckUsable(committed, *state, RepositoryUse::kListPacks, changes.snapshot_lsn));
   }
-  return HoldPacksOf(committed, changes, {id});
+  return HoldPacksOf(committed, changes, {id}, reader);
 }
 
 absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,

@@ -21,10 +21,13 @@ absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& commi
                                                            const StagedChanges& changes,
                                                            absl::Span<const RepositoryId> ids);
 
+// Packs that wait in memory are written for Git.
+enum class PackReader : bool { kGit, kThisProcess };
+
 // Holds the files of those until the call under way ends. A call must do so before it opens or
 // lists packs. With a bucket, their current packs also stay on the disk until the transaction ends.
 absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
-                         absl::Span<const RepositoryId> ids);
+                         absl::Span<const RepositoryId> ids, PackReader reader = PackReader::kGit);
 
 // The object directories, live and staged, that hold the own objects of `ids`. Written objects are
 // there only once they are packed. Staged packs that were held in memory are written.
@@ -87,7 +90,8 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
 // kUnavailable if one is set aside and may lack committed files. It holds the repository and its
 // pools, but no borrower.
 absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
-                                      const RepositoryId& id, bool has_borrowers = false);
+                                      const RepositoryId& id, bool has_borrowers = false,
+                                      PackReader reader = PackReader::kGit);
 
 // Marks `aborted` as lost to the newest prune of the repository `id` or of one of its pools.
 absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,

@@ -17,6 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/not_found.h"
 #include "txn/state/recent_outcomes.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -396,8 +397,8 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(cons
 
 absl::StatusOr<PackHold> CommittedState::HoldPacks(absl::Span<const RepositoryId> ids,
                                                    const PackRequest& request) {
-  if (gate() == nullptr) return nullptr;
   REPOTXN_ASSIGN_OR_RETURN(FileHold hold, Hold(ids, {.download = request, .since = kCurrentFiles}));
+  if (gate() == nullptr) return nullptr;
   return PackHold(std::move(hold).Share());
 }
 
@@ -418,9 +419,12 @@ absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids
     all.erase(std::unique(all.begin(), all.end()), all.end());
     if (!is_first && all == hold.repositories()) return hold;
     FileHold wider(registry(), std::move(all), {request.owner, request.strength, since});
-    if (request.strength != HoldStrength::kOnDisk || gate() == nullptr) return wider;
-    // A download takes long, and must not hold the whole store.
+    if (request.strength != HoldStrength::kOnDisk) return wider;
+    // Writing or downloading takes long, and must not hold the whole store.
     newest.reset();
+    if (!request.is_in_process)
+      REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut(wider.repositories()));
+    if (gate() == nullptr) return wider;
     REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(wider.repositories(), request.download));
     wider.SetPin(std::move(pin));
     hold = std::move(wider);
@@ -431,7 +435,10 @@ absl::StatusOr<FileHold> CommittedState::HoldOnly(std::vector<RepositoryId> ids,
                                                   const HoldRequest& request) {
   FileHold hold(registry(), std::move(ids),
                 {request.owner, request.strength, request.since.value_or(kCurrentFiles)});
-  if (request.strength != HoldStrength::kOnDisk || gate() == nullptr) return hold;
+  if (request.strength != HoldStrength::kOnDisk) return hold;
+  if (!request.is_in_process)
+    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut(hold.repositories()));
+  if (gate() == nullptr) return hold;
   REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(hold.repositories(), request.download));
   hold.SetPin(std::move(pin));
   return hold;

@@ -32,6 +32,8 @@ struct HoldRequest {
   HoldStrength strength = HoldStrength::kOnDisk;
   // kCurrentFiles, or an LSN that is not older than a snapshot of the caller. Unset: the newest.
   std::optional<wal::Lsn> since{};
+  // No other process reads the files under this hold, so packs that wait in memory may stay there.
+  bool is_in_process = false;
 };
 
 class CommittedState {

@@ -23,6 +23,9 @@ constexpr int64_t kFreeInodesMin = 48;
 constexpr int64_t kReservedInodes = 192;
 // What the metadata store and a small repack need.
 constexpr int64_t kWorkingBytes = 4 << 20;
+// The reserve has no inodes for waiting packs, so they are written while this many are still free.
+constexpr int64_t kPlentyInodes = 32 << 10;
+constexpr int64_t kExtensionStepBytes = 256 << 10;
 // About what a request with a Git process needs.
 constexpr size_t kProbeDescriptors = 16;
 
@@ -36,6 +39,13 @@ void WarnOfInodes(const absl::Status& kept) {
     storage::LogWarning(absl::StrCat("cannot change the reserve of inodes: ", kept.message()));
 }
 
+// Zeros would take no space on a file system that compresses.
+std::string Filler(int64_t bytes) {
+  std::string block(static_cast<size_t>(bytes), '\0');
+  storage::SystemRandom()->Fill(block.data(), block.size());
+  return block;
+}
+
 }  // namespace
 
 void DiskSpace::Update() {
@@ -44,6 +54,7 @@ void DiskSpace::Update() {
   const absl::StatusOr<int64_t> free_bytes = fs_->FreeBytes();
   if (!free_bytes.ok()) return;
   const int64_t free_inodes = fs_->FreeInodes().value_or(INT64_MAX);
+  has_plenty_.store(*free_bytes >= 4 * reserve_bytes_max_ && free_inodes >= kPlentyInodes);
   if (*free_bytes < kFreeBytesMin || free_inodes < kFreeInodesMin) {
     Release();
     return;
@@ -59,7 +70,7 @@ void DiskSpace::Update() {
     return;
   }
   if (const auto found = fs_->Stat(layout::ReserveFile()); found.ok() && found->size >= bytes) {
-    reserve_bytes_ = found->size;
+    reserve_bytes_ = found->size - extension_bytes_.load();
   } else if (*free_bytes < bytes + 2 * kFreeBytesMin) {
     // Without a reserve, further writes would leave no way out.
     if (!has_reserve_) Release();
@@ -80,17 +91,53 @@ void DiskSpace::Update() {
 absl::Status DiskSpace::WriteReserve(int64_t bytes) {
   // The one inode that the reserve gave back is not enough to resume.
   if (is_full()) REPOTXN_RETURN_IF_ERROR(Probe());
+  extension_bytes_.store(0);
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForWrite(layout::ReserveFile(),
                                                               storage::OpenMode::kCreateTruncate));
-  // Zeros would take no space on a file system that compresses.
-  std::string block(static_cast<size_t>(std::min<int64_t>(bytes, 256 << 10)), '\0');
-  storage::SystemRandom()->Fill(block.data(), block.size());
+  const std::string block = Filler(std::min<int64_t>(bytes, 256 << 10));
   // One block too many shows that something is left under a quota.
   for (int64_t written = 0; written <= bytes; written += std::ssize(block)) {
     REPOTXN_RETURN_IF_ERROR(file->Append(block));
   }
   REPOTXN_RETURN_IF_ERROR(file->Truncate(bytes));
   return file->Close();
+}
+
+bool DiskSpace::CoverWaitingPacks(int64_t bytes) {
+  if (reserve_bytes_max_ == 0) return true;
+  if (is_full() || !has_plenty_.load()) return false;
+  if (bytes <= extension_bytes_.load()) return true;
+  const storage::MutexLock lock(&mutex_);
+  // Only a reserve of its full size is never written anew.
+  if (!has_reserve_ || reserve_bytes_ < reserve_bytes_max_) return false;
+  if (ExtendReserve(bytes).ok()) return true;
+  has_plenty_.store(false);
+  return false;
+}
+
+absl::Status DiskSpace::ExtendReserve(int64_t bytes) {
+  if (bytes <= extension_bytes_.load()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto file,
+                           fs_->OpenForWrite(layout::ReserveFile(), storage::OpenMode::kExisting));
+  const std::string block = Filler(kExtensionStepBytes);
+  int64_t extension = extension_bytes_.load();
+  for (; extension < bytes; extension += std::ssize(block))
+    REPOTXN_RETURN_IF_ERROR(file->WriteAt(reserve_bytes_ + extension, block));
+  REPOTXN_RETURN_IF_ERROR(file->Close());
+  extension_bytes_.store(extension);
+  return absl::OkStatus();
+}
+
+void DiskSpace::UncoverWaitingPacks() {
+  if (reserve_bytes_max_ == 0) return;
+  const storage::MutexLock lock(&mutex_);
+  if (extension_bytes_.exchange(0) == 0 && has_reserve_) return;
+  const int64_t bytes = has_reserve_ ? reserve_bytes_ : reserve_bytes_max_;
+  const auto found = fs_->Stat(layout::ReserveFile());
+  if (!found.ok() || found->size <= bytes) return;
+  const auto file = fs_->OpenForWrite(layout::ReserveFile(), storage::OpenMode::kExisting);
+  if (const absl::Status cut = file.ok() ? (*file)->Truncate(bytes) : file.status(); !cut.ok())
+    storage::LogWarning(absl::StrCat("cannot shrink the reserve: ", cut.message()));
 }
 
 absl::Status DiskSpace::KeepInodes(int64_t least, int64_t most) {
@@ -141,9 +188,10 @@ bool DiskSpace::Release() {
   has_reserve_ = false;
   WarnOfInodes(KeepInodes(0, kReservedInodes / 2));
   const auto found = fs_->Stat(layout::ReserveFile());
+  const int64_t extension = extension_bytes_.exchange(0);
   if (found.ok())
-    reserve_bytes_ =
-        std::clamp(found->size, std::min(reserve_bytes_, reserve_bytes_max_), reserve_bytes_max_);
+    reserve_bytes_ = std::clamp(found->size - extension,
+                                std::min(reserve_bytes_, reserve_bytes_max_), reserve_bytes_max_);
   return fs_->Remove(layout::ReserveFile()).ok();
 }
 

@@ -7,6 +7,8 @@
 // Another program may take that room too. So half of the inodes, and the unused space of the log,
 // are kept until a call that frees space needs them.
 //
+// RESERVE grows by the space that waiting packs will take (txn/waiting/waiting_packs.h).
+//
 // Thread-safe. The file system and the clock must outlive the object.
 #ifndef REPOTXN_TXN_DISK_SPACE_H_
 #define REPOTXN_TXN_DISK_SPACE_H_
@@ -47,6 +49,12 @@ class DiskSpace {
   // The size of the reserve while it is released, and otherwise zero.
   int64_t released_bytes() const;
 
+  // Whether the reserve has `bytes` for waiting packs. It grows if the disk has plenty of space and
+  // inodes, and otherwise not even zero bytes are covered. Always true without a reserve.
+  bool CoverWaitingPacks(int64_t bytes);
+  // Gives that space back, once nothing waits or before recovery writes what had been waiting.
+  void UncoverWaitingPacks();
+
   bool is_full() const { return is_full_.load(); }
   // kResourceExhausted while the disk is full. No I/O otherwise.
   absl::Status CheckNotFull();
@@ -58,6 +66,7 @@ class DiskSpace {
  private:
   bool Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status WriteReserve(int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status ExtendReserve(int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status KeepInodes(int64_t least, int64_t most) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Probe() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -74,6 +83,9 @@ class DiskSpace {
   int64_t kept_inodes_ ABSL_GUARDED_BY(mutex_) = -1;   // Negative while unknown.
   const std::shared_ptr<const int> freers_ = std::make_shared<int>();  // Each holds a copy.
   absl::Duration retry_at_ ABSL_GUARDED_BY(mutex_);
+  // Both are written under the mutex.
+  std::atomic<bool> has_plenty_{false};
+  std::atomic<int64_t> extension_bytes_{0};
 };
 
 }  // namespace repotxn::txn

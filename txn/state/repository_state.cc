@@ -672,6 +672,10 @@ void RepositoryState::NotePackRestored(absl::string_view name, wal::Lsn lsn, wal
   Lock(&versions_)->RestorePack(name, lsn, removal);
 }
 
+bool RepositoryState::MayHavePack(absl::string_view name) const {
+  return Lock(&inventory_)->MayHave(objects::PackFilePath(name, objects::PathKind::kPack));
+}
+
 void RepositoryState::NotePackInPlace(const wal::AddPack& pack) {
   std::shared_ptr<objects::ObjectLookup> objects;
   {

@@ -163,6 +163,8 @@ class RepositoryState : public PackCounts {
   void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
   // The same for a pack that the entry at `removal` has condemned.
   void NotePackRestored(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
+  // False if the inventory is loaded and has no pack of that name.
+  bool MayHavePack(absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Its files are there.
   void NotePackInPlace(const wal::AddPack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
   // Null unless a reader has left the pack open.

@@ -15,6 +15,7 @@
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
+#include "txn/waiting/waiting_file_system.h"
 #include "wal/format/era.h"
 
 namespace repotxn::txn {
@@ -31,6 +32,23 @@ std::vector<storage::StorePath> TopDirectories() {
 }
 
 }  // namespace
+
+StoreRoot::StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
+                     const StoreOptions& options)
+    : owned_file_system_(std::move(owned)),
+      waiting_(
+          std::make_unique<WaitingPacks>(environment.file_system, options.overlay_bytes_high / 4)),
+      with_waiting_(std::make_unique<WaitingFileSystem>(environment.file_system, waiting_.get())),
+      evictable_(with_waiting_.get(), !options.bucket.url.empty() ||
+                                          options.bucket.bucket != nullptr ||
+                                          options.bucket.cache_bytes > 0),
+      fs_(&evictable_),
+      clock_(environment.clock),
+      random_(environment.random),
+      options_(options),
+      space_(fs_, clock_, options.reserve_bytes) {}
+
+StoreRoot::~StoreRoot() = default;
 
 absl::Status StoreRoot::LockRoot() {
   storage::Mutex mutex(storage::MutexRank::kLeaf);

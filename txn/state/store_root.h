@@ -19,20 +19,14 @@
 
 namespace repotxn::txn {
 
+class WaitingPacks;
+
 class StoreRoot {
  public:
   // `owned` is null or the file system of `environment`.
   StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
-            const StoreOptions& options)
-      : owned_file_system_(std::move(owned)),
-        evictable_(environment.file_system, !options.bucket.url.empty() ||
-                                                options.bucket.bucket != nullptr ||
-                                                options.bucket.cache_bytes > 0),
-        fs_(&evictable_),
-        clock_(environment.clock),
-        random_(environment.random),
-        options_(options),
-        space_(fs_, clock_, options.reserve_bytes) {}
+            const StoreOptions& options);
+  ~StoreRoot();
 
   // Takes LOCK, then reads STORE or creates it. Returns whether the store holds data already.
   absl::StatusOr<bool> Open(const Replication* replication);
@@ -58,6 +52,7 @@ class StoreRoot {
 
   storage::FileSystem* file_system() const { return fs_; }
   EvictableFileSystem* evictable() { return &evictable_; }
+  WaitingPacks* waiting() const { return waiting_.get(); }
   storage::Clock* clock() const { return clock_; }
   storage::Random* random() const { return random_; }
   const StoreOptions& options() const { return options_; }
@@ -85,6 +80,8 @@ class StoreRoot {
   absl::Status WriteCleanMarker(const wal::LogPosition& position);
 
   const std::shared_ptr<storage::FileSystem> owned_file_system_;
+  const std::unique_ptr<WaitingPacks> waiting_;
+  const std::unique_ptr<storage::FileSystem> with_waiting_;
   EvictableFileSystem evictable_;
   storage::FileSystem* const fs_;
   storage::Clock* const clock_;

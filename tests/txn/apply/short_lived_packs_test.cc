@@ -70,6 +70,7 @@ class ShortLivedPacksTest : public ::testing::Test {
     for (int round = 0; round < 2; ++round) ASSERT_OK(world_.store().RunBackgroundWork());
   }
   std::vector<storage::StorePath> Packs() {
+    EXPECT_OK(world_.store().KeepFiles());
     const storage::StorePath directory = txn::layout::RepositoryDirectory(id_) / "objects/pack";
     std::vector<storage::StorePath> packs;
     for (const auto& entry :

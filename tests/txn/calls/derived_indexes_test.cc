@@ -247,6 +247,7 @@ TEST_P(DerivedIndexesTest, ReplaceTheirPartsAndLeaveNoneThatNobodyNames) {
 
 // CG-05
 TEST_P(DerivedIndexesTest, ReplaceAGraphInOneFileByAChain) {
+  world_.WritePacks();
   git().Run("git -C " + GitStore::Directory(id_) + " commit-graph write --no-progress < /dev/null");
   ASSERT_THAT(Files(), ElementsAre("objects/info/commit-graph"));
   EXPECT_TRUE(Write().has_commit_graph);
@@ -483,6 +484,7 @@ TEST_P(DerivedIndexesTest, GoWithTheFirstOfTheirPacks) {
 }
 
 TEST_P(DerivedIndexesTest, NameKeptPacksWhichAMergeLeavesOut) {
+  world_.WritePacks();
   const std::string pack = git().Line("cd " + GitStore::Directory(id_) + "/objects/pack && ls *.pack | head -n 1");
   const std::string keep = Absolute("objects/pack/" + pack.substr(0, pack.size() - 5) + ".keep");
   git().Run("touch " + keep);

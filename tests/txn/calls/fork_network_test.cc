@@ -462,6 +462,7 @@ TEST_P(NetworkTest, ARoutineRepackOfAMemberKeepsItsOwnHistoryAndGivesUpTheShared
 TEST_P(NetworkTest, VerificationFindsAHoleInAMemberWhosePoolIsIntact) {
   const RepositoryId fork = NetworkFork(id_, "fork");
   Push(3, "refs/heads/main", 2, "fork");
+  world_.WritePacks();
   const std::string directory = GitStore::Directory(fork) + "/objects/pack";
   const std::string first = git().Run("ls " + directory + " | head -1 | cut -d. -f1 | tr -d '\\n'");
   Push(4, "refs/heads/main", 3, "fork");

@@ -60,10 +60,12 @@ class MergePacksTest : public ::testing::TestWithParam<ObjectFormat> {
     return merge;
   }
   std::vector<std::string> PacksOnDisk() {
+    world_.WritePacks();
     const std::string listed = git().Run("cd " + GitStore::Directory(id_) + "/objects/pack && ls *.pack");
     return absl::StrSplit(listed, '\n', absl::SkipEmpty());
   }
   std::string AllObjects() {
+    world_.WritePacks();
     return git().Run("git -C " + GitStore::Directory(id_) +
                      " cat-file --batch-all-objects --batch-check='%(objectname) %(objecttype)' | sort -u");
   }

@@ -199,6 +199,7 @@ TEST_F(OldTransactionTest, KeepsWhatTheNextMergeDeletesAheadOfTheBackground) {
     return !world_.git().Run("find store -path " + file).empty();
   };
   Write(other_, "0");
+  world_.WritePacks();
   const std::string first =
       world_.git().Line("find " + GitStore::Directory(other_) + " -name '*.pack'");
   t_ = store().Begin({}).value();

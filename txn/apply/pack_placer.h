@@ -1,0 +1,62 @@
+// Decides whether the pack of a durable entry goes to the disk or waits in memory
+// (txn/waiting/waiting_packs.h), and puts it there. Private to txn/.
+//
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_APPLY_PACK_PLACER_H_
+#define REPOTXN_TXN_APPLY_PACK_PLACER_H_
+
+#include <memory>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "txn/apply/materializer.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+#include "txn/waiting/waiting_packs.h"
+
+namespace repotxn::txn {
+
+class PackPlacer {
+ public:
+  struct Entry {
+    TransactionId id;
+    absl::Time created_at;
+    wal::Lsn lsn;
+    const EntryEffects* effects = nullptr;  // Null if it removes no packs.
+  };
+
+  // Connects the store's waiting packs to the other arguments.
+  PackPlacer(StoreRoot* root, CommittedState* state, PayloadManager* payloads,
+             Materializer* materializer, bool is_replica);
+
+  // For an entry that is about to be published. Only a pack that `is_new` to its repository waits.
+  absl::Status Place(const wal::AddPack& pack, const Entry& entry, bool is_new);
+  // Call it once all packs of such an entry are placed.
+  absl::Status Finish(const EntryEffects& effects);
+  // For recovery and deferred work. The pack waits only if the disk has no room for it.
+  absl::Status Redo(const wal::AddPack& pack, const Entry& entry);
+
+ private:
+  // On a replica, the files are in payload/. False if the pack cannot wait.
+  bool KeepFromPayload(const wal::AddPack& pack, const Entry& entry);
+  // Has the contents that are in the entry.
+  std::shared_ptr<WaitingPack> AsWaiting(const wal::AddPack& pack, const Entry& entry) const;
+  // WaitingPack::first and `last`.
+  std::pair<wal::Lsn, wal::Lsn> AgeOf(const wal::AddPack& pack, const Entry& entry) const;
+  // False if a Git process may know a pack that the entry removes. When it misses that pack, it
+  // looks for the objects again, so the replacement has to be on the disk.
+  bool RemovesOnlyFromMemory(const EntryEffects* effects) const;
+  // `payload` may be null.
+  absl::Status Write(const wal::AddPack& pack, const Entry& entry, TransactionPayload* payload);
+
+  StoreRoot* const root_;
+  const CondemnedFiles* const condemned_;
+  PayloadManager* const payloads_;
+  Materializer* const materializer_;
+  const bool is_replica_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_APPLY_PACK_PLACER_H_

@@ -1,0 +1,310 @@
+#include "txn/waiting/waiting_packs.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
+#include "storage/base/errno_status.h"
+#include "storage/base/status_payload.h"
+#include "storage/fs/directory_scope.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "wal/log/payload_store.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr int64_t kDiskBlockBytes = 4096;
+
+int64_t InWholeBlocks(int64_t bytes) {
+  return (bytes + kDiskBlockBytes - 1) / kDiskBlockBytes * kDiskBlockBytes;
+}
+
+int64_t BytesOnDisk(const WaitingPack& pack) {
+  int64_t bytes = 0;
+  for (const std::string& content : pack.contents) bytes += InWholeBlocks(std::ssize(content));
+  return bytes;
+}
+
+class ClaimedBytes {
+ public:
+  ClaimedBytes(std::shared_ptr<std::atomic<int64_t>> total, int64_t bytes)
+      : total_(std::move(total)), bytes_(bytes), sum_(total_->fetch_add(bytes) + bytes) {}
+  ~ClaimedBytes() { total_->fetch_sub(bytes_); }
+  ClaimedBytes(const ClaimedBytes&) = delete;
+  ClaimedBytes& operator=(const ClaimedBytes&) = delete;
+
+  int64_t sum() const { return sum_; }
+
+ private:
+  const std::shared_ptr<std::atomic<int64_t>> total_;
+  const int64_t bytes_;
+  const int64_t sum_;
+};
+
+void SortByAge(WaitingPacks::Packs* packs) {
+  std::ranges::sort(*packs, {}, [](const auto& pack) { return std::tie(pack->first, pack->name); });
+}
+
+// The cause may have a code such as kNotFound, which a reader would take for an answer.
+absl::Status AsFailureToWrite(const WaitingPack& pack, const absl::Status& cause) {
+  const std::string message =
+      absl::StrCat("cannot write the committed ", pack.name, " of repository ", pack.id.ToHex(),
+                   ": ", cause.message());
+  if (!absl::IsResourceExhausted(cause)) return absl::UnavailableError(message);
+  return storage::WithPayloadsOf(absl::ResourceExhaustedError(message), cause);
+}
+
+}  // namespace
+
+WaitingPacks::Claim WaitingPacks::TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space) {
+  // A commit that writes its files itself notices a repository that cannot take them.
+  if (has_failure()) return nullptr;
+  int64_t bytes = 0;
+  for (const int64_t size : sizes) bytes += InWholeBlocks(size);
+  auto claim = std::make_shared<const ClaimedBytes>(bytes_, bytes);
+  if (claim->sum() > bytes_max_) return nullptr;
+  return surroundings_.has_room(needs_disk_space ? claim->sum() : 0) ? claim : nullptr;
+}
+
+bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
+  REPOTXN_DCHECK(pack->sources.empty() || pack->sources.size() == kWaitingFiles.size());
+  const storage::MutexLock lock(&mutex_);
+  Repository& repository = repositories_[pack->id];
+  if (!repository.packs.emplace(pack->name, pack).second) return false;
+  repository.newest = std::max(repository.newest, pack->last);
+  bytes_->fetch_add(BytesOnDisk(*pack));
+  count_.fetch_add(1);
+  return true;
+}
+
+bool WaitingPacks::IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const {
+  const std::shared_ptr<WaitingPack> pack = Find(id, name);
+  if (pack == nullptr) return false;
+  const storage::MutexLock lock(&mutex_);
+  return !pack->has_left.load() && !pack->is_being_written && pack->wanted == 0;
+}
+
+absl::Status WaitingPacks::WriteOut(absl::Span<const RepositoryId> ids) {
+  return WriteWanted(ids, /*persists=*/true);
+}
+
+absl::Status WaitingPacks::Settle(const RepositoryId& id) {
+  return WriteWanted({id}, /*persists=*/false);
+}
+
+absl::Status WaitingPacks::WriteOutWithPools(const RepositoryId& id) {
+  if (empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, surroundings_.chain_of(id));
+  return WriteOut(chain);
+}
+
+absl::Status WaitingPacks::WriteOutAll() {
+  absl::Status status;
+  for (const RepositoryId& id : ListByIdleness()) status.Update(WriteOutWithPools(id));
+  return status;
+}
+
+absl::Status WaitingPacks::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
+                                          absl::FunctionRef<bool(const WaitingPack&)> is_replaced) {
+  if (empty() || REPOTXN_PLANT("waiting.overtaken")) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> pools, surroundings_.chain_of(id));
+  std::erase(pools, id);
+  REPOTXN_RETURN_IF_ERROR(WriteOut(pools));
+  // A merge may replace a pack before its turn, and the next list has the result.
+  for (bool is_done = false; !is_done;) {
+    is_done = true;
+    Packs packs = PacksOf(id);
+    SortByAge(&packs);
+    for (const std::shared_ptr<WaitingPack>& pack : packs) {
+      if (pack->first > last) break;
+      if (is_replaced(*pack)) continue;
+      is_done = false;
+      last = std::max(last, pack->last);
+      REPOTXN_RETURN_IF_ERROR(WritePersistently(pack));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status WaitingPacks::WriteOutWhatIsDue() {
+  if (empty()) return absl::OkStatus();
+  if (has_failure() || !surroundings_.has_room(0)) return WriteOutAll();
+  if (bytes() <= bytes_max_ / 4 * 3) return absl::OkStatus();
+  // The packs of a busy repository are the most likely to be merged soon.
+  absl::Status status;
+  for (const RepositoryId& id : ListByIdleness()) {
+    if (bytes() <= bytes_max_ / 2) break;
+    status.Update(WriteOutWithPools(id));
+  }
+  return status;
+}
+
+std::vector<RepositoryId> WaitingPacks::ListByIdleness() const {
+  std::vector<std::pair<wal::Lsn, RepositoryId>> sorted;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [id, repository] : repositories_) sorted.emplace_back(repository.newest, id);
+  }
+  std::ranges::sort(sorted);
+  std::vector<RepositoryId> ids(sorted.size());
+  std::ranges::transform(sorted, ids.begin(), [](const auto& each) { return each.second; });
+  return ids;
+}
+
+absl::Status WaitingPacks::WriteWanted(absl::Span<const RepositoryId> ids, bool persists) {
+  if (empty()) return absl::OkStatus();
+  Packs packs;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const RepositoryId& id : ids) {
+      const auto repository = repositories_.find(id);
+      if (repository == repositories_.end()) continue;
+      for (const auto& [name, pack] : repository->second.packs) ++packs.emplace_back(pack)->wanted;
+    }
+  }
+  if (packs.empty()) return absl::OkStatus();
+  SortByAge(&packs);
+  absl::Status status;
+  {
+    const storage::DirectoryScope directories;
+    for (size_t i = 0; i < packs.size() && status.ok(); ++i)
+      status = persists ? WritePersistently(packs[i]) : WriteOnce(packs[i]);
+  }
+  const storage::MutexLock lock(&mutex_);
+  for (const std::shared_ptr<WaitingPack>& pack : packs) --pack->wanted;
+  changed_.SignalAll();
+  return status;
+}
+
+absl::Status WaitingPacks::WritePersistently(const std::shared_ptr<WaitingPack>& pack) {
+  absl::Status status = WriteOnce(pack);
+  if (status.ok()) return status;
+  // Another thread may just have freed the space, so there is a second attempt in any case.
+  if (storage::IsOutOfSpace(status)) {
+    surroundings_.free_room(status);
+  } else if (!surroundings_.make_directory(pack->id).ok()) {
+    return status;
+  }
+  return WriteOnce(pack);
+}
+
+absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
+  bool may_have_files = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    while (pack->is_being_written) changed_.Wait(&mutex_);
+    if (pack->has_left.load()) return absl::OkStatus();
+    pack->is_being_written = true;
+    may_have_files = pack->may_have_files;
+  }
+  const absl::Status written = WriteFiles(*pack, may_have_files);
+  {
+    const storage::MutexLock lock(&mutex_);
+    pack->is_being_written = false;
+    changed_.SignalAll();
+    if (!written.ok()) {
+      pack->may_have_files = true;
+      if (!std::exchange(pack->has_failed, true)) failures_.fetch_add(1);
+      return AsFailureToWrite(*pack, written);
+    }
+    Erase(*pack);
+  }
+  REPOTXN_PROBE("waiting.written");
+  surroundings_.on_written(*pack);
+  return absl::OkStatus();
+}
+
+absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_files) {
+  for (size_t file = 0; file < kWaitingFiles.size(); ++file) {
+    const storage::StorePath target = layout::PackFile(pack.id, pack.name, kWaitingFiles[file]);
+    // A rename costs as much as the file, and nobody looks at a pack before its index is there.
+    if (!may_have_files && kWaitingFiles[file] != objects::PathKind::kPackIndex) {
+      const absl::Status created = CreateFile(pack, file, target);
+      if (created.ok()) continue;
+      if (!absl::IsAlreadyExists(created)) return created;
+    }
+    const storage::StorePath temporary =
+        layout::Staging() / absl::StrCat("waiting-", temporaries_.fetch_add(1));
+    absl::Status status = CreateFile(pack, file, temporary);
+    if (status.ok()) status = disk_->Rename(temporary, target);
+    // Renaming one link of a file to another leaves both.
+    if (!status.ok() || !pack.sources.empty())
+      IgnoreBecause(disk_->Remove(temporary), "staging/ is emptied at the next opening");
+    REPOTXN_RETURN_IF_ERROR(status);
+  }
+  if (!may_have_files) return absl::OkStatus();
+  // The objects of a cruft pack of this name are new again.
+  absl::Status removed =
+      disk_->Remove(layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes));
+  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+}
+
+absl::Status WaitingPacks::CreateFile(const WaitingPack& pack, size_t file,
+                                      const storage::StorePath& path) {
+  if (pack.sources.empty() || !disk_->Link(pack.sources[file], path).ok()) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto opened,
+        disk_->OpenForWrite(path, storage::OpenMode::kCreateNew, wal::kPayloadPermissions));
+    REPOTXN_RETURN_IF_ERROR(opened->Append(pack.contents[file]));
+    REPOTXN_RETURN_IF_ERROR(opened->Close());
+  }
+  return disk_->SetModified(path, pack.modified);
+}
+
+void WaitingPacks::Drop(const RepositoryId& id, absl::string_view name) {
+  const std::shared_ptr<WaitingPack> pack = Find(id, name);
+  if (pack == nullptr) return;
+  const storage::MutexLock lock(&mutex_);
+  // Whoever wants it on the disk may not know of the pack that has its objects now.
+  while (!pack->has_left.load() && (pack->is_being_written || pack->wanted > 0))
+    changed_.Wait(&mutex_);
+  if (!pack->has_left.load()) Erase(*pack);
+}
+
+void WaitingPacks::DropAllOf(const RepositoryId& id) {
+  for (const std::shared_ptr<WaitingPack>& pack : PacksOf(id)) {
+    const storage::MutexLock lock(&mutex_);
+    while (pack->is_being_written) changed_.Wait(&mutex_);
+    if (!pack->has_left.load()) Erase(*pack);
+  }
+}
+
+void WaitingPacks::DropAll() {
+  for (const RepositoryId& id : ListByIdleness()) DropAllOf(id);
+}
+
+void WaitingPacks::Erase(WaitingPack& pack) {
+  const auto repository = repositories_.find(pack.id);
+  REPOTXN_DCHECK(repository != repositories_.end() && !pack.is_being_written);
+  [[maybe_unused]] const size_t erased = repository->second.packs.erase(pack.name);
+  REPOTXN_DCHECK(erased == 1);
+  if (repository->second.packs.empty()) repositories_.erase(repository);
+  pack.has_left.store(true);
+  if (pack.has_failed) failures_.fetch_sub(1);
+  bytes_->fetch_sub(BytesOnDisk(pack));
+  count_.fetch_sub(1);
+}
+
+std::shared_ptr<WaitingPack> WaitingPacks::Find(const RepositoryId& id,
+                                                absl::string_view name) const {
+  if (empty()) return nullptr;
+  const storage::MutexLock lock(&mutex_);
+  const auto repository = repositories_.find(id);
+  if (repository == repositories_.end()) return nullptr;
+  const auto pack = repository->second.packs.find(name);
+  return pack == repository->second.packs.end() ? nullptr : pack->second;
+}
+
+WaitingPacks::Packs WaitingPacks::PacksOf(const RepositoryId& id) const {
+  Packs packs;
+  const storage::MutexLock lock(&mutex_);
+  if (const auto repository = repositories_.find(id); repository != repositories_.end()) {
+    packs.reserve(repository->second.packs.size());
+    for (const auto& [name, pack] : repository->second.packs) packs.push_back(pack);
+  }
+  return packs;
+}
+
+}  // namespace repotxn::txn

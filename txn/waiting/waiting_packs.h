@@ -1,0 +1,157 @@
+// Committed small packs that are not on the disk yet. Private to the library.
+//
+// Until a checkpoint, the log has the only durable copy of such a pack anyway. So it stays in
+// memory, where a merge usually replaces it before anybody has needed its files. This process reads
+// it through txn/waiting/waiting_file_system.h. Whatever else reads the disk calls WriteOut()
+// first.
+//
+// Git processes that are running can rely on the disk as they could without this: a pack comes to
+// it after those that it refers to, and an object that is there stays there when its pack is
+// replaced.
+//
+// Sizes are those that the files will have on the disk, which is more than they take in memory.
+//
+// Thread-safe. Its mutex is innermost, and is not held over I/O or a callback.
+#ifndef REPOTXN_TXN_WAITING_WAITING_PACKS_H_
+#define REPOTXN_TXN_WAITING_WAITING_PACKS_H_
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "objects/format/git_path.h"
+#include "storage/base/sync.h"
+#include "storage/file_system.h"
+#include "storage/id128.h"
+#include "wal/lsn.h"
+
+namespace repotxn::txn {
+
+// In the order of writing: Git takes a pack for complete when it sees the index.
+inline constexpr std::array kWaitingFiles = {
+    objects::PathKind::kPack, objects::PathKind::kReverseIndex, objects::PathKind::kPackIndex};
+
+struct WaitingPack {
+  // These are constant once it has been added.
+  RepositoryId id;
+  std::string name;
+  // The entries that brought its objects lie between these two. They differ after a merge. So a
+  // pack can refer to another only if its `last` is not before the other's `first`.
+  wal::Lsn first, last;
+  absl::Time modified;
+  std::array<std::string, kWaitingFiles.size()> contents;
+  // The same files in payload/, if they are there. A link to one needs no space.
+  std::vector<storage::StorePath> sources;
+
+  // The mutex of the table guards these.
+  bool may_have_files = false;  // An attempt to write it has failed.
+  bool is_being_written = false;
+  bool has_failed = false;
+  int wanted = 0;  // So many calls are about to write it.
+
+  std::atomic<bool> has_left{false};  // It has been written or dropped.
+};
+
+class WaitingPacks {
+ public:
+  // A share of the bound. It may outlive the table.
+  using Claim = std::shared_ptr<const void>;
+  using Packs = std::vector<std::shared_ptr<WaitingPack>>;
+
+  // What the table needs of the objects above it.
+  struct Surroundings {
+    // Whether disk space is held back for so many bytes of waiting packs.
+    std::function<bool(int64_t bytes)> has_room;
+    // Gives that space up, after a write has failed for lack of it.
+    std::function<void(const absl::Status&)> free_room;
+    // Makes objects/pack of a repository, whatever stands in the way.
+    std::function<absl::Status(const RepositoryId&)> make_directory;
+    // The repository and all that it borrows from.
+    std::function<absl::StatusOr<std::vector<RepositoryId>>(const RepositoryId&)> chain_of;
+    // Readers that have the pack open would keep its memory.
+    std::function<void(const WaitingPack&)> on_written;
+  };
+
+  // `disk` must outlive it.
+  WaitingPacks(storage::FileSystem* disk, int64_t bytes_max) : disk_(disk), bytes_max_(bytes_max) {}
+  // Call it before the first claim.
+  void set_surroundings(Surroundings surroundings) { surroundings_ = std::move(surroundings); }
+
+  // Room for a pack with files of these sizes. Null if it has to go to the disk at once: the bound
+  // is reached, the disk is nearly full, or some waiting pack cannot be written.
+  Claim TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space);
+  // Takes the pack of a durable entry, whatever the bound. False if one of that name waits already.
+  bool Add(std::shared_ptr<WaitingPack> pack);
+  // Whether the pack waits, and nobody has asked for its files.
+  bool IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const;
+
+  // These return once the packs that waited at the call are on the disk. They are not synced. A
+  // pack that cannot be written goes on waiting, and the first error is returned.
+  absl::Status WriteOut(absl::Span<const RepositoryId> ids);
+  absl::Status WriteOutWithPools(const RepositoryId& id);
+  absl::Status WriteOutAll();
+  // Writes what a pack of `id` may refer to whose objects are not newer than the entry `last`.
+  absl::Status WriteOutBefore(const RepositoryId& id, wal::Lsn last,
+                              absl::FunctionRef<bool(const WaitingPack&)> is_replaced);
+  // For the background: writes what has to go for lack of memory or disk space, and tries again
+  // what has failed.
+  absl::Status WriteOutWhatIsDue();
+  // WriteOut() for a caller that may hold a leaf mutex. It makes no room and clears no way.
+  absl::Status Settle(const RepositoryId& id);
+
+  // Forgets a removed pack, if it waits. The disk may have files of that name all the same.
+  void Drop(const RepositoryId& id, absl::string_view name);
+  // For a purge, and for a store that gives up its lock.
+  void DropAllOf(const RepositoryId& id);
+  void DropAll();
+
+  // Null unless it waits.
+  std::shared_ptr<WaitingPack> Find(const RepositoryId& id, absl::string_view name) const;
+  Packs PacksOf(const RepositoryId& id) const;
+  bool empty() const { return count_.load() == 0; }
+  int64_t count() const { return count_.load(); }
+  // Includes the claims.
+  int64_t bytes() const { return bytes_->load(); }
+  bool has_failure() const { return failures_.load() > 0; }
+
+ private:
+  struct Repository {
+    absl::flat_hash_map<std::string, std::shared_ptr<WaitingPack>> packs;
+    wal::Lsn newest;
+  };
+
+  // The repositories that have waiting packs, the one that has been idle longest first.
+  std::vector<RepositoryId> ListByIdleness() const;
+  absl::Status WriteWanted(absl::Span<const RepositoryId> ids, bool persists);
+  // After a failure, this makes room or clears the way, and tries once more.
+  absl::Status WritePersistently(const std::shared_ptr<WaitingPack>& pack);
+  absl::Status WriteOnce(const std::shared_ptr<WaitingPack>& pack);
+  absl::Status WriteFiles(const WaitingPack& pack, bool may_have_files);
+  absl::Status CreateFile(const WaitingPack& pack, size_t file, const storage::StorePath& path);
+  void Erase(WaitingPack& pack) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  storage::FileSystem* const disk_;
+  const int64_t bytes_max_;
+  Surroundings surroundings_;
+  const std::shared_ptr<std::atomic<int64_t>> bytes_ = std::make_shared<std::atomic<int64_t>>(0);
+  std::atomic<int64_t> count_{0};
+  std::atomic<int64_t> failures_{0};
+  std::atomic<uint64_t> temporaries_{0};
+
+  mutable storage::Mutex mutex_{storage::MutexRank::kInnermost};
+  storage::CondVar changed_;
+  absl::flat_hash_map<RepositoryId, Repository> repositories_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_WAITING_WAITING_PACKS_H_
