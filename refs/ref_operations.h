@@ -1,5 +1,4 @@
-// The one place where ref changes become file operations, and where both are checked to say the
-// same.
+// Turns ref changes into file operations, and checks that both say the same.
 //
 // An entry describes its ref changes twice: logically (note: lock keys, history, overlay) and as
 // files. The derivation never depends on what the disk looked like at staging:
@@ -14,6 +13,9 @@
 // Order, the same everywhere: repositories by id; in each the edit of packed-refs, then removed
 // files, then put files, each by name. Whoever applies them in that order never exposes a shadowed
 // value.
+//
+// A compact entry stores only the note, so these rules are part of the stored format. They are
+// implemented in wal/format/ref_derivation.h, where the codec can reach them.
 //
 // Thread-safe: pure functions.
 #ifndef REPOTXN_REFS_REF_OPERATIONS_H_

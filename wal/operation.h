@@ -6,7 +6,8 @@
 // Two descriptions of ref changes stand in an entry: the note's RefChange (logical: lock keys, history and the overlay
 // of refs come from these alone) and file operations derived from them by one pure function in refs/ (the files come
 // from these alone). Whoever decodes verifies that both say the same; a mismatch is kDataLoss. The file operations are
-// always those of the files format. A reftable repository is written from the note.
+// always those of the files format. A reftable repository is written from the note. A compact encoding stores only the
+// note, and decoding derives the file operations again.
 #ifndef REPOTXN_WAL_OPERATION_H_
 #define REPOTXN_WAL_OPERATION_H_
 

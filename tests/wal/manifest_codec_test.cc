@@ -185,7 +185,7 @@ TEST(ManifestCodecTest, FormatLevelRisesWithTheFields) {
   const google::protobuf::FileDescriptor* file = pb::Manifest::descriptor()->file();
   int fields = 0;
   for (int i = 0; i < file->message_type_count(); ++i) fields += file->message_type(i)->field_count();
-  const std::vector<int> fields_by_level = {0, 112, 112, 115, 119, 119, 119};
+  const std::vector<int> fields_by_level = {0, 112, 112, 115, 119, 119, 119, 122};
   ASSERT_EQ(fields_by_level.size(), kNewestFormatLevel + 1) << "add the new level's count: " << fields;
   EXPECT_EQ(fields, fields_by_level.at(kNewestFormatLevel)) << "a new field needs a new level and a stored sample";
 }

@@ -53,6 +53,12 @@ absl::StatusOr<PreparedEntry> PrepareEntry(const Manifest& manifest) {
   return PrepareEncodedEntry(manifest.transaction_id, *std::move(encoded));
 }
 
+absl::StatusOr<PreparedEntry> PrepareCompactEntry(const Manifest& manifest) {
+  std::optional<std::string> encoded = EncodeCompactManifestWithin(manifest, kManifestInlineBytesMax);
+  if (!encoded) return absl::ResourceExhaustedError("manifest is too large to store inline");
+  return PrepareEncodedEntry(manifest.transaction_id, *std::move(encoded));
+}
+
 absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,
                                                   std::string encoded_manifest) {
   if (static_cast<int64_t>(encoded_manifest.size()) > kManifestInlineBytesMax) {
@@ -186,7 +192,7 @@ absl::StatusOr<DecodedEntry> DecodeEntry(const EntryHeader& header, absl::string
   entry.transaction_id = header.transaction_id;
   entry.chain = header.chain;
   if (header.body_is_payload) entry.body_payload_bytes = header.payload_size;
-  REPOTXN_ASSIGN_OR_RETURN(entry.manifest, DecodeManifest(body));
+  REPOTXN_ASSIGN_OR_RETURN(entry.manifest, DecodeManifestAndLevel(body, &entry.format_level));
   REPOTXN_ASSIGN_OR_RETURN(entry.dropped, DecodeDropped(dropped));
   if (entry.manifest.transaction_id != header.transaction_id) {
     return absl::DataLossError("manifest belongs to another transaction");

@@ -42,6 +42,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "storage/id128.h"
+#include "wal/format/format_level.h"
 #include "wal/lsn.h"
 #include "wal/operation.h"
 
@@ -89,6 +90,7 @@ struct DecodedEntry {
   std::vector<DroppedRef> dropped;
   ChainChecksum chain;
   int64_t body_payload_bytes = 0;  // of the manifest's payload file; 0 when it stood in the record
+  FormatLevel format_level = kBaseFormatLevel;  // of the manifest's encoding
 };
 
 // What staging computes of an entry, outside every lock.
@@ -106,6 +108,8 @@ struct PreparedEntry {
 // Errors: kResourceExhausted when the encoding is above kManifestInlineBytesMax: the caller writes
 // EncodeManifest()'s bytes to a payload file and calls PreparePayloadEntry().
 absl::StatusOr<PreparedEntry> PrepareEntry(const Manifest& manifest);
+// The same with the compact encoding. It fails for the same manifests, so an inline entry decodes to no more than before.
+absl::StatusOr<PreparedEntry> PrepareCompactEntry(const Manifest& manifest);
 // The same from bytes that EncodeManifest() made of a manifest with this transaction id.
 absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,
                                                   std::string encoded_manifest);

@@ -33,7 +33,11 @@ inline constexpr FormatLevel kBucketFormatLevel = 5;
 inline constexpr FormatLevel kSharingFormatLevel = 6;
 // A node of a cluster may have a journal of payload. No entry needs it.
 inline constexpr FormatLevel kJournalFormatLevel = 6;
-inline constexpr FormatLevel kNewestFormatLevel = kSharingFormatLevel;
+// An entry may leave out the file operations of its ref changes, and outcomes may be stored in
+// blocks. Nothing needs this level, and it tells nothing about the features above
+// (txn/state/feature_level.h).
+inline constexpr FormatLevel kCompactFormatLevel = 7;
+inline constexpr FormatLevel kNewestFormatLevel = kCompactFormatLevel;
 
 // The logged keys that are records about a bucket (txn/format/bundle.h) begin like this.
 inline constexpr absl::string_view kBucketKeyPrefix = "b";

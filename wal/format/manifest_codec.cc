@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "google/protobuf/arena.h"
 #include "google/protobuf/unknown_field_set.h"
@@ -12,6 +13,7 @@
 #include "wal/format/manifest.pb.h"
 #include "wal/format/message_buffer.h"
 #include "wal/format/note_fields.h"
+#include "wal/format/ref_derivation.h"
 
 namespace repotxn::wal {
 namespace {
@@ -20,6 +22,9 @@ using google::protobuf::Arena;
 
 // What a change of one ref takes.
 constexpr size_t kSmallManifestBytes = 384;
+
+// A full encoding is less than this many times as long as the compact one, so short manifests need not be measured.
+constexpr int64_t kExpansionMax = 16;
 
 absl::Status Malformed() { return absl::DataLossError("encoded manifest is malformed"); }
 
@@ -417,6 +422,7 @@ absl::StatusOr<bool> Decode(pb::Operation* from, Operation* out) {
       return DecodeAs<LinkAlternate>(from->mutable_link_alternate(), out);
     case pb::Operation::kUnlinkAlternate:
       return DecodeAs<UnlinkAlternate>(from->mutable_unlink_alternate(), out);
+    case pb::Operation::kRefOperations:  // It stands for several, so the caller expands it.
     case pb::Operation::KIND_NOT_SET:
       break;
   }
@@ -483,19 +489,37 @@ bool Decode(pb::Note* from, Note* note) {
   return true;
 }
 
-absl::Status DecodeParsed(pb::Manifest* from, Manifest* manifest) {
+// Appends what `omitted` stands for. A part is emptied by its use, so that repeating it cannot multiply the manifest.
+bool ExpandRefOperations(const pb::RefOperations& omitted, NoteParts* parts, std::vector<Operation>* operations) {
+  if (omitted.repository() >= parts->size()) return false;
+  NotePart& part = (*parts)[omitted.repository()];
+  const PartDerivation derivation(part, omitted.is_large_batch());
+  part.changes.clear();
+  part.packed.clear();
+  if (derivation.size() == 0 || operations->size() + derivation.size() > static_cast<size_t>(kManifestOperationsMax)) return false;
+  derivation.AppendTo(operations);
+  return true;
+}
+
+absl::Status DecodeParsed(pb::Manifest* from, Manifest* manifest, bool* is_compact) {
   if (from->operations_size() > kManifestOperationsMax) return Malformed();
   if (!Decode(from->transaction_id(), &manifest->transaction_id)) return Malformed();
   manifest->request_id = std::move(*from->mutable_request_id());
   manifest->created_at = absl::FromUnixNanos(from->created_at_ns());
   manifest->operations.reserve(static_cast<size_t>(from->operations_size()));
+  if (from->has_note() && !Decode(from->mutable_note(), &manifest->note)) return Malformed();
+  NoteParts parts;
   for (pb::Operation& operation : *from->mutable_operations()) {
+    if (operation.has_ref_operations()) {
+      if (!std::exchange(*is_compact, true)) parts = PartsOfNote(manifest->note.ref_changes, manifest->note.refs_packed);
+      if (!ExpandRefOperations(operation.ref_operations(), &parts, &manifest->operations)) return Malformed();
+      continue;
+    }
     REPOTXN_ASSIGN_OR_RETURN(const bool decoded,
                              Decode(&operation, &manifest->operations.emplace_back()));
     if (!decoded) return Malformed();
   }
-  if (from->has_note() && !Decode(from->mutable_note(), &manifest->note)) return Malformed();
-  return absl::OkStatus();
+  return std::ssize(manifest->operations) > kManifestOperationsMax ? Malformed() : absl::OkStatus();
 }
 
 bool Same(const std::string& a, absl::string_view b) {
@@ -510,20 +534,71 @@ absl::Status NewerManifest() {
 
 namespace {
 
+// Consecutive operations that a compact manifest leaves out.
+struct Omission {
+  size_t first = 0, count = 0;
+  size_t part = 0;
+  bool is_large_batch = false;
+};
+using Omissions = absl::InlinedVector<Omission, 1>;  // in the order of the operations
+
+// Operations are left out only after a comparison with what the decoder will derive, so any manifest survives unchanged.
+Omissions FindOmissions(const Manifest& manifest) {
+  Omissions omissions;
+  if (manifest.note.ref_changes.empty() && manifest.note.refs_packed.empty()) return omissions;
+  const NoteParts parts = PartsOfNote(manifest.note.ref_changes, manifest.note.refs_packed);
+  // Only a repository's first ref operation can begin an omission, which keeps the work linear.
+  absl::InlinedVector<bool, 1> was_tried(parts.size(), false);
+  const absl::Span<const Operation> operations = manifest.operations;
+  for (size_t i = 0; i < operations.size(); ++i) {
+    const std::optional<RepositoryId> id = RefRepositoryOf(operations[i]);
+    const std::optional<size_t> part = id ? FindNotePart(parts, *id) : std::nullopt;
+    if (!part || std::exchange(was_tried[*part], true)) continue;
+    for (const bool is_large_batch : {false, true}) {
+      const PartDerivation derivation(parts[*part], is_large_batch);
+      if (derivation.size() == 0 || !derivation.IsPrefixOf(operations.subspan(i))) continue;
+      omissions.push_back({i, derivation.size(), *part, is_large_batch});
+      i += derivation.size() - 1;
+      break;
+    }
+  }
+  return omissions;
+}
+
+void Encode(const Omission& omission, MessageBuffer* out) {
+  out->Message(pb::Operation::kRefOperationsFieldNumber, [&] {
+    out->Number(pb::RefOperations::kRepositoryFieldNumber, omission.part);
+    out->Number(pb::RefOperations::kIsLargeBatchFieldNumber, omission.is_large_batch ? 1 : 0);
+  });
+}
+
 // Calls `goes_on` after each operation, and returns false as soon as that does.
 template <typename GoesOn>
-bool WriteManifest(const Manifest& manifest, MessageBuffer& out, const GoesOn& goes_on) {
+bool WriteManifest(const Manifest& manifest, absl::Span<const Omission> omissions, MessageBuffer& out, const GoesOn& goes_on) {
   using M = pb::Manifest;
-  out.Number(M::kFormatLevelFieldNumber, FormatLevelOf(manifest));
+  static_assert(kNewestFormatLevel == kCompactFormatLevel, "A compact manifest may need the new level.");
+  out.Number(M::kFormatLevelFieldNumber, omissions.empty() ? FormatLevelOf(manifest) : kCompactFormatLevel);
   out.Bytes(M::kTransactionIdFieldNumber, manifest.transaction_id.bytes());
   out.Bytes(M::kRequestIdFieldNumber, manifest.request_id);
   out.Signed(M::kCreatedAtNsFieldNumber, absl::ToUnixNanos(manifest.created_at));
-  for (const Operation& operation : manifest.operations) {
-    out.Message(M::kOperationsFieldNumber, [&] { std::visit(OperationEncoder{&out}, operation); });
+  for (size_t i = 0; i < manifest.operations.size();) {
+    if (!omissions.empty() && omissions.front().first == i) {
+      out.Message(M::kOperationsFieldNumber, [&] { Encode(omissions.front(), &out); });
+      i += omissions.front().count;
+      omissions.remove_prefix(1);
+    } else {
+      out.Message(M::kOperationsFieldNumber, [&] { std::visit(OperationEncoder{&out}, manifest.operations[i]); });
+      ++i;
+    }
     if (!goes_on()) return false;
   }
+  REPOTXN_DCHECK(omissions.empty());
   if (manifest.note != Note{}) out.Message(M::kNoteFieldNumber, [&] { Encode(manifest.note, &out); });
   return goes_on();
+}
+
+bool IsFullEncodingWithin(const Manifest& manifest, size_t compact_bytes, int64_t bytes_max) {
+  return static_cast<int64_t>(compact_bytes) <= bytes_max / kExpansionMax || EncodedManifestBytes(manifest) <= bytes_max;
 }
 
 }  // namespace
@@ -532,14 +607,25 @@ std::string EncodeManifest(const Manifest& manifest) { return *EncodeManifestWit
 
 std::optional<std::string> EncodeManifestWithin(const Manifest& manifest, int64_t bytes_max) {
   MessageBuffer out(kSmallManifestBytes);
-  if (!WriteManifest(manifest, out, [&] { return out.size() <= bytes_max; })) return std::nullopt;
+  if (!WriteManifest(manifest, {}, out, [&] { return out.size() <= bytes_max; })) return std::nullopt;
   return out.Finish();
+}
+
+std::string EncodeCompactManifest(const Manifest& manifest) { return *EncodeCompactManifestWithin(manifest, INT64_MAX); }
+
+std::optional<std::string> EncodeCompactManifestWithin(const Manifest& manifest, int64_t bytes_max) {
+  const Omissions omissions = FindOmissions(manifest);
+  MessageBuffer out(kSmallManifestBytes);
+  if (!WriteManifest(manifest, omissions, out, [&] { return out.size() <= bytes_max; })) return std::nullopt;
+  std::string bytes = out.Finish();
+  if (!omissions.empty() && !IsFullEncodingWithin(manifest, bytes.size(), bytes_max)) return std::nullopt;
+  return bytes;
 }
 
 int64_t EncodedManifestBytes(const Manifest& manifest) {
   MessageBuffer out(kSmallManifestBytes);
   int64_t bytes = 0;
-  WriteManifest(manifest, out, [&] {
+  WriteManifest(manifest, {}, out, [&] {
     bytes += out.size();
     out.Clear();
     return true;
@@ -554,6 +640,11 @@ absl::Status CheckManifestLimits(int64_t bytes, int64_t operations) {
 }
 
 absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
+  FormatLevel level = 0;
+  return DecodeManifestAndLevel(bytes, &level);
+}
+
+absl::StatusOr<Manifest> DecodeManifestAndLevel(absl::string_view bytes, FormatLevel* needed) {
   if (bytes.empty() || static_cast<int64_t>(bytes.size()) > kManifestBytesMax) return Malformed();
   Arena arena;
   pb::Manifest* const parsed = pb::Manifest::default_instance().New(&arena);
@@ -562,12 +653,16 @@ absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
   if (level > kNewestFormatLevel) return NewerManifest();
   if (level < kBaseFormatLevel) return Malformed();
   Manifest manifest;
-  REPOTXN_RETURN_IF_ERROR(DecodeParsed(parsed, &manifest));
+  bool is_compact = false;
+  REPOTXN_RETURN_IF_ERROR(DecodeParsed(parsed, &manifest, &is_compact));
   // Its writer needed the level for something that this version does not see in it.
-  if (level > FormatLevelOf(manifest)) return NewerManifest();
+  if (!is_compact && level > FormatLevelOf(manifest)) return NewerManifest();
   // The only accepted encoding is ours: unknown fields, other orders and spelt-out defaults end
   // here.
-  if (!Same(EncodeManifest(manifest), bytes)) return MalformedOrNewer(parsed);
+  if (!Same(is_compact ? EncodeCompactManifest(manifest) : EncodeManifest(manifest), bytes)) return MalformedOrNewer(parsed);
+  // The archive stores the full encoding, which must be readable too.
+  if (is_compact && !IsFullEncodingWithin(manifest, bytes.size(), kManifestBytesMax)) return Malformed();
+  *needed = level;
   return manifest;
 }
 

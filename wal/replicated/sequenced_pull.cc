@@ -50,6 +50,7 @@ absl::StatusOr<DecodedEntry> SequencedReplicator::Bring(const LogRow& row, const
   }
   REPOTXN_ASSIGN_OR_RETURN(DecodedEntry decoded, DecodeEntry(header, body, entry.dropped));
   if (options_.before_taking) REPOTXN_RETURN_IF_ERROR(options_.before_taking(decoded.manifest));
+  if (options_.before_taking_level) REPOTXN_RETURN_IF_ERROR(options_.before_taking_level(decoded.format_level));
   const std::vector<PayloadFile> files = PayloadFilesOf(decoded.manifest);
   if (!files.empty()) {
     REPOTXN_RETURN_IF_ERROR(transport_->Fetch(entry.transaction_id, files, AskedFor(row.holders), options_.fetch_timeout));

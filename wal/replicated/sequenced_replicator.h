@@ -79,6 +79,8 @@ class SequencedReplicator : public Replicator {
     LogHistory history = {};
     // Called when the era of memory() rises, before an entry of that era is returned. It must not block.
     std::function<void(uint32_t era)> on_era = nullptr;
+    // Like `before_taking`, with the level of the entry's encoding.
+    std::function<absl::Status(FormatLevel)> before_taking_level = nullptr;
   };
 
   // `payloads`: where the node's payload files are, the transport's too.
