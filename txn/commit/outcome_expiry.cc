@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
+#include "txn/format/outcome_block.h"
 #include "txn/format/transaction_id.h"
 #include "txn/state/recent_outcomes.h"
 
@@ -73,14 +74,18 @@ absl::Status OutcomeExpiry::Expire(wal::Lsn materialized) {
       std::max(outcomes_seen_, materialized.value() + empty_commits_->flushed());
   const uint64_t batches = kExpiryBatchesMin + 2 * (outcomes - outcomes_seen_) / kBatchOutcomes;
   outcomes_seen_ = outcomes;
-  bool more_logged = true, more_by_id = true;
+  bool more_logged = true, more_by_id = true, more_blocks = true;
   for (uint64_t i = 0; more_logged && i < batches; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(more_logged, ExpireLogged(materialized, now));
   }
+  RewindToWritten();
   for (uint64_t i = 0; more_by_id && i < batches; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(more_by_id, ExpireById(now));
   }
-  if (more_logged || more_by_id) due_at_ = clock_->Monotonic();
+  for (uint64_t i = 0; more_blocks && i < batches; ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(more_blocks, ExpireBlocks(now));
+  }
+  if (more_logged || more_by_id || more_blocks) due_at_ = clock_->Monotonic();
   return absl::OkStatus();
 }
 
@@ -117,11 +122,43 @@ absl::StatusOr<bool> OutcomeExpiry::ExpireLogged(wal::Lsn materialized, absl::Ti
   return rows == kBatchOutcomes;
 }
 
+void OutcomeExpiry::RewindToWritten() {
+  next_id_ = std::min(next_id_, empty_commits_->TakeLowestWritten().value_or(next_id_));
+  if (const std::optional<TransactionId> lowest = rows_->outcomes()->TakeLowestWritten()) {
+    next_id_ = std::min(next_id_, *lowest);
+    next_block_id_ = std::min(next_block_id_, *lowest);
+  }
+}
+
+absl::StatusOr<bool> OutcomeExpiry::ExpireBlocks(absl::Time now) {
+  const absl::Time oldest = now - retention_;
+  TransactionId end = LowestIdDrawnAt(std::max(oldest, absl::UnixEpoch()));
+  if (end <= next_block_id_) return false;
+  storage::MetadataBatch batch;
+  int64_t outcomes = 0;
+  absl::Status parsed;
+  const auto take = [&](absl::string_view key, absl::string_view value) {
+    const absl::StatusOr<OutcomeBlock> block = OutcomeBlock::Parse(key, value);
+    parsed = block.status();
+    if (!block.ok()) return false;
+    if (outcomes >= kBatchOutcomes || block->newest_time() >= oldest) {
+      end = block->highest_id();
+      return false;
+    }
+    batch.Delete(key);
+    outcomes += static_cast<int64_t>(block->size());
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(
+      metadata_->Scan(FirstOutcomeBlockKey(next_block_id_), FirstOutcomeBlockKey(end), take));
+  REPOTXN_RETURN_IF_ERROR(parsed);
+  REPOTXN_RETURN_IF_ERROR(Delete(std::move(batch), {}, oldest));
+  next_block_id_ = end;
+  return outcomes >= kBatchOutcomes;
+}
+
 absl::StatusOr<bool> OutcomeExpiry::ExpireById(absl::Time now) {
   const absl::Time oldest = now - retention_;
-  // Recovery, a follower that is behind, or a clock that was set back writes behind the cursor.
-  next_id_ = std::min({next_id_, empty_commits_->TakeLowestWritten().value_or(next_id_),
-                       rows_->outcomes()->TakeLowestWritten().value_or(next_id_)});
   TransactionId end = LowestIdDrawnAt(std::max(oldest, absl::UnixEpoch()));
   if (end <= next_id_) return false;
   storage::MetadataBatch batch;

@@ -1,7 +1,7 @@
 // Deletes the outcome rows that are older than the retention time. Private to txn/.
 //
-// Most rows are deleted in the order of their ids, and the others in LSN order. Each order has a
-// cursor, so a call never passes the tombstones of an earlier one.
+// Blocks and most rows are deleted in the order of their ids, and the other rows in LSN order. Each
+// of the three has a cursor, so a call never passes the tombstones of an earlier one.
 //
 // Writes are not synced: after a crash the rows are deleted again. Errors are those of the
 // metadata store, and kDataLoss for a malformed row; the next call repeats the failed batch.
@@ -69,6 +69,9 @@ class OutcomeExpiry {
   absl::StatusOr<bool> ExpireLogged(wal::Lsn materialized, absl::Time now)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<bool> ExpireById(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<bool> ExpireBlocks(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Recovery, a follower that is behind, or a clock that was set back writes behind the cursors.
+  void RewindToWritten() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Delete(storage::MetadataBatch batch, const RowSpace::RowVersions& requests,
                       absl::Time oldest) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -83,6 +86,7 @@ class OutcomeExpiry {
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   Cursor cursor_ ABSL_GUARDED_BY(mutex_);
   TransactionId next_id_ ABSL_GUARDED_BY(mutex_);
+  TransactionId next_block_id_ ABSL_GUARDED_BY(mutex_);
   uint64_t outcomes_seen_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Duration due_at_ ABSL_GUARDED_BY(mutex_);  // monotonic
 };

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/format/transaction_id.h"
 #include "txn/state/recent_outcomes.h"
 
 namespace repotxn::txn {
@@ -43,8 +44,12 @@ bool RowSpace::ChangedSince(absl::string_view key, wal::Lsn at) const {
 
 absl::StatusOr<std::optional<Row>> RowSpace::Get(absl::string_view key, wal::Lsn at) {
   if (absl::StartsWith(key, "t/")) {
-    const auto recent = outcomes_->Find(TransactionId::FromBytes(key.substr(2)).value_or(TransactionId()));
+    const TransactionId id = TransactionId::FromBytes(key.substr(2)).value_or(TransactionId());
+    const auto recent = outcomes_->Find(id);
     if (recent && recent->lsn <= at) return std::optional<Row>(Row{std::string(key), recent->lsn, Encode(recent->row)});
+    // Blocks come before rows, because an entry replaces the row of a commit without changes. A block keeps only the LSN.
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<wal::Lsn> lsn, outcomes_->FindInBlocks(*metadata_, id));
+    if (lsn) return std::optional<Row>(Row{std::string(key), *lsn, Encode(OutcomeRow{DrawnAt(id), id, ""})});
   }
   bool found = false;
   std::optional<Row> row;
