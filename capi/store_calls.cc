@@ -58,6 +58,7 @@ absl::Status Open(repotxn_bytes root, const repotxn_store_options* store_options
       in.Duration("undelete retention", given.undelete_retention_ms, options.undelete_retention);
   options.segment_bytes = in.Number("segment bytes", given.segment_bytes, options.segment_bytes);
   options.reserve_bytes = in.Number("reserve bytes", given.reserve_bytes, options.reserve_bytes);
+  options.take_compact_format = given.keep_format_level == 0;
   REPOTXN_RETURN_IF_ERROR(in.status());
 
   std::shared_ptr<OpenStore> open;

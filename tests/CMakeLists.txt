@@ -40,6 +40,7 @@ if(CMAKE_CXX_COMPILER_ID MATCHES Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LE
 endif()
 repotxn_test(Upgrade.ReleasedForgeBuildsAndRuns released/check-program forge ${forge_build} LABELS released)
 repotxn_test(Upgrade.ReleasedStoresOpen released/check-stores LABELS released)
+repotxn_test_files(released/make-store-7)
 repotxn_test(Upgrade.ReleasedBackupsExportAndClusterOpen released/938f79d/check LABELS released)
 repotxn_test(Upgrade.ReleasedBucketsAndNetworksOpen released/check-samples 75546c39 LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease030Open released/check-samples c2d5e0ea LABELS released)

@@ -161,6 +161,9 @@ struct StoreOptions {
   BucketCacheOptions bucket{};
   // Memory for inflated objects, which all repositories share. Zero: none are kept.
   int64_t object_cache_bytes = 32 << 20;
+  // Whether the first commit raises the format level to 7, which makes commits cheaper, and which release 0.7.0 cannot read.
+  // Needs keep_inventories. A store that has the level uses it in any case.
+  bool take_compact_format = true;
 };
 
 // What makes a store one of several replicas (services/replica.h). All must outlive it and its handles.

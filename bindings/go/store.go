@@ -38,6 +38,7 @@ type Options struct {
 	UndeleteRetention    time.Duration // 24 hours.
 	SegmentBytes         int64         // Of a log file: 64 MiB.
 	ReserveBytes         int64         // Held back for a full disk: 32 MiB.
+	KeepFormatLevel      bool          // Do not take format level 7, which 0.7.0 cannot read.
 }
 
 // A Store is a directory of repositories with one log. Only one process can have it open.
@@ -95,6 +96,9 @@ func open(a *arena, directory string, o Options, node *C.repotxn_node_options) (
 		undelete_retention_ms:    cMillis(o.UndeleteRetention),
 		segment_bytes:            C.int64_t(o.SegmentBytes),
 		reserve_bytes:            C.int64_t(o.ReserveBytes),
+	}
+	if o.KeepFormatLevel {
+		options.keep_format_level = 1
 	}
 	var store *C.repotxn_store
 	var failure *C.repotxn_error

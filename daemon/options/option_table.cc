@@ -125,6 +125,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
       {"object-cache", SizeValue(&store.object_cache_bytes), "memory for inflated objects"},
       {"inventories", SwitchValue(&store.keep_inventories),
        "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
+      {"compact-format", SwitchValue(&store.take_compact_format),
+       "take format level 7 at the first commit; `--compact-format=off` keeps a downgrade to 0.7.0 possible"},
   });
   add_group("backups", {
       {"backup-directory", DirectoryOrBucketValue(&o.backup_directory),

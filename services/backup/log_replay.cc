@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
+#include "txn/state/feature_level.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/log/payload_store.h"
 #include "wal/log/recovery.h"
@@ -57,8 +58,23 @@ absl::StatusOr<wal::PreparedEntry> LogReplay::Prepare(const wal::Manifest& manif
   return wal::PreparePayloadEntry(id, file);
 }
 
+void LogReplay::RequireLevel(wal::FormatLevel level) {
+  level_ = std::max(level_, level);
+  feature_level_ = std::max(feature_level_, level);
+}
+
+absl::Status LogReplay::WriteFeatureLevel() {
+  const wal::FormatLevel level = std::exchange(feature_level_, wal::kBaseFormatLevel);
+  if (level_ < wal::kCompactFormatLevel || level == wal::kBaseFormatLevel) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto metadata,
+      storage::MetadataStore::OpenWith(store_, layout::Metadata(), {.is_synchronous = true}));
+  REPOTXN_RETURN_IF_ERROR(RaiseFeatureLevel(*metadata, level));
+  return metadata->Close();
+}
+
 absl::Status LogReplay::Add(const wal::DecodedEntry& entry) {
-  level_ = std::max(level_, wal::FormatLevelOf(entry.manifest));
+  RequireLevel(wal::FormatLevelOf(entry.manifest));
   for (const wal::Operation& operation : entry.manifest.operations) {
     const auto* const put = std::get_if<wal::PutFile>(&operation);
     if (put != nullptr) pending_bytes_ += put->content.payload.size;
@@ -99,6 +115,7 @@ absl::Status LogReplay::Apply(const Inspector& inspect) {
   REPOTXN_RETURN_IF_ERROR(
       storage::WriteFile(*store_, layout::StoreFile(), StoreFileContent(id_, id_, level_)));
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*store_, layout::CleanMarker()));
+  REPOTXN_RETURN_IF_ERROR(WriteFeatureLevel());
   REPOTXN_RETURN_IF_ERROR(Recover(inspect));
   applied_ = last_;
   pending_bytes_ = 0;

@@ -24,6 +24,8 @@ class LogReplay {
             const wal::LogPosition& base)
       : store_(store), id_(id), level_(level), applied_(base), last_(base) {}
 
+  // Notes that the store gets data of `level` beside the entries.
+  void RequireLevel(wal::FormatLevel level);
   // Its payload files must be in place.
   absl::Status Add(const wal::DecodedEntry& entry);
   // Whether the entries since the last Apply() take as much memory as one recovery should.
@@ -38,11 +40,13 @@ class LogReplay {
   absl::Status OpenLog();
   absl::Status WriteGroup();
   absl::StatusOr<wal::PreparedEntry> Prepare(const wal::Manifest& manifest);
+  absl::Status WriteFeatureLevel();
   absl::Status Recover(const Inspector& inspect);
 
   storage::FileSystem* const store_;
   const StoreId id_;
   wal::FormatLevel level_;
+  wal::FormatLevel feature_level_ = wal::kBaseFormatLevel;  // Since the last Apply().
   wal::LogPosition applied_, last_;
   int64_t segment_bytes_ = 256 << 10;  // Grows when a record needs it.
   bool has_log_ = false;

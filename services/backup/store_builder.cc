@@ -167,9 +167,8 @@ class StoreBuilder {
   }
 
   absl::Status Replay(const StoreId& incarnation) {
-    const wal::FormatLevel level =
-        offloader_ != nullptr ? wal::kBucketFormatLevel : wal::kBaseFormatLevel;
-    LogReplay replay(store_, incarnation, std::max(backup_.format_level, level), backup_.base);
+    LogReplay replay(store_, incarnation, backup_.format_level, backup_.base);
+    if (offloader_ != nullptr) replay.RequireLevel(wal::kBucketFormatLevel);
     const auto add_entry = [&](wal::DecodedEntry entry, PieceReader* payload) {
       const bool has_many_packs =
           offloader_ != nullptr && built_.bytes - offloaded_bytes_ > kReplayedPackBytesMax;

@@ -17,6 +17,7 @@
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/retention/log_holds.h"
+#include "txn/state/feature_level.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
 #include "wal/format/format_level.h"
@@ -365,9 +366,9 @@ std::string ActivityMonitor::DescribeOldTransaction() {
 }
 
 UnreadableRepositories ActivityMonitor::RepositoriesGitCannotRead() {
-  if (root_->is_closed() || root_->format_level() < wal::FormatLevelOf(RefFormat::kReftable)) {
-    return {};
-  }
+  if (root_->is_closed()) return {};
+  const auto features = ReadFeatureLevel(*state_->metadata(), root_->format_level());
+  if (features.ok() && *features < wal::FormatLevelOf(RefFormat::kReftable)) return {};
   const absl::Duration begun = root_->clock()->Monotonic();
   {
     const storage::MutexLock lock(&mutex_);

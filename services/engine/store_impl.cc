@@ -19,8 +19,10 @@
 #include "txn/format/not_found.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/feature_level.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/open_checks.h"
+#include "txn/state/recent_outcomes.h"
 #include "txn/state/usability.h"
 #include "txn/waiting/waiting_packs.h"
 #include "wal/format/entry_codec.h"
@@ -121,6 +123,8 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
                                               if (maintenance_ != nullptr)
                                                 maintenance_->housekeeper.Forget(id);
                                             });
+  state_->rows()->outcomes()->set_may_write_blocks(
+      [this] { return root_.format_level() >= wal::kCompactFormatLevel; });
   history_ = std::make_unique<HistoryTable>(&root_, state_->metadata());
   ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get());
   state_->set_entry_observer([this](const EntryEffects& effects, wal::Lsn lsn) {
@@ -183,11 +187,16 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
   recovery_report_.torn_bytes_cut = log->torn_bytes();
 
   state_->Start(tail);
+  if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(ForgetFeatureLevel(*state_->metadata()));
   // In a cluster, a higher level is no sign of a bucket. On a single node the level has to decide,
   // because a rebuilt catalogue lacks the attachment.
   if (root_.format_level() > wal::kBucketFormatLevel) {
     const absl::Status attached = state_->metadata()->Get(RowOfBucketKey(kAttachmentKey)).status();
-    if (!absl::IsNotFound(attached) || role_->is_only_copy()) root_.evictable()->Enable();
+    REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel features,
+                             ReadFeatureLevel(*state_->metadata(), root_.format_level()));
+    if (!absl::IsNotFound(attached) || features == wal::kBucketFormatLevel ||
+        (features > wal::kBucketFormatLevel && role_->is_only_copy()))
+      root_.evictable()->Enable();
   }
   applier_ = std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
                                             history_.get(), applied, Waker(),

@@ -30,6 +30,7 @@
 #include "txn/format/transaction_id.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/evictable_file_system.h"
+#include "txn/state/feature_level.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
 #include "wal/log/positions.h"
@@ -95,8 +96,15 @@ std::vector<std::string> NotesOnLosses(wal::Lsn start) {
   return notes;
 }
 
-// What was found on disk has not been through a commit, which would have raised the level.
-absl::Status RaiseLevelForContent(storage::FileSystem& fs, const RetainedLog& log) {
+bool MayHaveMarkers(EvictableFileSystem& fs, const RepositoryId& id) {
+  const absl::StatusOr<LocalBundles> bundles = fs.ListBundles(id);
+  return !bundles.ok() ||
+         std::ranges::any_of(*bundles, [](const auto& each) { return each.second.has_marker; });
+}
+
+// The lowest level that can express what is on the disk. `stored` is the level of the store.
+absl::StatusOr<wal::FormatLevel> LevelOfContent(EvictableFileSystem& fs, const RetainedLog& log,
+                                                wal::FormatLevel stored) {
   const std::string prefix = PathKey("");
   wal::FormatLevel level = wal::kBaseFormatLevel;
   for (const auto& [key, row] : log.rows) {
@@ -105,12 +113,15 @@ absl::Status RaiseLevelForContent(storage::FileSystem& fs, const RetainedLog& lo
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
                                refs::RefBackend::Detect(fs, layout::RepositoryDirectory(id)));
       level = std::max(level, wal::FormatLevelOf(backend->format()));
+      if (stored >= wal::kCompactFormatLevel && level < wal::kBucketFormatLevel &&
+          MayHaveMarkers(fs, id))
+        level = wal::kBucketFormatLevel;
     }
     absl::string_view path = key;
     if (!row.value || !absl::ConsumePrefix(&path, prefix)) continue;
     level = std::max(level, wal::FormatLevelOfPath(path));
   }
-  return level > wal::kBaseFormatLevel ? RaiseStoredLevel(fs, level) : absl::OkStatus();
+  return level;
 }
 
 absl::Status WriteRebuiltMetadata(storage::FileSystem& fs, const RetainedLog& log, absl::Time now,
@@ -154,7 +165,7 @@ absl::Status InstallRebuiltMetadata(storage::FileSystem& fs, std::vector<std::st
 }
 
 // Steps 1 to 3.
-absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, absl::Time now) {
+absl::Status ReplaceCatalogue(EvictableFileSystem& fs, storage::Random& random, absl::Time now) {
   REPOTXN_ASSIGN_OR_RETURN(const auto lock, LockForRebuild(fs));
   // A killed process may have left the log's last group unsynced.
   REPOTXN_RETURN_IF_ERROR(fs.SyncAll());
@@ -185,21 +196,25 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
   std::vector<std::string> notes = NotesOnLosses(log.start);
   // With only some of these records, a sweep would take the other objects for garbage. The markers
   // still name them, and a new attachment copies them to a generation of its own.
-  std::erase_if(log.rows, [](const auto& row) { return IsBucketRow(row.first); });
-  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel level, ReadStoredLevel(fs));
-  if (level >= wal::kBucketFormatLevel)
+  const bool had_bucket_rows =
+      std::erase_if(log.rows, [](const auto& row) { return IsBucketRow(row.first); }) > 0;
+  DirectoryRebuilder directories(&fs, &log, &notes);
+  storage::MetadataBatch rows;
+  REPOTXN_RETURN_IF_ERROR(directories.WriteRepositories(DrawTransactionId(random, now), &rows));
+  REPOTXN_RETURN_IF_ERROR(CompleteRowsFromDisk(&fs, &log, &notes));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel stored, ReadStoredLevel(fs));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel content, LevelOfContent(fs, log, stored));
+  // What was found on disk has not been through a commit, which would have raised the level.
+  if (content > wal::kBaseFormatLevel) REPOTXN_RETURN_IF_ERROR(RaiseStoredLevel(fs, content));
+  const bool is_compact = stored >= wal::kCompactFormatLevel;
+  if (is_compact) rows.Put(kFeatureLevelKey, absl::StrCat(content));
+  if (had_bucket_rows || (is_compact ? content : stored) >= wal::kBucketFormatLevel)
     notes.emplace_back(
         "lost: the records of the bucket, if there was one; start with the same --bucket, and keep "
         "its old objects until `bucket upload` has succeeded");
-  DirectoryRebuilder directories(&fs, &log, &notes);
-  storage::MetadataBatch set_aside;
-  REPOTXN_RETURN_IF_ERROR(
-      directories.WriteRepositories(DrawTransactionId(random, now), &set_aside));
-  REPOTXN_RETURN_IF_ERROR(CompleteRowsFromDisk(&fs, &log, &notes));
-  REPOTXN_RETURN_IF_ERROR(RaiseLevelForContent(fs, log));
   REPOTXN_RETURN_IF_ERROR(directories.AlignConfigs());
   REPOTXN_RETURN_IF_ERROR(directories.WritePaths());
-  REPOTXN_RETURN_IF_ERROR(WriteRebuiltMetadata(fs, log, now, std::move(set_aside)));
+  REPOTXN_RETURN_IF_ERROR(WriteRebuiltMetadata(fs, log, now, std::move(rows)));
   return InstallRebuiltMetadata(fs, std::move(notes));
 }
 

@@ -175,6 +175,11 @@ absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
   return RaiseNodes({nodes.begin(), nodes.end()}, level);
 }
 
+absl::Status LevelAgreement::AgreeOnOptional(wal::FormatLevel level) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+  return is_noted ? Agree(level) : AgreeWithReaders(level);
+}
+
 void LevelAgreement::TryJournalLevel() {
   int64_t due = journal_level_due_ns_.load();
   if (due == INT64_MAX || !root_->options().keep_inventories) return;

@@ -48,6 +48,8 @@ class LevelAgreement {
   // kFailedPrecondition if it does not read `level`, kUnavailable if it or the sequencer does not
   // answer.
   absl::Status Agree(wal::FormatLevel level);
+  // Agree(), but a level that is not noted yet also needs every reader to read it. The same errors.
+  absl::Status AgreeOnOptional(wal::FormatLevel level);
   // Step 1 alone, so nothing changes. The same errors.
   absl::Status CheckMembers(wal::FormatLevel level);
   // Steps 1 and 2 for `nodes` and this node. The same errors.

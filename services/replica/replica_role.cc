@@ -36,8 +36,8 @@ absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
   REPOTXN_ASSIGN_OR_RETURN(options.history, memory_->LoadHistory());
   options.on_era = [&root](uint32_t era) { root.EnterEra(era); };
   // The owner raises only members, and other nodes follow the log too.
-  options.before_taking = [&root](const wal::Manifest& manifest) {
-    const absl::Status raised = root.RaiseFormatLevel(wal::FormatLevelOf(manifest));
+  options.before_taking_level = [&root](wal::FormatLevel level) {
+    const absl::Status raised = root.RaiseFormatLevel(level);
     if (raised.ok()) return absl::OkStatus();
     return absl::UnavailableError(
         absl::StrCat("cannot raise the format level: ", raised.message()));

@@ -37,6 +37,9 @@ class ReplicaRole final : public NodeRole {
     return log_->BringPayload(entry);
   }
   absl::Status AgreeOnFormatLevel(wal::FormatLevel level) override { return levels_->Agree(level); }
+  absl::Status AgreeOnOptionalLevel(wal::FormatLevel level) override {
+    return levels_->AgreeOnOptional(level);
+  }
   void TryJournalLevel() override { levels_->TryJournalLevel(); }
   void AddCheckpointRows(storage::MetadataBatch* rows) override {
     memory_->AddHistory(log_->history(), rows);

@@ -21,6 +21,8 @@ inline StoreOptions OfflineStoreOptions() {
   StoreOptions options;
   options.housekeeping_interval = absl::ZeroDuration();
   options.inventory_interval = absl::ZeroDuration();
+  // Only the server knows whether the operator wants to keep a downgrade possible.
+  options.take_compact_format = false;
   options.bucket.interval = absl::ZeroDuration();
   // The tool's own endpoint replaces the one that the store has logged.
   options.bucket.endpoint = storage::DefaultBucketEndpoint();

@@ -25,6 +25,7 @@ using ::testing::HasSubstr;
 // Built programs depend on these. A structure with a size grows only behind its last field, and an
 // element of an array never does.
 static_assert(offsetof(repotxn_store_options, reserve_bytes) == 48);
+static_assert(offsetof(repotxn_store_options, keep_format_level) == 56);
 static_assert(offsetof(repotxn_tx_options, at_least_lsn) == 96);
 static_assert(offsetof(repotxn_server_options, before_commit) == 56);
 static_assert(offsetof(repotxn_request, context) == 144);

@@ -27,7 +27,8 @@ class CompactManifestTest : public ::testing::Test {
  protected:
   using Kind = wal::LoggedRefValue::Kind;
 
-  static wal::RefChange Moved(const std::string& name, int repository = 1, size_t id_bytes = 20) {
+  static wal::RefChange Moved(const std::string& name, uint8_t repository = 1,
+                              size_t id_bytes = 20) {
     return {RepositoryIdOf(repository),
             name,
             {Kind::kObject, std::string(id_bytes, '\x01'), ""},
@@ -136,7 +137,7 @@ TEST_F(CompactManifestTest, AcceptsOnlyItsOwnEncoding) {
 }
 
 TEST_F(CompactManifestTest, IsInlineExactlyIfTheFullEncodingIs) {
-  wal::Manifest manifest = With(ManyMoved(1'500));
+  wal::Manifest manifest = With(ManyMoved(1'000));
   manifest.request_id.assign(20'000, 'r');
   const int64_t spare = wal::kManifestInlineBytesMax - wal::EncodedManifestBytes(manifest);
   ASSERT_GT(spare, 0);

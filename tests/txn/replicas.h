@@ -43,7 +43,10 @@ class Replicas {
   }
   // Nodes that are opened from now on give repositories no inventory, as in a cluster with a released node.
   void KeepNoInventories() { keeps_inventories_ = false; }
+  // Nodes that are opened from now on raise the format level only for the features that need it.
+  void TakeNoCompactFormat() { takes_compact_format_ = false; }
   absl::Status Open(size_t node, txn::StoreOptions options = World::Options()) {
+    options.take_compact_format &= takes_compact_format_;
     options.keep_inventories &= keeps_inventories_;
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
@@ -146,6 +149,7 @@ class Replicas {
   };
 
   bool keeps_inventories_ = true;
+  bool takes_compact_format_ = true;
   MemoryEngine engine_;
   MemoryNetwork network_;
   const StoreId store_id_;

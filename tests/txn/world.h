@@ -106,6 +106,8 @@ class World {
 
   // From the next opening on, new repositories are like those of a release without inventories.
   void KeepNoInventories() { keeps_inventories_ = false; }
+  // From the next opening on, the format level rises only for the features that need it.
+  void TakeNoCompactFormat() { takes_compact_format_ = false; }
   absl::Status Open(const txn::StoreOptions& options = Options()) { return OpenOn(fs_.get(), options); }
   absl::Status OpenOn(storage::FileSystem* fs, const txn::StoreOptions& options = Options()) {
     return OpenIn({fs, &clock_, &random_}, options);
@@ -113,6 +115,7 @@ class World {
   absl::Status OpenIn(const txn::Environment& environment, const txn::StoreOptions& options = Options()) {
     txn::StoreOptions chosen = options;
     chosen.keep_inventories = options.keep_inventories && keeps_inventories_;
+    chosen.take_compact_format = options.take_compact_format && takes_compact_format_;
     auto store = txn::Store::Open(environment, chosen);
     if (!store.ok()) return store.status();
     store_ = *std::move(store);
@@ -198,6 +201,7 @@ class World {
   ScriptedClock clock_;
   SeededRandom random_;
   bool keeps_inventories_ = true;
+  bool takes_compact_format_ = true;
   std::unique_ptr<txn::Store> store_;
 };
 

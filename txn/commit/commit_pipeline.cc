@@ -1,5 +1,6 @@
 #include "txn/commit/commit_pipeline.h"
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -14,6 +15,7 @@
 #include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/freshness.h"
@@ -21,6 +23,7 @@
 #include "txn/format/transaction_id.h"
 #include "txn/history/history_row.h"
 #include "txn/read_only.h"
+#include "txn/state/feature_level.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
 
@@ -134,7 +137,56 @@ absl::Status CommitPipeline::RequireFormatLevel(wal::FormatLevel level) {
   // A node that cannot commit must not raise anything.
   REPOTXN_RETURN_IF_ERROR(refusal());
   REPOTXN_RETURN_IF_ERROR(role_->AgreeOnFormatLevel(level));
-  return root_->RaiseFormatLevel(level);
+  if (role_->is_replica() || level <= noted_feature_level_.load())
+    return root_->RaiseFormatLevel(level);
+  const storage::MutexLock lock(&feature_mutex_);
+  REPOTXN_RETURN_IF_ERROR(RaiseFeatureLevel(*state_->metadata(), level));
+  REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
+  noted_feature_level_.store(std::max(noted_feature_level_.load(), level));
+  return absl::OkStatus();
+}
+
+absl::Status CommitPipeline::TakeCompactLevel() {
+  if (role_->is_replica()) return role_->AgreeOnOptionalLevel(wal::kCompactFormatLevel);
+  const storage::MutexLock lock(&feature_mutex_);
+  const wal::FormatLevel level = root_->format_level();
+  if (level >= wal::kCompactFormatLevel) return absl::OkStatus();
+  // A write that fails for lack of space would stop the metadata store for a mere optimization.
+  REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
+  REPOTXN_RETURN_IF_ERROR(WriteFeatureLevel(*state_->metadata(), level));
+  return root_->RaiseFormatLevel(wal::kCompactFormatLevel);
+}
+
+bool CommitPipeline::TryCompactLevel(bool may_raise) {
+  constexpr absl::Duration kPauseMin = absl::Seconds(10);
+  if (is_compact_.load(std::memory_order_acquire)) return true;
+  const bool has_level = root_->format_level() >= wal::kCompactFormatLevel;
+  // Turning inventories off is the older way to keep a store's level.
+  const StoreOptions& options = root_->options();
+  if (!has_level && !(may_raise && options.take_compact_format && options.keep_inventories))
+    return false;
+  int64_t due = compact_level_due_ns_.load();
+  const absl::Duration begun = root_->clock()->Monotonic();
+  if (absl::ToInt64Nanoseconds(begun) < due || !refusal().ok() ||
+      !compact_level_due_ns_.compare_exchange_strong(due, std::numeric_limits<int64_t>::max()))
+    return false;
+  if (!TakeCompactLevel().ok()) {
+    // A silent node costs a timeout each time, which few commits should have to wait for.
+    const absl::Duration spent = root_->clock()->Monotonic() - begun;
+    compact_level_due_ns_.store(absl::ToInt64Nanoseconds(begun + std::max(kPauseMin, 30 * spent)));
+    return false;
+  }
+  REPOTXN_DCHECK(root_->format_level() >= wal::kCompactFormatLevel);
+  if (!has_level) {
+    storage::LogInfo(absl::StrCat("raised the store to format level ", wal::kCompactFormatLevel,
+                                  ", which release 0.7.0 cannot open"));
+  }
+  is_compact_.store(true, std::memory_order_release);
+  return true;
+}
+
+std::string CommitPipeline::EncodeForLog(const wal::Manifest& manifest) const {
+  return is_compact_.load() ? wal::EncodeCompactManifest(manifest) : wal::EncodeManifest(manifest);
 }
 
 bool CommitPipeline::TryInventoryLevel() {
@@ -153,7 +205,9 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   if (absl::Status valid = ValidateOwnManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
-  auto prepared = wal::PrepareEntry(manifest);
+  auto prepared = TryCompactLevel(/*may_raise=*/!commit->is_of_store)
+                      ? wal::PrepareCompactEntry(manifest)
+                      : wal::PrepareEntry(manifest);
   // A record may fill a quarter of a segment. Nobody can make a prune, a fork or a purge smaller.
   constexpr int64_t kRecordHeadersBytesMax = 1024;
   const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
@@ -163,7 +217,7 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
     // Too large to stand in the record: the manifest itself travels as a payload file.
     REPOTXN_RETURN_IF_ERROR(wal::CheckManifestLimits(wal::EncodedManifestBytes(manifest),
                                                      std::ssize(manifest.operations)));
-    const std::string encoded = wal::EncodeManifest(manifest);
+    const std::string encoded = EncodeForLog(manifest);
     if (*payload == nullptr) *payload = payloads_->Of(manifest.transaction_id);
     REPOTXN_ASSIGN_OR_RETURN(const wal::PayloadFile body, (*payload)->AddBytes(encoded));
     prepared = wal::PreparePayloadEntry(manifest.transaction_id, body);
@@ -214,7 +268,7 @@ absl::Status CommitPipeline::SetEntryTime(absl::Time time, PendingCommit* commit
   effects.keys = ChangesBesideOutcome(manifest);
   effects.outcome = OutcomeRowOf(manifest);
   if (!effects.history.empty()) effects.history = EncodeEntryHistory(manifest);
-  encoded = wal::EncodeManifest(manifest);
+  encoded = EncodeForLog(manifest);
   if (!entry.body_is_payload()) {
     REPOTXN_ASSIGN_OR_RETURN(entry, wal::PrepareEncodedEntry(commit->id, std::move(encoded)));
     return absl::OkStatus();

@@ -98,6 +98,13 @@ class CommitPipeline {
   void AddTo(StoreMetrics* metrics) const;
 
  private:
+  // Whether entries get the compact encoding. If `may_raise` and the options allow it, this first
+  // tries to raise the store. No commit fails for that, only one waits, and a failure is followed
+  // by a pause.
+  bool TryCompactLevel(bool may_raise);
+  absl::Status TakeCompactLevel();
+  // Encodes `manifest` as TryCompactLevel() has last allowed.
+  std::string EncodeForLog(const wal::Manifest& manifest) const;
   // Makes `payload` durable, in a cluster also on other nodes.
   absl::Status StagePayload(const TransactionId& id, TransactionPayload& payload);
   // Replaces the time of a prepared entry, and all of its effects that follow from the time.
@@ -117,6 +124,11 @@ class CommitPipeline {
   std::atomic<uint64_t> idle_since_{0};
   std::atomic<int64_t> log_syncs_{0};
   storage::TimeHistogram payload_times_;
+  std::atomic<bool> is_compact_{false};
+  std::atomic<int64_t> compact_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
+  // Keeps the row of txn/state/feature_level.h in step with the format level of a single node.
+  storage::Mutex feature_mutex_{storage::MutexRank::kMaterializer};
+  std::atomic<wal::FormatLevel> noted_feature_level_{wal::kBaseFormatLevel};
   std::unique_ptr<AsyncCommits> async_;  // last, because its threads use the members above
   std::atomic<int64_t> inventory_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
 };

@@ -13,6 +13,7 @@
 //   k/<partition, big endian><key>   a row of the key space, or a record about the bucket (txn/format/bundle.h)
 //   p/<path>                  "R<repository id>" a repository, "G" a group
 //   t/<transaction id>        an outcome row: committed; the LSN prefix says where. Zero: txn/commit/empty_commits.h
+//   u/...                     a block of outcomes in place of their "t/" rows, without the LSN prefix (txn/format/outcome_block.h)
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused
 //   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten. Optional
 //                             where the id tells the time (txn/state/recent_outcomes.h)
@@ -24,6 +25,7 @@
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
 //   m/forgotten               how far outcomes have been forgotten
+//   m/feature-level           the format level that the store's features need (txn/state/feature_level.h)
 //   m/probation               empty value: this node has crashed, and deletes nothing from the bucket yet (services/cache/probation.h)
 //
 // Thread-compatible.

@@ -36,6 +36,10 @@ class NodeRole {
   virtual void AddCheckpointRows(storage::MetadataBatch* /*rows*/) {}
   // On the owner: lets the cluster journal its payload, once every node can. Rarely waits for them.
   virtual void TryJournalLevel() {}
+  // AgreeOnFormatLevel() for a level that no commit needs, which also waits for old readers.
+  virtual absl::Status AgreeOnOptionalLevel(wal::FormatLevel level) {
+    return AgreeOnFormatLevel(level);
+  }
 };
 
 class SingleNodeRole final : public NodeRole {

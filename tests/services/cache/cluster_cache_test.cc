@@ -103,7 +103,7 @@ TEST(ClusterWithoutBucketTest, RunsNoCacheAtTheLevelOfItsJournalUntilOneIsAttach
     }
   };
   AddTaggedBlob(nodes.world(0).store(), "a", "one");
-  ASSERT_EQ(txn::ReadStoredLevel(nodes.world(1).fs()).value(), wal::kJournalFormatLevel);
+  ASSERT_EQ(txn::ReadStoredLevel(nodes.world(1).fs()).value(), wal::kCompactFormatLevel);
   expect_in_use(false);
 
   nodes.Crash(0);

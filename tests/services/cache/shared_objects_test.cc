@@ -69,7 +69,13 @@ class SharedObjectsTest : public ::testing::Test {
   World world_;
 };
 
-TEST_F(SharedObjectsTest, StoresAPackOnceInTheBucketAndOnTheDisk) {
+// Without the compact format, the level shows whether an object is shared.
+class SharingLevelTest : public SharedObjectsTest {
+ protected:
+  SharingLevelTest() { world_.TakeNoCompactFormat(); }
+};
+
+TEST_F(SharingLevelTest, StoresAPackOnceInTheBucketAndOnTheDisk) {
   options_.background_thread = true;
   options_.bucket.interval = absl::ZeroDuration();
   Reopen();
@@ -87,7 +93,7 @@ TEST_F(SharedObjectsTest, StoresAPackOnceInTheBucketAndOnTheDisk) {
   EXPECT_EQ(world_.fs().Stat(PackOf("a"))->link_count, 3);
 }
 
-TEST_F(SharedObjectsTest, SharesNothingBetweenPartitionsAndKeepsTheLevel) {
+TEST_F(SharingLevelTest, SharesNothingBetweenPartitionsAndKeepsTheLevel) {
   for (const char* path : {"b", "c"}) PurgeAtPath(store(), path);
   AddTaggedBlob(store(), "other", "one");
   ASSERT_OK(cache().Upload({}));
@@ -146,7 +152,7 @@ TEST_F(SharedObjectsTest, ARestoreIntoABucketSharesToo) {
   EXPECT_OK(ReadAfterTheOthersArePurged());
 }
 
-TEST_F(SharedObjectsTest, ARestoreThatSharesRaisesTheLevelOfItsBackup) {
+TEST_F(SharingLevelTest, ARestoreThatSharesRaisesTheLevelOfItsBackup) {
   MemoryFileSystem backups, restored;
   ASSERT_OK(store().backups()->Create(&backups, {}));
   ASSERT_OK(txn::RestoreBackup(&backups, &restored, {.bucket = options_.bucket}));

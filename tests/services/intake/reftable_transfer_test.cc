@@ -120,6 +120,7 @@ class ReftableTransferTest : public ::testing::Test {
  protected:
   void SetUp() override {
     if (!git_.ok()) GTEST_SKIP() << CurrentGit::kMissing;
+    world_.TakeNoCompactFormat();  // Some tests watch the level rise.
     ASSERT_OK(world_.Open(SmallOptions()));
   }
   static absl::StatusOr<txn::AdoptionReport> Adopt(World& world, bool dry_run = false) {
@@ -312,6 +313,7 @@ TEST_F(ReftableTransferTest, AdoptionAcceptsDirectoriesThatHoldNoRefsOfAMigratio
 TEST_F(ReftableTransferTest, ImportRaisesTheLevelOfAClusterOnlyForAReftableRepository) {
   TableSource source(&host_, "site/a.git");
   Replicas cluster(3);
+  cluster.TakeNoCompactFormat();
   ASSERT_OK(cluster.Found());
   // Release 0.1.0 does not know this method.
   cluster.link(2)->Serve("format.newest_level", nullptr);

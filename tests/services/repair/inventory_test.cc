@@ -59,7 +59,13 @@ class InventoryTest : public ::testing::Test {
   RepositoryId id_;
 };
 
-TEST_F(InventoryTest, CountsWhatTheLogSaysAndNeedsNoNewFormatLevel) {
+// Without the compact format, the level shows whether an inventory was logged.
+class InventoryLevelTest : public InventoryTest {
+ protected:
+  InventoryLevelTest() { world_.TakeNoCompactFormat(); }
+};
+
+TEST_F(InventoryLevelTest, CountsWhatTheLogSaysAndNeedsNoNewFormatLevel) {
   const int64_t config_bytes = std::ssize(disk().Read("config"));
   EXPECT_EQ(Summary(),
             (txn::InventorySummary{store().committed_lsn(), 2, 0, 0, 2, config_bytes + 7}));
@@ -208,7 +214,7 @@ TEST_F(InventoryTest, ABlockedRepositoryCanBeDeletedUndeletedAndPurged) {
   EXPECT_EQ(store().ScrubStatus().repositories_damaged, 0);
 }
 
-TEST_F(InventoryTest, AcceptingAbortsWritersThatSawTheOldStateAndIsDurable) {
+TEST_F(InventoryLevelTest, AcceptingAbortsWritersThatSawTheOldStateAndIsDurable) {
   const auto writer = world_.Begin();
   ASSERT_OK(writer->UpdateRef(id_, {.name = Branch("main"), .value = World::At(2)}));
   disk().Remove("refs/heads/main");

@@ -60,6 +60,7 @@ TEST(FormatLevelTest, ManifestsCarryTheLowestLevelThatFits) {
 
 TEST(FormatLevelTest, RisesAtTheFirstDotNameAndStays) {
   World world;
+  world.TakeNoCompactFormat();
   ASSERT_THAT(world.Open(), IsOk());
   ASSERT_THAT(CreateAtPath(world, "org/a.b"), IsOk());
   ASSERT_THAT(world.Begin()->EnsureGroup(".never-committed"), IsOk());
@@ -88,6 +89,7 @@ TEST(FormatLevelTest, RefusesAStoreAboveTheNewestLevel) {
 
 TEST(FormatLevelTest, NoCrashLeavesADotNameInALevelOneStore) {
   World world;
+  world.TakeNoCompactFormat();
   ASSERT_THAT(world.Open(SmallOptions()), IsOk());
   ASSERT_THAT(world.fs().SyncAll(), IsOk());
   CrashSweep sweep(&world.fs());
@@ -113,6 +115,7 @@ TEST(FormatLevelTest, NoCrashLeavesADotNameInALevelOneStore) {
 
 TEST(FormatLevelTest, WritesTheFilesAgainAfterAFailedSync) {
   World world;
+  world.TakeNoCompactFormat();
   FaultFileSystem fault(&world.fs());
   ASSERT_THAT(world.OpenOn(&fault, SmallOptions()), IsOk());
   int renames = 0;

@@ -18,7 +18,9 @@ namespace {
 
 class PushedCluster {
  public:
+  // The first push raises the cluster to the level of the journal, and to no higher one.
   PushedCluster() {
+    nodes.TakeNoCompactFormat();
     EXPECT_OK(nodes.Found());
     id_ = nodes.world(0).Create("r");
   }

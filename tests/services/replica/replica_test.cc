@@ -260,7 +260,8 @@ TEST_F(ReplicaTest, RemovesPayloadOfWhatWillNeverBeCommitted) {
 
   const storage::StorePath payload = txn::layout::Payload();
   for (size_t i = 0; i < nodes_.size(); ++i) {
-    ASSERT_OK_AND_ASSIGN(const auto left, nodes_.world(i).fs().List(payload));
+    ASSERT_OK_AND_ASSIGN(auto left, nodes_.world(i).fs().List(payload));
+    std::erase_if(left, [](const auto& entry) { return entry.name == "journal-1"; });
     EXPECT_EQ(left.size(), 0u) << "node " << i;
   }
 }

@@ -437,6 +437,7 @@ TEST_F(ReftableBackupTest, ADamagedStackNeverDisplacesAGoodBackup) {
 }
 
 TEST_F(ReftableBackupTest, EachLsnHasItsFormatAndLevel) {
+  world_.TakeNoCompactFormat();
   txn::StoreOptions options = World::Options();
   options.archive_directory = "/dev/null/archive";
   world_.Drop();
@@ -497,7 +498,7 @@ TEST_F(ReftableBackupTest, OneRepositoryComesBackInItsFormatOfThatTime) {
             absl::StrCat(git, "rev-parse --show-ref-format main; ", git, "config site.mark")),
         absl::StrCat(name, "\n", from.git().Run("git -C work rev-parse main"), "in-", name, "\n"));
     const auto fs = storage::OpenPosixFileSystem(to.git().path() + "/store").value();
-    EXPECT_EQ(txn::ReadStoredLevel(*fs).value(), wal::FormatLevelOf(format));
+    EXPECT_EQ(txn::ReadStoredLevel(*fs).value(), wal::kCompactFormatLevel);
   }
 }
 
@@ -632,7 +633,7 @@ TEST_F(ReftableCopyTest, ReplacesOldRefsOfEitherFormatWithoutADispute) {
     EXPECT_EQ(model->Found(disk(2)), model->Expected());
     EXPECT_FALSE(IsDisputed(*model));
   }
-  EXPECT_EQ(txn::ReadStoredLevel(disk(2)).value(), wal::kInventoryFormatLevel);
+  EXPECT_EQ(txn::ReadStoredLevel(disk(2)).value(), wal::kCompactFormatLevel);
 }
 
 TEST_F(ReftableCopyTest, HiddenLinesOfPackedRefsAreNoDispute) {

@@ -22,6 +22,7 @@ class RefFormatTest : public ::testing::Test {
  protected:
   void SetUp() override {
     if (!git_.ok()) GTEST_SKIP() << CurrentGit::kMissing;
+    world_.TakeNoCompactFormat();  // The tests watch the level rise.
     ASSERT_OK(world_.Open());
     id_ = world_.Create("app");
   }

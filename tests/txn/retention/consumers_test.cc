@@ -364,7 +364,7 @@ TEST_F(ConsumersTest, LargeManifestStaysReadableUntilItIsAcknowledged) {
   const auto payload_directories = [&] { return world_.fs().List(txn::layout::Payload())->size(); };
   ASSERT_EQ(payload_directories(), 1u);
   ASSERT_THAT(store().Checkpoint(), IsOk());
-  EXPECT_GT(Info("c").lag_bytes, 256 << 10);
+  EXPECT_GT(Info("c").lag_bytes, 1200 * 150);  // A compact manifest has each name and value once.
   Reopen();
   CrashAndOpen(CrashSurvival::kNothing);
 

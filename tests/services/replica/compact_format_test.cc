@@ -1,0 +1,293 @@
+// When a store and a cluster take the compact format, and that the level implies nothing else.
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "services/backup.h"
+#include "services/bucket_cache.h"
+#include "services/rebuild_catalogue.h"
+#include "services/scan/offline_options.h"
+#include "tests/support/fault_file_system.h"
+#include "tests/txn/crash_sweep.h"
+#include "tests/txn/replicas.h"
+#include "txn/format/outcome_block.h"
+#include "txn/state/feature_level.h"
+#include "txn/state/stored_level.h"
+#include "wal/format/manifest_codec.h"
+
+namespace repotxn::testing {
+namespace {
+
+using ::testing::Each;
+
+class CompactFormatTest : public ::testing::Test {
+ protected:
+  static constexpr wal::FormatLevel kCompact = wal::kCompactFormatLevel;
+
+  static wal::FormatLevel LevelOf(World& world) { return txn::ReadStoredLevel(world.fs()).value(); }
+  static txn::CommitResult Move(World& world, const RepositoryId& id, int commit) {
+    txn::CommitResult result = world.Set(id, Branch("main"), World::At(commit));
+    EXPECT_OK(result.status);
+    return result;
+  }
+  // Whether the log spells out the file of a ref at `commit`.
+  static bool LogsRefFile(World& world, int commit) {
+    const std::string content = World::At(commit).oid().ToHex() + "\n";
+    const auto segments = world.fs().List(txn::layout::Log()).value();
+    return std::ranges::any_of(segments, [&](const storage::DirectoryEntry& segment) {
+      return absl::StrContains(*storage::ReadFile(world.fs(), txn::layout::Log() / segment.name),
+                               content);
+    });
+  }
+  // These two read a closed store.
+  static std::unique_ptr<storage::MetadataStore> MetadataOf(World& world) {
+    return storage::MetadataStore::OpenWith(&world.fs(), txn::layout::Metadata(),
+                                            {.start_read_only = true})
+        .value();
+  }
+  static bool HasBlocks(World& world) {
+    bool has_blocks = false;
+    EXPECT_OK(MetadataOf(world)->Scan(txn::kOutcomeBlockPrefix,
+                                      storage::PrefixEnd(txn::kOutcomeBlockPrefix),
+                                      [&](auto, auto) { return !(has_blocks = true); }));
+    return has_blocks;
+  }
+  static wal::FormatLevel FeatureLevelOf(World& world) {
+    world.Drop();
+    return txn::ReadFeatureLevel(*MetadataOf(world), LevelOf(world)).value();
+  }
+  static void ExpectOutcome(World& world, const txn::CommitResult& result) {
+    EXPECT_EQ(world.store().OutcomeOf(result.transaction_id).lsn, result.lsn);
+  }
+  static absl::Status CreateDotGroup(World& world) {
+    return world.store().Run({}, [](auto& txn) { return txn.EnsureGroup(".a"); }).status;
+  }
+  static void Rebuild(World& world) {
+    world.Drop();
+    ASSERT_OK(storage::RemoveTree(world.fs(), txn::layout::Metadata()));
+    ASSERT_OK(
+        txn::RebuildCatalogue({&world.fs(), &world.clock(), &world.random()}, World::Options()));
+  }
+
+  World world_;
+};
+
+TEST_F(CompactFormatTest, TheFirstCommitTakesItAndOlderOutcomesStay) {
+  txn::StoreOptions kept = World::Options();
+  kept.take_compact_format = false;
+  ASSERT_OK(world_.Open(kept));
+  const RepositoryId id = world_.Create("a");
+  const txn::CommitResult old = Move(world_, id, 1);
+  EXPECT_TRUE(LogsRefFile(world_, 1));
+  world_.Drop();
+  EXPECT_FALSE(HasBlocks(world_));
+
+  // A transaction that changes nothing does not raise it.
+  ASSERT_OK(world_.Open());
+  EXPECT_OK(world_.Begin()->Commit().status);
+  ASSERT_OK(world_.Reopen());
+  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+
+  const txn::CommitResult compact = Move(world_, id, 2);
+  EXPECT_EQ(LevelOf(world_), kCompact);
+  EXPECT_FALSE(LogsRefFile(world_, 2));
+  world_.Drop();
+  EXPECT_TRUE(HasBlocks(world_));
+
+  // Once the way back is gone, the option no longer matters.
+  ASSERT_OK(world_.Open(kept));
+  ExpectOutcome(world_, old);
+  ExpectOutcome(world_, compact);
+  EXPECT_FALSE(world_.store().Begin({.transaction_id = compact.transaction_id}).ok());
+  Move(world_, id, 3);
+  EXPECT_FALSE(LogsRefFile(world_, 3));
+}
+
+TEST_F(CompactFormatTest, IsNotTakenWithoutInventoriesOrByAnOfflineTool) {
+  world_.KeepNoInventories();
+  ASSERT_OK(world_.Open());
+  Move(world_, world_.Create("a"), 1);
+  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+  EXPECT_FALSE(txn::OfflineStoreOptions().take_compact_format);
+}
+
+TEST_F(CompactFormatTest, AFailedRaiseFailsNoCommitAndIsRepeatedAfterAPause) {
+  FaultFileSystem fault(&world_.fs());
+  ASSERT_OK(world_.OpenOn(&fault));
+  fault.AddRule({.operation = FileOperation::kRename, .status = absl::UnavailableError("rename")});
+  const RepositoryId id = world_.Create("a");
+  world_.clock().Advance(absl::Seconds(9));
+  Move(world_, id, 1);
+  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+  EXPECT_TRUE(LogsRefFile(world_, 1));
+  world_.clock().Advance(absl::Seconds(1));
+  Move(world_, id, 2);
+  EXPECT_EQ(LevelOf(world_), kCompact);
+  world_.Drop();
+}
+
+TEST_F(CompactFormatTest, NoCrashLosesAnOutcomeOrLeavesCompactDataAtALowerLevel) {
+  txn::StoreOptions kept = SmallOptions();
+  kept.take_compact_format = false;
+  ASSERT_OK(world_.Open(kept));
+  const RepositoryId id = world_.Create("a");
+  world_.Drop();
+  ASSERT_OK(world_.Open(SmallOptions()));
+  ASSERT_OK(world_.fs().SyncAll());
+  txn::CommitResult moved;
+  CrashSweep sweep(&world_.fs());
+  sweep.Record([&] {
+    moved = Move(world_, id, 1);
+    sweep.NoteAcknowledged();
+    ASSERT_OK(world_.store().Materialize());
+  });
+  for (CrashSweep::Image& image : sweep.images()) {
+    SCOPED_TRACE(image.when);
+    World after(7);
+    after.owned_fs() = std::move(image.fs);
+    ASSERT_OK(after.Open(kept));
+    const bool has_moved = !after.Read(id, Branch("main")).is_absent();
+    EXPECT_TRUE(has_moved || !image.is_acknowledged);
+    EXPECT_TRUE(!has_moved || LevelOf(after) == kCompact);
+    EXPECT_EQ(after.store().OutcomeOf(moved.transaction_id).committed(), has_moved);
+    EXPECT_FALSE(after.store().cache()->is_in_use());
+  }
+}
+
+TEST_F(CompactFormatTest, TheFeatureLevelRisesAsTheFormatLevelDid) {
+  ASSERT_OK(world_.Open());
+  world_.Create("a");
+  EXPECT_EQ(FeatureLevelOf(world_), wal::kBaseFormatLevel);
+  ASSERT_OK(world_.Open());
+  EXPECT_FALSE(world_.store().cache()->is_in_use());
+  ASSERT_OK(CreateDotGroup(world_));
+  world_.CrashAndKeep({CrashSurvival::kNothing});
+  EXPECT_EQ(FeatureLevelOf(world_), wal::kDotPathFormatLevel);
+}
+
+TEST_F(CompactFormatTest, ARebuildKeepsLoggedOutcomesAndStartsNoCache) {
+  ASSERT_OK(world_.Open());
+  const RepositoryId id = world_.Create("a");
+  const txn::CommitResult moved = Move(world_, id, 1);
+  Rebuild(world_);
+  ASSERT_OK(world_.Open());
+  ExpectOutcome(world_, moved);
+  EXPECT_EQ(World::Name(world_.Read(id, Branch("main"))), "c1");
+  EXPECT_EQ(LevelOf(world_), kCompact);
+  EXPECT_FALSE(world_.store().cache()->is_in_use());
+}
+
+TEST_F(CompactFormatTest, ARestoreKeepsOutcomesAndFindsTheFeatureLevel) {
+  txn::StoreOptions options = World::Options();
+  options.archive_directory = "/dev/null/archive";
+  MemoryFileSystem backups;
+  ASSERT_OK(world_.Open(options));
+  world_.store().backups()->SetArchiveFileSystem(&backups);
+  const RepositoryId id = world_.Create("a");
+  const txn::CommitResult in_backup = Move(world_, id, 1);
+  ASSERT_OK(world_.store().backups()->Create(&backups, {}));
+  const txn::CommitResult in_archive = Move(world_, id, 2);
+  ASSERT_OK(CreateDotGroup(world_));
+  ASSERT_OK(world_.store().backups()->ArchiveNow());
+  world_.Drop();
+
+  World restored(7);
+  ASSERT_OK(txn::RestoreBackup(&backups, &restored.fs(), {}));
+  EXPECT_EQ(LevelOf(restored), kCompact);
+  EXPECT_EQ(FeatureLevelOf(restored), wal::kDotPathFormatLevel);
+  ASSERT_OK(restored.Open());
+  ExpectOutcome(restored, in_backup);
+  ExpectOutcome(restored, in_archive);
+  EXPECT_EQ(World::Name(restored.Read(id, Branch("main"))), "c2");
+  EXPECT_FALSE(restored.store().cache()->is_in_use());
+}
+
+class CompactClusterTest : public CompactFormatTest {
+ protected:
+  void SetUp() override { ASSERT_OK(nodes_.Found()); }
+  void LetRead(size_t node, wal::FormatLevel level) {
+    nodes_.link(node)->Serve("format.newest_level", [this, level](const auto&...) {
+      ++questions_;
+      return absl::StatusOr<std::string>(absl::StrCat(level));
+    });
+  }
+  std::vector<wal::FormatLevel> Levels() {
+    std::vector<wal::FormatLevel> levels;
+    for (size_t i = 0; i < nodes_.size(); ++i) levels.push_back(LevelOf(nodes_.world(i)));
+    return levels;
+  }
+  // Commits on `owner`, and tells whether the entry is compact.
+  bool WritesCompact(size_t owner, const RepositoryId& id, int commit) {
+    Move(nodes_.world(owner), id, commit);
+    EXPECT_OK(nodes_.replica(owner).log()->WriteWaiting());
+    return !LogsRefFile(nodes_.world(owner), commit);
+  }
+
+  int questions_ = 0;
+  Replicas nodes_{3};
+};
+
+TEST_F(CompactClusterTest, WaitsForAnOldMemberWithoutAskingAtEachCommit) {
+  LetRead(2, kCompact - 1);
+  const RepositoryId id = nodes_.Create(0, "a");
+  questions_ = 0;
+  for (const int commit : {1, 2, 3}) EXPECT_FALSE(WritesCompact(0, id, commit));
+  EXPECT_EQ(questions_, 0);
+  nodes_.world(0).clock().Advance(absl::Seconds(10));
+  EXPECT_FALSE(WritesCompact(0, id, 4));
+  EXPECT_EQ(questions_, 1);
+  ASSERT_OK(nodes_.FollowAll());
+  EXPECT_THAT(Levels(), Each(wal::kInventoryFormatLevel));
+
+  LetRead(2, kCompact);
+  nodes_.world(0).clock().Advance(absl::Seconds(10));
+  EXPECT_TRUE(WritesCompact(0, id, 5));
+  EXPECT_THAT(Levels(), Each(kCompact));
+
+  // The next owner needs no answer from a member that is down.
+  ASSERT_OK(nodes_.FollowAll());
+  nodes_.Crash(0);
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  EXPECT_TRUE(WritesCompact(1, id, 6));
+}
+
+TEST_F(CompactClusterTest, ANodeThatWasRaisedAloneKeepsTheOldEncoding) {
+  nodes_.Crash(0);
+  ASSERT_OK(txn::RaiseStoredLevel(nodes_.world(0).fs(), kCompact));
+  ASSERT_OK(nodes_.Open(0));
+  ASSERT_OK(nodes_.replica(0).TakeOver());
+  LetRead(2, kCompact - 1);
+  EXPECT_FALSE(WritesCompact(0, nodes_.Create(0, "a"), 1));
+}
+
+TEST_F(CompactClusterTest, ACompactEntryRaisesANodeThatIsNoMember) {
+  const RepositoryId id = nodes_.Create(0, "a");
+  const size_t joining = nodes_.Grow();
+  ASSERT_OK(nodes_.Open(joining));
+  ASSERT_OK(nodes_.Follow(joining));
+  EXPECT_LT(LevelOf(nodes_.world(joining)), kCompact);
+  Move(nodes_.world(0), id, 1);
+  ASSERT_OK(nodes_.Follow(joining));
+  EXPECT_EQ(LevelOf(nodes_.world(joining)), kCompact);
+}
+
+TEST_F(CompactClusterTest, EachNodeAndACopyKnowTheOutcomesFromTheirOwnBlocks) {
+  const RepositoryId id = nodes_.Create(0, "a");
+  std::vector<txn::CommitResult> results;
+  for (const int commit : {1, 2, 3}) {
+    results.push_back(Move(nodes_.world(0), id, commit));
+    ASSERT_OK(nodes_.world(0).store().Checkpoint());
+  }
+  ASSERT_OK(nodes_.FollowAll());
+  ASSERT_OK(nodes_.world(1).store().Checkpoint());
+  const size_t copy = nodes_.Grow();
+  ASSERT_OK(nodes_.Copy(copy, 0));
+  EXPECT_EQ(LevelOf(nodes_.world(copy)), kCompact);
+  ASSERT_OK(nodes_.Open(copy));
+  for (size_t node = 0; node < nodes_.size(); ++node) {
+    for (const txn::CommitResult& result : results) ExpectOutcome(nodes_.world(node), result);
+  }
+}
+
+}  // namespace
+}  // namespace repotxn::testing
