@@ -18,12 +18,12 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
+#include "txn/commit/feature_level.h"
 #include "txn/commit/freshness.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/transaction_id.h"
 #include "txn/history/history_row.h"
 #include "txn/read_only.h"
-#include "txn/state/feature_level.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
 

@@ -126,7 +126,7 @@ class CommitPipeline {
   storage::TimeHistogram payload_times_;
   std::atomic<bool> is_compact_{false};
   std::atomic<int64_t> compact_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
-  // Keeps the row of txn/state/feature_level.h in step with the format level of a single node.
+  // Keeps the row of txn/commit/feature_level.h in step with the format level of a single node.
   storage::Mutex feature_mutex_{storage::MutexRank::kMaterializer};
   std::atomic<wal::FormatLevel> noted_feature_level_{wal::kBaseFormatLevel};
   std::unique_ptr<AsyncCommits> async_;  // last, because its threads use the members above

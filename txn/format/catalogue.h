@@ -25,7 +25,7 @@
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
 //   m/forgotten               how far outcomes have been forgotten
-//   m/feature-level           the format level that the store's features need (txn/state/feature_level.h)
+//   m/feature-level           the format level that the store's features need (txn/commit/feature_level.h)
 //   m/probation               empty value: this node has crashed, and deletes nothing from the bucket yet (services/cache/probation.h)
 //
 // Thread-compatible.

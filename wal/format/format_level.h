@@ -35,7 +35,7 @@ inline constexpr FormatLevel kSharingFormatLevel = 6;
 inline constexpr FormatLevel kJournalFormatLevel = 6;
 // An entry may leave out the file operations of its ref changes, and outcomes may be stored in
 // blocks. Nothing needs this level, and it tells nothing about the features above
-// (txn/state/feature_level.h).
+// (txn/commit/feature_level.h).
 inline constexpr FormatLevel kCompactFormatLevel = 7;
 inline constexpr FormatLevel kNewestFormatLevel = kCompactFormatLevel;
 

@@ -10,8 +10,8 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
+#include "txn/commit/feature_level.h"
 #include "txn/format/outcome_block.h"
-#include "txn/state/feature_level.h"
 #include "txn/state/stored_level.h"
 #include "wal/format/manifest_codec.h"
 

@@ -1,4 +1,4 @@
-#include "txn/state/feature_level.h"
+#include "txn/commit/feature_level.h"
 
 #include <optional>
 #include <string>

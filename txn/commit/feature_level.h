@@ -6,8 +6,8 @@
 // as in a cluster, any feature may be in use.
 //
 // The caller makes one change at a time. Errors are those of the metadata store.
-#ifndef REPOTXN_TXN_STATE_FEATURE_LEVEL_H_
-#define REPOTXN_TXN_STATE_FEATURE_LEVEL_H_
+#ifndef REPOTXN_TXN_COMMIT_FEATURE_LEVEL_H_
+#define REPOTXN_TXN_COMMIT_FEATURE_LEVEL_H_
 
 #include "absl/status/statusor.h"
 #include "storage/kv/metadata_store.h"
@@ -31,4 +31,4 @@ absl::Status ForgetFeatureLevel(storage::MetadataStore& metadata);
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_FEATURE_LEVEL_H_
+#endif  // REPOTXN_TXN_COMMIT_FEATURE_LEVEL_H_
