@@ -42,7 +42,8 @@ absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
       *refs += absl::StartsWith(walk.relative(), "refs/") ? 1 : 0;
       absl::Status linked = fs.Link(source, target);
       if (absl::IsAlreadyExists(linked)) {
-        REPOTXN_RETURN_IF_ERROR(fs.Remove(target));
+        // A skeleton has a directory where a reftable repository has its stub refs/heads.
+        REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, target));
         linked = fs.Link(source, target);
       }
       if (absl::IsResourceExhausted(linked)) {  // EMLINK
