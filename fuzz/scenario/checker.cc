@@ -316,7 +316,9 @@ bool Checker::WasEnded(const TransactionRecord& record, const Call& call) {
   } else if (call.result == "unknown") {
     has_reason = is_cancelled || is_late || call.follows_fault;
   } else if (call.result == "too-old") {
-    has_reason = CurrentSettings().has_tight_memory && call.conflict_lsn > record.first_snapshot;
+    const Settings& settings = CurrentSettings();
+    has_reason = (settings.has_tight_memory || settings.has_few_packs) &&
+                 call.conflict_lsn > record.first_snapshot;
   } else if (call.result != kFailed) {
     return false;
   }

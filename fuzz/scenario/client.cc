@@ -5,6 +5,7 @@
 
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/store/captured_edits.h"
 #include "fuzz/scenario/store/host_calls.h"
 #include "fuzz/scenario/store/object_readers.h"
@@ -12,6 +13,7 @@
 #include "storage/status_macros.h"
 #include "txn/capture.h"
 #include "txn/fork_network.h"
+#include "txn/format/layout.h"
 #include "txn/git_operations.h"
 #include "txn/read_only.h"
 #include "txn/ref_history.h"
@@ -62,6 +64,17 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
   return git.WriteCommit({tree, parents, who, who, sample.name + "\n"});
 }
 
+// Reads the history of every ref, as a pre-receive hook may.
+absl::Status RunHook(storage::FileSystem& fs, txn::ObjectStaging& staging) {
+  const Scheduler::NoPause no_pause;
+  REPOTXN_RETURN_IF_ERROR(staging.CompleteWithRefs());
+  const std::string& absolute = staging.absolute_path();
+  const storage::StorePath directory =
+      txn::layout::Staging() / absolute.substr(absolute.rfind('/') + 1);
+  REPOTXN_ASSIGN_OR_RETURN(const Rows rows, ReadBareRepository(fs, directory));
+  return WalkWithGit(absolute, rows);
+}
+
 std::string ShowListed(const std::vector<std::pair<refs::RefName, refs::RefValue>>& refs) {
   std::string result = "ok";
   for (const auto& [name, value] : refs)
@@ -88,8 +101,14 @@ absl::Status Client::Stage(const TransactionId& id, const std::string& path,
   if (CurrentSettings().is_shallow)
     REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*staging, {RefValueOf("c1").oid()}));
   const SampleObject& sample = *FindSample(object);
+  txn::IndexPackOptions options;
+  if (CurrentSettings().has_hooks) {
+    // Only Git knows such a rule, so the store cannot index the pack itself.
+    options.fsck_objects = true;
+    options.fsck_severities = "missingEmail=warn";
+  }
   absl::Status indexed = staging->IndexPack(
-      objects::TextSource(kind == "thin" ? sample.thin_pack : sample.full_pack), {});
+      objects::TextSource(kind == "thin" ? sample.thin_pack : sample.full_pack), options);
   // After a failed read the store hands the pack to Git too.
   if (absl::IsUnimplemented(indexed) && faults_.is_disturbed())
     return absl::UnavailableError("cannot run Git in memory");
@@ -97,6 +116,7 @@ absl::Status Client::Stage(const TransactionId& id, const std::string& path,
   if (!disk_.has_git() && (absl::IsUnimplemented(indexed) || absl::IsInvalidArgument(indexed)))
     return MissingObject(object);
   REPOTXN_RETURN_IF_ERROR(indexed);
+  if (CurrentSettings().has_hooks) REPOTXN_RETURN_IF_ERROR(RunHook(disk_.files(), *staging));
   staging_ = std::move(staging);
   staged_arguments_ = {object, kind};
   return absl::OkStatus();
@@ -122,6 +142,9 @@ absl::StatusOr<std::string> Client::BindNew(txn::Transaction& txn,
 }
 
 absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_only, Call* call) {
+  using enum Verb;
+  for (const Verb verb : {kPush, kAddPack, kLink, kUnlink, kJoinNetwork, kRepack})
+    may_lack_objects_ |= call->verb == verb;
   auto result = Dispatch(txn, is_read_only, call);
   // After a failed read the store leaves the packs to Git.
   if (absl::IsUnimplemented(result.status()) && faults_.is_disturbed())
@@ -387,7 +410,7 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot* const snapshot,
                                txn.OpenWriteSnapshot({id}, {.tracking = tracking}));
       snapshots_[id] = snapshot;
-      return Shown(ReadBareRepository(disk_.files(), snapshot->path(id)), ListResult<Rows>);
+      return ShowSnapshot(txn, id, snapshot->path(id));
     }
     case kCapture:
       return Capture(txn, id, *call);
@@ -399,6 +422,19 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     default:
       return PerformHostCall(store_, txn, names_, *call);
   }
+}
+
+absl::StatusOr<std::string> Client::ShowSnapshot(txn::Transaction& txn, const RepositoryId& id,
+                                                 const storage::StorePath& directory) {
+  REPOTXN_ASSIGN_OR_RETURN(const Rows rows, ReadBareRepository(disk_.files(), directory));
+  if (may_lack_objects_) return ListResult(rows);
+  const Scheduler::NoPause no_pause;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, disk_.files().AbsolutePath(directory));
+  const absl::Status walked = WalkWithGit(absolute, rows);
+  if (walked.ok()) return ListResult(rows);
+  // A purge on demand does not wait for the transaction.
+  REPOTXN_RETURN_IF_ERROR(txn.ListDirectory(id, "").status());
+  return "a snapshot without its objects: " + walked.ToString();
 }
 
 absl::StatusOr<std::string> Client::Capture(txn::Transaction& txn, const RepositoryId& id,

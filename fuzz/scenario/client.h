@@ -37,6 +37,8 @@ class Client {
   absl::StatusOr<std::string> Dispatch(txn::Transaction& txn, bool is_read_only, Call* call);
   absl::StatusOr<std::string> PerformOnRepository(txn::Transaction& txn, const RepositoryId& id,
                                                   Call* call);
+  absl::StatusOr<std::string> ShowSnapshot(txn::Transaction& txn, const RepositoryId& id,
+                                           const storage::StorePath& directory);
   absl::StatusOr<std::string> Capture(txn::Transaction& txn, const RepositoryId& id,
                                       const Call& call);
 
@@ -49,6 +51,8 @@ class Client {
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
   std::shared_ptr<bool> has_run_once_ = std::make_shared<bool>(false);
   bool has_long_keys_ = false;
+  // It has staged a pack or a link, which may lack its base until the commit refuses it.
+  bool may_lack_objects_ = false;
 };
 
 }  // namespace repotxn::scenario

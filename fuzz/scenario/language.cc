@@ -217,8 +217,10 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"files|reftable", nullptr, {"reftable", "files"}},
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
       {"OPTION",
-       "grace, tight-memory, reserve, escalate, sha256, shallow, bucket, small-cache or no-rest",
-       {"grace", "tight-memory", "reserve", "escalate", "sha256", "shallow"}},
+       "grace, tight-memory, few-packs, reserve, escalate, sha256, shallow, hooks, bucket, "
+       "small-cache or "
+       "no-rest",
+       {"grace", "tight-memory", "few-packs", "reserve", "escalate", "sha256", "shallow", "hooks"}},
       {"CALLS",
        nullptr,
        {"any", "rename", "repositories", "log", "payload", "staging", "recovery", "metadata",
@@ -438,7 +440,7 @@ Scenario Numbered(Scenario scenario) {
 }
 
 bool NeedsGit(const Scenario& scenario) {
-  return HasOption(scenario, "shallow") ||
+  return HasOption(scenario, "shallow") || HasOption(scenario, "hooks") ||
          absl::c_any_of(scenario, [](const Step& step) { return InfoOf(step.verb).needs_git; });
 }
 

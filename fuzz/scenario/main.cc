@@ -31,6 +31,7 @@
 #include "fuzz/scenario/search/held_readers.h"
 #include "fuzz/scenario/search/own_writes.h"
 #include "fuzz/scenario/search/repeated_reads.h"
+#include "fuzz/scenario/search/waiting_races.h"
 #include "fuzz/scenario/store/store_generator.h"
 #include "storage/status_macros.h"
 
@@ -62,6 +63,7 @@ SEED and COUNT are numbers, and PART is from 1 to PARTS. FILE may be - for stand
 --options turns options on.
 --faults makes file-system calls fail.
 --mix lets each seed choose among all these additions and housekeeping.
+--waiting adds small packs that wait in memory, with merges and readers.
 --bucket adds uploads, evictions, deletions and outages.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. If it is unset, a line "# REPOTXN_PLANT=NAME" in the
@@ -159,10 +161,13 @@ struct DrawOptions {
   bool with_networks = false;
   bool with_host_calls = false;
   bool with_bucket = false;
+  bool with_waiting_packs = false;
 };
 
 Scenario Draw(uint64_t seed, const DrawOptions& options) {
   Scenario scenario = Generate(seed, options.with_git);
+  if (options.with_waiting_packs)
+    scenario = WithWaitingPacks(std::move(scenario), seed, options.with_git);
   if (options.with_networks) scenario = WithNetworks(std::move(scenario), seed, options.with_git);
   if (options.with_host_calls)
     scenario = WithHostCalls(std::move(scenario), seed, options.with_git);
@@ -277,9 +282,9 @@ int ListCommand(const std::vector<std::string>& words, uint64_t part, uint64_t p
     return CoreCommand(part, parts, absl::MakeSpan(words).subspan(3), suspect);
   const bool has_rivals = words[0] == "enumerate";
   std::vector<ListedRace> races = has_rivals ? ListSmallRaces() : ListCallPairs();
-  for (const auto list : has_rivals
-                             ? std::vector{&ListHeldReaders, &ListOwnWrites, &ListDeletionCrashes}
-                             : std::vector{&ListRepeatedReads})
+  for (const auto list : has_rivals ? std::vector{&ListHeldReaders, &ListOwnWrites,
+                                                  &ListDeletionCrashes, &ListWaitingRaces}
+                                    : std::vector{&ListRepeatedReads})
     std::ranges::copy(list(Extent::kWhole), std::back_inserter(races));
   return EnumerateCommand(races, part, parts, words.size() > 3 ? words[3] : "", suspect);
 }
@@ -288,7 +293,8 @@ int Main(std::vector<std::string> words) {
   const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
   const DrawOptions options{has("--git"),     has("--async"),    has("--formats"), has("--accept"),
                             has("--readers"), has("--store"),    has("--options"), has("--faults"),
-                            has("--mix"),     has("--networks"), has("--host"),    has("--bucket")};
+                            has("--mix"),     has("--networks"), has("--host"),    has("--bucket"),
+                            has("--waiting")};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };

@@ -284,6 +284,25 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const BucketObjects& 
   return rows;
 }
 
+absl::Status CheckSamplesAreStored(storage::FileSystem& fs, const BucketObjects& bucket,
+                                   const std::vector<StorePath>& directories,
+                                   const std::set<std::string>& tips) {
+  if (tips.empty()) return absl::OkStatus();
+  std::string indexes;
+  for (const StorePath& objects : directories) {
+    indexes +=
+        ReadIndexes(fs, bucket, objects).value_or("") + ReadBorrowedIndexes(fs, bucket, objects);
+  }
+  const auto is_stored = [&](const std::string& id) { return absl::StrContains(indexes, id); };
+  for (const std::string& tip : tips) {
+    for (const auto* each = FindSample(tip); each != nullptr; each = FindSample(each->parent)) {
+      if (!absl::c_all_of(each->parts, is_stored))
+        return absl::DataLossError(each->name + " is in no pack on the disk");
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status WalkWithGit(const std::string& repository, const Rows& rows) {
   std::vector<std::string> walk;
   for (const auto& [key, value] : RowsUnder(rows, "ref:")) {

@@ -2,6 +2,10 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_OBSERVER_H_
 #define REPOTXN_FUZZ_SCENARIO_OBSERVER_H_
 
+#include <set>
+#include <string>
+#include <vector>
+
 #include "absl/status/statusor.h"
 #include "fuzz/scenario/bucket/stored_packs.h"
 #include "fuzz/scenario/history.h"
@@ -19,6 +23,12 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const BucketObjects& 
 // The "file:", "format" and "ref:" rows of one bare repository.
 absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs,
                                         const storage::StorePath& directory);
+
+// The samples `tips`, and all that they refer to, must be in packs of these object directories or
+// of their pools. An evicted pack counts.
+absl::Status CheckSamplesAreStored(storage::FileSystem& fs, const BucketObjects& bucket,
+                                   const std::vector<storage::StorePath>& directories,
+                                   const std::set<std::string>& tips);
 
 // Has stock Git walk from the "ref:" and "object:" rows of the repository at an absolute path.
 absl::Status WalkWithGit(const std::string& repository, const Rows& rows);

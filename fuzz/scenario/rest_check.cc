@@ -68,7 +68,9 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
       if (file.name.ends_with(".pack") || file.name.ends_with(".evicted"))
         packs.insert(file.name.substr(0, file.name.rfind('.')));
     }
-    if (std::ssize(packs) != summary.packs)
+    if (std::ssize(packs) + metrics.waiting_packs < summary.packs)
+      return absl::UnknownError(absl::StrCat("a pack of ", info.path, " is missing"));
+    if (std::ssize(packs) > summary.packs)
       return absl::UnknownError(absl::StrCat("a removed pack of ", info.path, " is still on disk"));
   }
   return absl::OkStatus();
@@ -121,6 +123,8 @@ absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Record
   }
   REPOTXN_RETURN_IF_ERROR(left);
   REPOTXN_RETURN_IF_ERROR(store.Checkpoint());
+  if (const int64_t bytes = store.Metrics().waiting_bytes; bytes != 0)
+    return absl::UnknownError(absl::StrCat(bytes, " bytes of packs still wait or are claimed"));
   // The store's own work must leave nothing for reconciliation, which would take half an hour.
   REPOTXN_ASSIGN_OR_RETURN(const txn::ReconcileReport report, store.Reconcile({.dry_run = true}));
   if (!report.found.empty()) {

@@ -49,6 +49,7 @@ txn::StoreOptions ScenarioOptions() {
   options.undelete_retention = kUndeleteRetention;
   options.unreachable_grace = settings.has_grace ? kGracePeriod : absl::ZeroDuration();
   options.ref_history_objects_kept = kHistoryObjectsKept;
+  if (settings.has_few_packs) options.overlay_bytes_high = 4 * kFewPacksBytes;
   if (settings.has_tight_memory) {
     options.checkpoint_log_bytes = 96 << 10;
     options.overlay_bytes_high = 2 << 10;
@@ -190,6 +191,7 @@ class Runner {
 
   void Start(const Step& step) {
     const bool was_idle = scheduler_.is_idle();
+    const bool was_quiet = IsQuiet();
     if (!scheduler_.Start(LaneOf(step), step.pause,
                           [this, &step] { Conclude(step, session_->Perform(step)); })) {
       NotePaused(step);
@@ -200,7 +202,31 @@ class Runner {
     } else if (IsOutcomeQuery(step.verb) && was_idle) {
       CheckPending(step);
     }
+    if (was_quiet && IsQuiet() && result_.results.at(step.line) == "ok") CheckWaitingPacks(step);
     session_->readers().CheckPacks(line_);
+  }
+
+  // Whether no step and no commit is under way, and no fault explains anything.
+  bool IsQuiet() {
+    return scheduler_.is_idle() && !faults().is_disturbed() &&
+           recorder_.history().callbacks_owed == 0 && !HasUnknownOutcomes();
+  }
+
+  void CheckWaitingPacks(const Step& step) {
+    if (step.verb == Verb::kCheckpoint) ObserveDisk(store_->committed_lsn().value());
+    const bool writes_all = step.verb == Verb::kMaterialize || step.verb == Verb::kCheckpoint ||
+                            step.verb == Verb::kHoldAll;
+    // The metrics look at files, which would use up the calls before a fault.
+    if (faults().can_fail() || (!writes_all && !CurrentSettings().has_few_packs)) return;
+    const txn::StoreMetrics metrics = store_->Metrics();
+    int64_t bytes_max = ScenarioOptions().overlay_bytes_high / 4;
+    if (step.verb == Verb::kBackground) bytes_max = bytes_max / 4 * 3;
+    // What only an open transaction claims cannot be written.
+    if (metrics.waiting_packs > 0 && (writes_all || metrics.waiting_bytes > bytes_max)) {
+      recorder_.Report({"pack left in memory", line_,
+                        absl::StrCat(metrics.waiting_packs, " packs of ", metrics.waiting_bytes,
+                                     " bytes still wait")});
+    }
   }
 
   void StartInBody(const Step& step) {
@@ -289,8 +315,10 @@ class Runner {
         break;
       case Verb::kCheck:
         if (!ObserveApi()) break;
-        if (recorder_.Require(store_->Materialize(), "materialize", line_))
+        if (recorder_.Require(store_->Materialize(), "materialize", line_)) {
           ObserveDisk(store_->committed_lsn().value());
+          CheckStoredPacks();
+        }
         Scrub();
         break;
       default:
@@ -430,11 +458,14 @@ class Runner {
     const uint64_t lsn = store_->committed_lsn().value();
     if (!Observe(false, lsn, ReadThroughApi(*store_, recorder_.names()))) return false;
     const Rows& rows = recorder_.history().observations.back().rows;
-    if (CurrentSettings().has_bucket)
-      recorder_.Require(CheckPacksOfState(*store_, disk_), "the pack check", line_);
+    if (CurrentSettings().has_bucket) CheckStoredPacks();
     recorder_.Require(CheckInventoryCounts(*store_, rows), "the inventory check", line_);
     recorder_.Require(testing::CheckInventoriesAgree(*store_), "the inventory check", line_);
     return true;
+  }
+
+  void CheckStoredPacks() {
+    recorder_.Require(CheckPacksOfState(*store_, disk_), "the pack check", line_);
   }
 
   // A scrub syncs, so it does not follow a recovery, which the next crash may have to undo.

@@ -175,8 +175,9 @@ void Scheduler::AfterUnlock(const storage::Mutex* mutex) {
 
 bool Scheduler::Wait(storage::Mutex* mutex,
                      storage::MutexRank rank) ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  // The innermost rank waits for the thread that spawns Git, which is not scheduled.
-  if (self_ == nullptr || rank == storage::MutexRank::kInnermost) return false;
+  // At the innermost rank, a task may wait for another that writes a waiting pack. Without one, the
+  // wait is for a thread that is not scheduled.
+  if (self_ == nullptr || (rank == storage::MutexRank::kInnermost && tasks_.empty())) return false;
   mutex->Unlock();
   Block();
   mutex->Lock();

@@ -15,6 +15,7 @@
 #include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/own_writes.h"
 #include "fuzz/scenario/search/relation.h"
+#include "fuzz/scenario/search/waiting_races.h"
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
 
@@ -201,6 +202,27 @@ TEST_F(CoreRacesTest, ACrashKeepsAndLosesEachKindOfDeletion) {
   const std::set<Verb> deletions = RivalsIn("crash after a deletion");
   for (const Verb verb : {kSetRef, kPackRefs, kRepack, kUnlink, kPurge})
     EXPECT_TRUE(deletions.contains(verb)) << InfoOf(verb).name;
+}
+
+TEST_F(CoreRacesTest, PacksWaitAcrossEachStep) {
+  const std::set<Verb> steps = RivalsIn("waiting packs");
+  for (const VerbInfo& info : AllVerbs()) {
+    EXPECT_TRUE((!info.is_call() && info.kind != VerbKind::kStore) || steps.contains(info.verb))
+        << "no pack waits across " << info.name;
+  }
+}
+
+TEST_F(CoreRacesTest, FailsWithEachPlantedBugOfWaitingPacks) {
+  const std::vector<ListedRace> races = ListWaitingRaces(Extent::kCore);
+  for (const char* name :
+       {"waiting.left_by_checkpoint", "waiting.unlisted", "waiting.path_without_packs",
+        "waiting.replacement_stays", "waiting.forgets_drops"}) {
+    const PlantedBug bug(name);
+    const auto finds = [](const ListedRace& each) {
+      return RunScenario(ScenarioOf(each.race)).finding.has_value();
+    };
+    EXPECT_TRUE(std::any_of(races.rbegin(), races.rend(), finds)) << name;
+  }
 }
 
 // To save time, a rule's stored scenario tells which races to try first.

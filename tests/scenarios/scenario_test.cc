@@ -226,6 +226,34 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithABucket) {
   }
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithWaitingPacks) {
+  for (uint64_t seed = 0; seed < Seeds(150) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 10 == 1;
+    const Scenario start = seed % 3 == 0 ? Generate(seed, with_git) : *Parse("create A a");
+    const Scenario scenario = WithWaitingPacks(start, seed, with_git);
+    ExpectPasses(seed % 2 == 0 ? WithFaults(scenario, seed) : scenario);
+  }
+}
+
+// Otherwise a change of the store or of the checks could leave every run without a waiting pack.
+TEST_F(ConflictScenarioTest, SmallPacksWaitUpToTheBound) {
+  const std::pair<const char*, int> cases[] = {{"", 4},
+                                               {"git-refs A", 4},
+                                               {"option reserve", 4},
+                                               {"option bucket", 4},
+                                               {"option few-packs", 2},
+                                               {"option tight-memory", 0}};
+  for (const auto& [first, packs] : cases) {
+    const int64_t before = ProbeCount("waiting.added");
+    ExpectPasses(*Parse(absl::StrCat("create A a\n", first, R"(
+        push A c1 full
+        write-object A c2
+        push A c3 thin
+        merge A all)")));
+    EXPECT_EQ(ProbeCount("waiting.added") - before, packs) << first;
+  }
+}
+
 TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
   for (uint64_t seed = 0; seed < Seeds(150) && !HasFailure(); ++seed)
     ExpectSameInBothFormats(seed, false);

@@ -91,8 +91,13 @@ absl::Status CheckPacksOfState(txn::Store& store, const Disk& disk) {
   const bool is_detached = disk.bucket().facts().may_be_detached &&
                            store.cache()->Status().state == txn::CacheStatus::State::kDetached;
   REPOTXN_ASSIGN_OR_RETURN(const auto all, ListNamedPacks(store, disk));
-  for (const NamedPacks& named : all)
+  // The store does not tell in which repositories they wait.
+  int64_t waiting = store.Metrics().waiting_packs;
+  for (NamedPacks named : all) {
+    for (; waiting > 0 && !CheckPacksExist(named, disk, /*on_disk=*/is_detached).ok(); --waiting)
+      --named.count;
     REPOTXN_RETURN_IF_ERROR(CheckPacksExist(named, disk, /*on_disk=*/is_detached));
+  }
   return absl::OkStatus();
 }
 

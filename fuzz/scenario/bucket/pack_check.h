@@ -29,6 +29,7 @@ struct NamedPacks {
 absl::StatusOr<std::vector<NamedPacks>> ListNamedPacks(txn::Store& store, const Disk& disk);
 // They must be intact on the disk or, unless `on_disk`, in the bucket.
 absl::Status CheckPacksExist(const NamedPacks& named, const Disk& disk, bool on_disk);
+// The same for all that the store names, except those that wait in memory.
 absl::Status CheckPacksOfState(txn::Store& store, const Disk& disk);
 // Leaves out what a detachment has left behind.
 BucketObjects AttachedObjects(txn::Store& store, const Disk& disk);

@@ -17,6 +17,7 @@
 #include "fuzz/scenario/search/own_writes.h"
 #include "fuzz/scenario/search/relation.h"
 #include "fuzz/scenario/search/repeated_reads.h"
+#include "fuzz/scenario/search/waiting_races.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -335,7 +336,8 @@ std::vector<ListedRace> ListCoreRaces() {
   }
   std::vector<ListedRace> core = chooser.Finish();
   std::ranges::copy(ListCoreCallPairs(), std::back_inserter(core));
-  for (const auto list : {ListHeldReaders, ListRepeatedReads, ListOwnWrites, ListDeletionCrashes})
+  for (const auto list :
+       {ListHeldReaders, ListRepeatedReads, ListOwnWrites, ListDeletionCrashes, ListWaitingRaces})
     std::ranges::copy(list(Extent::kCore), std::back_inserter(core));
   std::stable_partition(core.begin(), core.end(),
                         [](const ListedRace& each) { return !each.race.needs_git(); });

@@ -252,7 +252,7 @@ class StepMutator : private Dice {
       steps_ = add(std::move(steps_), seed);
     } else {
       const auto add = Pick<ByGit>({WithHousekeeping, WithOptions, WithStoreCalls, WithNetworks,
-                                    WithHostCalls, WithBucket, WithSlowStream});
+                                    WithHostCalls, WithBucket, WithSlowStream, WithWaitingPacks});
       steps_ = add(std::move(steps_), seed, with_git_);
     }
   }
@@ -266,7 +266,7 @@ class StepMutator : private Dice {
 
 Scenario NewScenario(uint64_t seed, bool with_git) {
   const Scenario start = {{0, Verb::kCreate, {"A", "a"}}};
-  switch (std::mt19937_64(~seed)() % 13) {
+  switch (std::mt19937_64(~seed)() % 14) {
     case 0:
       return Generate(seed, with_git);
     case 1:
@@ -284,6 +284,8 @@ Scenario NewScenario(uint64_t seed, bool with_git) {
       return WithHousekeeping(start, seed, with_git);
     case 7:
       return WithSlowStream(start, seed, with_git);
+    case 8:
+      return WithWaitingPacks(start, seed, with_git);
     default:
       Scenario race = ScenarioOf(DrawSmallRace(seed, with_git));
       for (Step& step : race) {

@@ -29,8 +29,9 @@ std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn see
   }
   const Scheduler::NoPause no_pause;
   reader.verb = call.verb;
-  std::set<RepositoryId> chain;
+  std::set<RepositoryId>& chain = reader.chain;
   if (status.ok()) status = NoteInUse(reader.id, &chain);
+  if (status.ok()) status = NoteTips(&reader);
   if (status.ok()) status = NotePacks(&reader);
   std::erase_if(reader.packs, [&](const NamedPacks& named) { return !chain.contains(named.id); });
   // After a commit during a pause, nobody knows which repositories the reader has seen.
@@ -71,9 +72,29 @@ absl::Status Readers::NotePacks(Reader* reader) {
   return absl::OkStatus();
 }
 
+absl::Status Readers::NoteTips(Reader* reader) {
+  if (recorder_.faults().is_disturbed()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin({.access = txn::Access::kReadOnly}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn->ListRefs(reader->id, ""));
+  for (const auto& [name, value] : refs) reader->tips.insert(WordOf(value));
+  return absl::OkStatus();
+}
+
+absl::Status Readers::CheckObjects(const Reader& reader) {
+  // On a full disk, a pack that was merged goes before its replacement is written.
+  if (reader.verb == Verb::kPin && recorder_.faults().is_disturbed()) return absl::OkStatus();
+  std::vector<storage::StorePath> directories;
+  for (const RepositoryId& id : reader.chain) {
+    if (purged_.contains(id)) return absl::OkStatus();
+    directories.push_back(txn::layout::RepositoryDirectory(id) / "objects");
+  }
+  return CheckSamplesAreStored(disk_.files(), disk_.bucket().objects(), directories, reader.tips);
+}
+
 void Readers::CheckPacks(int line) {
   if (recorder_.faults().is_closing()) return;
   for (const Reader& reader : readers_) {
+    recorder_.Require(CheckObjects(reader), "the object check of a reader", line);
     for (const NamedPacks& named : reader.packs) {
       // The purge of a network's last member takes the pool with it.
       const bool is_purged_pool =

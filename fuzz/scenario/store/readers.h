@@ -24,7 +24,8 @@ class Readers {
   std::string Add(const Call& call, const std::string& path, wal::Lsn seen_at);
   // Performs `hold-all`, which keeps packs from deletion but not from eviction.
   std::string AddForAll(const Call& call);
-  // The packs that each reader began with must still be there.
+  // The packs that each reader began with must still be there, and the objects of its refs. Another
+  // process cannot read those that wait in memory.
   void CheckPacks(int line);
   // Each snapshot directory must still show what it did at first, with all its objects.
   void Drop(int line);
@@ -43,10 +44,14 @@ class Readers {
     Rows shown = {};
     Verb verb = Verb::kHoldAll;
     std::vector<NamedPacks> packs = {};
+    std::set<RepositoryId> chain = {};
+    std::set<std::string> tips = {};  // The samples that its refs name.
   };
 
   absl::Status NoteInUse(const RepositoryId& id, std::set<RepositoryId>* chain);
   absl::Status NotePacks(Reader* reader);
+  absl::Status NoteTips(Reader* reader);
+  absl::Status CheckObjects(const Reader& reader);
   absl::Status CheckDirectory(const Reader& reader);
 
   txn::Store& store_;

@@ -13,9 +13,11 @@ ScopedSettings::ScopedSettings(const Scenario& scenario) {
   current_settings = {
       .has_grace = HasOption(scenario, "grace"),
       .has_tight_memory = HasOption(scenario, "tight-memory"),
+      .has_few_packs = HasOption(scenario, "few-packs"),
       .has_reserve = HasOption(scenario, "reserve"),
       .escalates_early = HasOption(scenario, "escalate"),
       .is_shallow = HasOption(scenario, "shallow"),
+      .has_hooks = HasOption(scenario, "hooks"),
       .has_bucket = HasOption(scenario, "bucket") || HasOption(scenario, "small-cache"),
       .has_small_cache = HasOption(scenario, "small-cache"),
       .checks_rest = !HasOption(scenario, "no-rest"),

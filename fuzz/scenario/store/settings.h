@@ -2,6 +2,7 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_STORE_SETTINGS_H_
 #define REPOTXN_FUZZ_SCENARIO_STORE_SETTINGS_H_
 
+#include <cstdint>
 #include <optional>
 
 #include "fuzz/scenario/language.h"
@@ -10,13 +11,19 @@
 
 namespace repotxn::scenario {
 
+// The bound on waiting packs with `few-packs`. A sample pack takes three blocks of 4 KiB, so two
+// fit, which is enough for background work to write one.
+inline constexpr int64_t kFewPacksBytes = 28 << 10;
+
 struct Settings {
   bool has_grace = false;
   bool has_tight_memory = false;
+  bool has_few_packs = false;
   bool has_reserve = false;
   bool escalates_early = false;
   // The commit c1 has a parent that exists nowhere, and every repository lists it in `shallow`.
   bool is_shallow = false;
+  bool has_hooks = false;
   bool has_bucket = false;
   bool has_small_cache = false;
   bool checks_rest = true;

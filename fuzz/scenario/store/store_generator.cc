@@ -46,7 +46,7 @@ class StepInserter {
 
   void ToggleOption(bool with_git) {
     std::string name = Sample(Argument::kOptionName);
-    if (name == "shallow" && !with_git) name = "escalate";
+    if ((name == "shallow" || name == "hooks") && !with_git) name = "escalate";
     if (std::erase_if(steps_, [&](const Step& step) {
           return step.verb == Verb::kOption && step.arguments[0] == name;
         }) > 0)
@@ -298,6 +298,28 @@ class StepInserter {
     add({UseOfObjects(kSlot, Pick(letters), with_git), {kSlot, kCommit}});
   }
 
+  void AddWaitingPacks(bool with_git) {
+    using enum Verb;
+    // Near the start, the repositories still exist and have few of the objects.
+    const size_t at = OneIn(2) ? 1 : Anywhere();
+    const std::vector<std::string> letters = {LetterNear(at), "W"};
+    Scenario story = {{0, OneIn(4) ? kForkNetwork : kFork, {letters[0], "W", "w"}}};
+    for (const char* object : {"c1", "c2", "c4", "c3"}) {
+      const std::string writer = letters[OneIn(4) ? 1 : 0];
+      story.push_back(OneIn(3) ? Step{0, kWriteObject, {writer, object}}
+                               : Step{0, kPush, {writer, object, Sample(Argument::kPackKind)}});
+      if (!OneIn(4))
+        story.push_back({0, kSetRef, {Pick(letters), absl::StrCat("refs/tags/", object), object}});
+      if (OneIn(2)) story.push_back({0, kMerge, {writer, "all"}});
+      if (OneIn(2)) story.push_back(UseOfWaitingPacks(Pick(letters), with_git));
+    }
+    story.push_back({0, kBackground});
+    if (OneIn(3)) story.push_back(Crash());
+    Interleave(at, std::move(story));
+    if (OneIn(4) && !HasOption(steps_, "few-packs")) Insert(0, {0, kOption, {"few-packs"}});
+    if (with_git && OneIn(4) && !HasOption(steps_, "hooks")) Insert(0, {0, kOption, {"hooks"}});
+  }
+
   Scenario Finish() { return Numbered(std::move(steps_)); }
 
  private:
@@ -371,6 +393,27 @@ class StepInserter {
                        {slot, kSetRef, {letter, "refs/heads/a", "c2"}},
                        {slot, kMerge, {letter, "all"}},
                        {slot, kForkNetwork, {letter, "F", "n"}}});
+  }
+
+  Step UseOfWaitingPacks(const std::string& letter, bool with_git) {
+    using enum Verb;
+    if (with_git && !OneIn(3)) {
+      return Pick<Step>({{0, kPin, {letter}},
+                         {0, kPin, {letter}},
+                         {0, kReadSnapshot, {letter}},
+                         {0, kSnapshot, {letter, "command"}},
+                         {0, kCombine, {letter, "c1", "c2"}},
+                         {0, kRepack, {letter, "prune"}}});
+    }
+    return Pick<Step>({{0, kHold, {letter}},
+                       {0, kHoldAll},
+                       {0, kBackground},
+                       {0, kCheckpoint},
+                       {0, kEvict},
+                       {0, kBackup, {"disk"}},
+                       {0, kSharePacks, {letter}},
+                       {0, kPool, {letter, "V", "v"}},
+                       {0, kReadObject, {letter, "c1", Sample(Argument::kReader)}}});
   }
 
   // `letter` is `source` or borrows from it.
@@ -589,6 +632,12 @@ Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git) {
 Scenario WithSlowStream(Scenario scenario, uint64_t seed, bool with_git) {
   StepInserter inserter(std::move(scenario), seed ^ 0x534c4f57);
   inserter.AddSlowStream(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithWaitingPacks(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x57414954);
+  inserter.AddWaitingPacks(with_git);
   return inserter.Finish();
 }
 

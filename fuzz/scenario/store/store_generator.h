@@ -27,6 +27,8 @@ Scenario WithBucket(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithHousekeeping(Scenario scenario, uint64_t seed, bool with_git);
 // Adds a stream that outlives merges, prunes and deletions, and then reads at its snapshot.
 Scenario WithSlowStream(Scenario scenario, uint64_t seed, bool with_git);
+// Adds small packs and merges of them, among the steps that must find them or write them out.
+Scenario WithWaitingPacks(Scenario scenario, uint64_t seed, bool with_git);
 
 }  // namespace repotxn::scenario
 
