@@ -316,9 +316,7 @@ bool Checker::WasEnded(const TransactionRecord& record, const Call& call) {
   } else if (call.result == "unknown") {
     has_reason = is_cancelled || is_late || call.follows_fault;
   } else if (call.result == "too-old") {
-    const Settings& settings = CurrentSettings();
-    has_reason = (settings.has_tight_memory || settings.has_few_packs) &&
-                 call.conflict_lsn > record.first_snapshot;
+    has_reason = CurrentSettings().has_small_overlay() && call.conflict_lsn > record.first_snapshot;
   } else if (call.result != kFailed) {
     return false;
   }

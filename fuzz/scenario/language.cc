@@ -217,10 +217,10 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"files|reftable", nullptr, {"reftable", "files"}},
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
       {"OPTION",
-       "grace, tight-memory, few-packs, reserve, escalate, sha256, shallow, hooks, bucket, "
-       "small-cache or "
-       "no-rest",
-       {"grace", "tight-memory", "few-packs", "reserve", "escalate", "sha256", "shallow", "hooks"}},
+       "grace, tight-memory, few-packs, no-waiting, reserve, escalate, sha256, shallow, hooks, "
+       "bucket, small-cache or no-rest",
+       {"grace", "tight-memory", "few-packs", "no-waiting", "reserve", "escalate", "sha256",
+        "shallow", "hooks"}},
       {"CALLS",
        nullptr,
        {"any", "rename", "repositories", "log", "payload", "staging", "recovery", "metadata",

@@ -50,6 +50,7 @@ txn::StoreOptions ScenarioOptions() {
   options.unreachable_grace = settings.has_grace ? kGracePeriod : absl::ZeroDuration();
   options.ref_history_objects_kept = kHistoryObjectsKept;
   if (settings.has_few_packs) options.overlay_bytes_high = 4 * kFewPacksBytes;
+  if (settings.has_no_waiting) options.overlay_bytes_high = 4 * kNoWaitingBytes;
   if (settings.has_tight_memory) {
     options.checkpoint_log_bytes = 96 << 10;
     options.overlay_bytes_high = 2 << 10;
@@ -331,6 +332,8 @@ class Runner {
     scheduler_.FinishAll();
     const auto name = recorder_.names().Resolve(step.arguments[0]);
     if (!name) return;
+    // The step finds the packs on the disk, and an upload may have left them in memory.
+    recorder_.Require(store_->Materialize(), "materialize", line_);
     const storage::StorePath objects =
         txn::layout::RepositoryDirectory(recorder_.names().IdOf(*name)) / "objects";
     recorder_.Require(disk_.bucket().Damage(disk_.files(), objects, step.arguments[1] == "remove"),

@@ -242,7 +242,7 @@ TEST_F(ConflictScenarioTest, SmallPacksWaitUpToTheBound) {
                                                {"option reserve", 4},
                                                {"option bucket", 4},
                                                {"option few-packs", 2},
-                                               {"option tight-memory", 0}};
+                                               {"option no-waiting", 0}};
   for (const auto& [first, packs] : cases) {
     const int64_t before = ProbeCount("waiting.added");
     ExpectPasses(*Parse(absl::StrCat("create A a\n", first, R"(

@@ -14,6 +14,7 @@ ScopedSettings::ScopedSettings(const Scenario& scenario) {
       .has_grace = HasOption(scenario, "grace"),
       .has_tight_memory = HasOption(scenario, "tight-memory"),
       .has_few_packs = HasOption(scenario, "few-packs"),
+      .has_no_waiting = HasOption(scenario, "no-waiting"),
       .has_reserve = HasOption(scenario, "reserve"),
       .escalates_early = HasOption(scenario, "escalate"),
       .is_shallow = HasOption(scenario, "shallow"),

@@ -473,6 +473,8 @@ class StepInserter {
                 {OneIn(2) ? "rename" : "repositories", absl::StrCat(1 + Below(3)),
                  Sample(Argument::kError)}});
     if (OneIn(2)) Insert(After(at + 1), OneIn(4) ? Crash() : Step{0, kHeal});
+    // A pack that waits in memory leaves its commit no such work.
+    if (OneIn(2) && !HasOption(steps_, "no-waiting")) Insert(0, {0, kOption, {"no-waiting"}});
     return true;
   }
 
