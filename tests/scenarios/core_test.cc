@@ -215,11 +215,17 @@ TEST_F(CoreRacesTest, PacksWaitAcrossEachStep) {
 TEST_F(CoreRacesTest, FailsWithEachPlantedBugOfWaitingPacks) {
   const std::vector<ListedRace> races = ListWaitingRaces(Extent::kCore);
   for (const char* name :
-       {"waiting.left_by_checkpoint", "waiting.unlisted", "waiting.path_without_packs",
-        "waiting.replacement_stays", "waiting.forgets_drops"}) {
+       {"waiting.left_by_checkpoint", "waiting.unlisted", "waiting.link_without_file",
+        "waiting.path_without_packs", "waiting.replacement_stays", "waiting.forgets_drops"}) {
     const PlantedBug bug(name);
     const auto finds = [](const ListedRace& each) {
-      return RunScenario(ScenarioOf(each.race)).finding.has_value();
+      bool has_found = false;
+      ForEachScenarioOf(each, [&](const Scenario& scenario) {
+        RunResult result = RunScenario(scenario);
+        has_found |= result.finding.has_value();
+        return result;
+      });
+      return has_found;
     };
     EXPECT_TRUE(std::any_of(races.rbegin(), races.rend(), finds)) << name;
   }

@@ -135,7 +135,7 @@ TEST_F(ConflictScenarioTest, EachPlantedBugHasAScenario) {
       for (const absl::string_view rest : absl::StrSplit(TextOf(source), "REPOTXN_PLANT(\"")) {
         const std::string name(rest.substr(0, rest.find('"')));
         const std::string kind = name.substr(0, name.find('.'));
-        if (kind != "rest" && kind != "derive" && kind != "check") continue;
+        if (kind != "rest" && kind != "derive" && kind != "check" && kind != "waiting") continue;
         const fs::path folder = "tests/scenarios/planted/" + (kind == "derive" ? "" : kind);
         EXPECT_NE(TextOf(folder / (name + ".scenario")), "") << name;
         ++bugs;

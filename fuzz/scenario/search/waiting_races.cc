@@ -77,6 +77,10 @@ class WaitingRaceLister {
       Add(any, "waiting packs in use", absl::StrCat(kWithFork, "; ", story), needs_git);
     };
     for (const char* story : kPausesAmongWaitingPacks) add(story);
+    // A pack that is committed between the hold and the listing is linked while it waits.
+    Add(any, "waiting packs in use",
+        absl::StrCat(kWithFork, "; T1 pool A P p @any:1; push A c4 full; resume; T1 commit"),
+        /*needs_git=*/false, /*stride=*/5);
     for (const char* error : {"EIO", "ENOSPC"}) {
       for (int call = 1; call <= 12; call += races_.is_whole() ? 1 : 3) {
         for (const char* end : {"heal; hold B", "crash SEED", "reopen"}) {
@@ -102,7 +106,7 @@ class WaitingRaceLister {
 
  private:
   void Add(const FixtureMove& step, const char* name, const std::string& story,
-           bool needs_git = false) {
+           bool needs_git = false, int stride = kWaitingPointStride) {
     const std::string steps =
         absl::StrReplaceAll(absl::StrReplaceAll(story, {{"PACKS", kNewPacks}}),
                             {{"REPO", step.letter}, {"SEED", absl::StrCat(1 + races_.size())}});
@@ -110,7 +114,7 @@ class WaitingRaceLister {
     const SmallRace race{step.fixture, step.move, step.move};
     const RaceShape shape{
         .name = name, .steps = steps.c_str(), .needs_git = needs_git, .checks_rest = true};
-    is_paused ? races_.AddPaused(race, shape, kWaitingPointStride) : races_.Add(race, shape);
+    is_paused ? races_.AddPaused(race, shape, stride) : races_.Add(race, shape);
   }
 
   RaceSelection races_;
