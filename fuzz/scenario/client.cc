@@ -67,10 +67,7 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
 // Reads the history of every ref, as a pre-receive hook may.
 absl::Status RunHook(storage::FileSystem& fs, txn::ObjectStaging& staging) {
   const Scheduler::NoPause no_pause;
-  const absl::Status completed = staging.CompleteWithRefs();
-  // The call does not work in a reftable repository.
-  if (absl::IsFailedPrecondition(completed)) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(completed);
+  REPOTXN_RETURN_IF_ERROR(staging.CompleteWithRefs());
   const std::string& absolute = staging.absolute_path();
   const storage::StorePath directory =
       txn::layout::Staging() / absolute.substr(absolute.rfind('/') + 1);

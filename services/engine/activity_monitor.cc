@@ -20,6 +20,7 @@
 #include "txn/retention/log_holds.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
+#include "txn/waiting/waiting_packs.h"
 #include "wal/format/format_level.h"
 
 namespace repotxn::txn {
@@ -286,10 +287,15 @@ absl::StatusOr<int64_t> ActivityMonitor::FreeBytes() {
 
 std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
   std::vector<std::string> lines;
-  if (state_->repositories()->set_aside_count() == 0) return lines;
-  for (const auto& repository : state_->repositories()->All()) {
-    const absl::Status fault = repository->fault();
-    if (!fault.ok()) lines.push_back(absl::StrCat(NameOf(repository->id()), ": ", fault.message()));
+  std::map<RepositoryId, absl::Status> faults = root_->waiting()->Failures();
+  if (state_->repositories()->set_aside_count() > 0) {
+    for (const auto& repository : state_->repositories()->All()) {
+      if (absl::Status fault = repository->fault(); !fault.ok())
+        faults[repository->id()] = std::move(fault);
+    }
+  }
+  for (const auto& [id, fault] : faults) {
+    lines.push_back(absl::StrCat(NameOf(id), ": ", fault.message()));
     if (lines.size() == kSetAsideNamedMax) break;
   }
   return lines;

@@ -181,7 +181,7 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
     REPOTXN_RETURN_IF_ERROR(remembered.ForgetBeingNode());
     storage::LogInfo("this directory has left its cluster, and begins a new incarnation");
   }
-  root_.space()->UncoverWaitingPacks();
+  root_.waiting()->ClearRoom();
   REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
   recovery_report_.was_clean = local.was_clean;
   recovery_report_.torn_bytes_cut = log->torn_bytes();
@@ -382,8 +382,6 @@ absl::Status Store::Impl::RunBackgroundWork() {
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
   note(&deferred, root_.waiting()->WriteOutWhatIsDue());
-  if (root_.waiting()->bytes() == 0 && !root_.space()->CoverWaitingPacks(0))
-    root_.space()->UncoverWaitingPacks();
   note(&failure, checkpointer_->EnsureSpareSegment());
   note(&failure, pipeline_->SealIfIdle());
   note(&failure, checkpointer_
@@ -512,6 +510,10 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.overlay_bytes = state_->OverlayBytes();
   metrics.repositories = state_->repositories()->open_count();
   metrics.repositories_set_aside = state_->repositories()->set_aside_count();
+  for (const auto& [id, failure] : root_.waiting()->Failures()) {
+    const auto open = state_->FindState(id);
+    if (open == nullptr || open->fault().ok()) ++metrics.repositories_set_aside;
+  }
   metrics.committed_lsn = state_->committed_lsn().value();
   metrics.materialized_lsn = applier_->materialized_lsn().value();
   metrics.oldest_snapshot_lsn = state_->registry()->OldestInUse().value();
@@ -540,7 +542,7 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   }
   root_.space()->Update();
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
-  root_.space()->UncoverWaitingPacks();
+  root_.waiting()->ClearRoom();
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*state_, *applier_));
   REPOTXN_RETURN_IF_ERROR(pipeline_->queue()->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Release());

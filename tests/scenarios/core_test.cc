@@ -216,7 +216,7 @@ TEST_F(CoreRacesTest, FailsWithEachPlantedBugOfWaitingPacks) {
   const std::vector<ListedRace> races = ListWaitingRaces(Extent::kCore);
   for (const char* name :
        {"waiting.left_by_checkpoint", "waiting.unlisted", "waiting.link_without_file",
-        "waiting.path_without_packs", "waiting.replacement_stays", "waiting.forgets_drops"}) {
+        "waiting.path_without_packs", "waiting.replacement_stays"}) {
     const PlantedBug bug(name);
     const auto finds = [](const ListedRace& each) {
       bool has_found = false;

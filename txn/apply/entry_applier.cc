@@ -229,7 +229,10 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
   const auto state = state_->repositories()->Find(pack.id);
   // Redone or owed, it has been settled already.
   const bool is_published = lsn <= state_->committed_lsn();
-  bool is_new = false;
+  const auto makes_it = [&pack](const wal::CreateRepository& created) {
+    return created.id == pack.id && !created.is_adopted();
+  };
+  bool is_new = effects != nullptr && std::ranges::any_of(effects->created, makes_it);
   if (state != nullptr) {
     bool was_condemned = false;
     if (!is_published && !state_->condemned().PardonAhead(pack.id, pack.name)) {

@@ -33,8 +33,9 @@ PackPlacer::PackPlacer(StoreRoot* root, CommittedState* state, PayloadManager* p
       materializer_(materializer),
       is_replica_(is_replica) {
   root->waiting()->set_surroundings({
-      .has_room = [root](int64_t bytes) { return root->space()->CoverWaitingPacks(bytes); },
-      .free_room = [root](const absl::Status& failure) { root->space()->NoteFailure(failure); },
+      .has_plenty = [root] { return root->space()->has_plenty(); },
+      .release_reserve =
+          [root](const absl::Status& failure) { root->space()->NoteFailure(failure); },
       .make_directory =
           [materializer](const RepositoryId& id) { return materializer->EnsurePackDirectory(id); },
       .chain_of = [state](const RepositoryId& id) -> absl::StatusOr<std::vector<RepositoryId>> {
@@ -64,11 +65,9 @@ absl::Status PackPlacer::Place(const wal::AddPack& pack, const Entry& entry, boo
     REPOTXN_PROBE("waiting.added");
     return absl::OkStatus();
   }
-  absl::Status written = Write(pack, entry, payload.get());
-  if (claim == nullptr || !storage::IsOutOfSpace(written)) return written;
-  // Its space is in the reserve.
-  root_->space()->NoteFailure(written);
-  return Write(pack, entry, payload.get());
+  if (claim == nullptr) return Write(pack, entry, payload.get());
+  // No file was written before the commit, but there is room for one that waits.
+  return Redo(pack, entry);
 }
 
 absl::Status PackPlacer::Finish(const EntryEffects& effects) {

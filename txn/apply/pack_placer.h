@@ -34,7 +34,7 @@ class PackPlacer {
   absl::Status Place(const wal::AddPack& pack, const Entry& entry, bool is_new);
   // Call it once all packs of such an entry are placed.
   absl::Status Finish(const EntryEffects& effects);
-  // For recovery and deferred work. The pack waits only if the disk has no room for it.
+  // For recovery and deferred work. The pack waits only if the disk has no room for it just now.
   absl::Status Redo(const wal::AddPack& pack, const Entry& entry);
 
  private:

@@ -36,6 +36,7 @@ inline storage::StorePath CleanMarker() { return storage::StorePath::Literal("CL
 inline storage::StorePath CopyMarker() { return storage::StorePath::Literal("COPY"); }
 inline storage::StorePath ReserveFile() { return storage::StorePath::Literal("RESERVE"); }
 inline storage::StorePath InodeReserve() { return storage::StorePath::Literal("RESERVE.d"); }
+inline storage::StorePath PackReserve() { return InodeReserve() / "packs"; }
 inline storage::StorePath LockFile() { return storage::StorePath::Literal("LOCK"); }
 inline storage::StorePath Repositories() { return storage::StorePath::Literal("repositories"); }
 inline storage::StorePath Log() { return storage::StorePath::Literal("log"); }

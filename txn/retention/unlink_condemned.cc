@@ -26,12 +26,9 @@ constexpr objects::PathKind kUnlinkOrder[] = {
     objects::PathKind::kCruftTimes, objects::PathKind::kPack};
 
 absl::Status RemoveFilesOf(CommittedState& committed, const CondemnedFiles::Pack& pack) {
-  // Only a merge is known to have put all objects into a pack that is on the disk. Git may be looking for them.
-  if (pack.redundant_since != wal::Lsn::Zero() && !REPOTXN_PLANT("waiting.kept_packs_stay")) {
-    const absl::Status written = committed.root().waiting()->WriteOutWithPools(pack.id);
-    // This deletion may be the only way to get the space.
-    if (!storage::IsOutOfSpace(written)) REPOTXN_RETURN_IF_ERROR(written);
-  }
+  const absl::Status written = committed.root().waiting()->WriteOutBeforeDeletion(pack.id, pack.lsn);
+  // This deletion may be the only way to get the space.
+  if (!storage::IsOutOfSpace(written)) REPOTXN_RETURN_IF_ERROR(written);
   for (const objects::PathKind kind : kUnlinkOrder) {
     const absl::Status removed = committed.file_system()->Remove(layout::PackFile(pack.id, pack.name, kind));
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;

@@ -338,6 +338,7 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     if (state != nullptr && !effects.only_merges_packs) state->NoteObjectsGivenUp(lsn);
     const bool is_prune = !effects.objects_removed.empty();
     const bool is_merge = effects.only_merges_packs && !is_prune;
+    if (!is_merge) root_->waiting()->NoteRepack(lsn);
     condemned_.Condemn({pack.id, pack.name, lsn, is_merge ? wal::Lsn() : lsn});
     if (!is_merge && !is_prune) condemned_.NoteKeptInChain({pack.id, pack.name, lsn});
     if (state != nullptr) state->NotePacksChanged(lsn);

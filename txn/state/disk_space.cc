@@ -23,9 +23,8 @@ constexpr int64_t kFreeInodesMin = 48;
 constexpr int64_t kReservedInodes = 192;
 // What the metadata store and a small repack need.
 constexpr int64_t kWorkingBytes = 4 << 20;
-// The reserve has no inodes for waiting packs, so they are written while this many are still free.
+// Twice as many as waiting packs can take with the default bound.
 constexpr int64_t kPlentyInodes = 32 << 10;
-constexpr int64_t kExtensionStepBytes = 256 << 10;
 // About what a request with a Git process needs.
 constexpr size_t kProbeDescriptors = 16;
 
@@ -37,13 +36,6 @@ absl::Status DiskFullError() {
 void WarnOfInodes(const absl::Status& kept) {
   if (!kept.ok())
     storage::LogWarning(absl::StrCat("cannot change the reserve of inodes: ", kept.message()));
-}
-
-// Zeros would take no space on a file system that compresses.
-std::string Filler(int64_t bytes) {
-  std::string block(static_cast<size_t>(bytes), '\0');
-  storage::SystemRandom()->Fill(block.data(), block.size());
-  return block;
 }
 
 }  // namespace
@@ -70,7 +62,7 @@ void DiskSpace::Update() {
     return;
   }
   if (const auto found = fs_->Stat(layout::ReserveFile()); found.ok() && found->size >= bytes) {
-    reserve_bytes_ = found->size - extension_bytes_.load();
+    reserve_bytes_ = found->size;
   } else if (*free_bytes < bytes + 2 * kFreeBytesMin) {
     // Without a reserve, further writes would leave no way out.
     if (!has_reserve_) Release();
@@ -91,10 +83,11 @@ void DiskSpace::Update() {
 absl::Status DiskSpace::WriteReserve(int64_t bytes) {
   // The one inode that the reserve gave back is not enough to resume.
   if (is_full()) REPOTXN_RETURN_IF_ERROR(Probe());
-  extension_bytes_.store(0);
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForWrite(layout::ReserveFile(),
                                                               storage::OpenMode::kCreateTruncate));
-  const std::string block = Filler(std::min<int64_t>(bytes, 256 << 10));
+  // Zeros would take no space on a file system that compresses.
+  std::string block(static_cast<size_t>(std::min<int64_t>(bytes, 256 << 10)), '\0');
+  storage::SystemRandom()->Fill(block.data(), block.size());
   // One block too many shows that something is left under a quota.
   for (int64_t written = 0; written <= bytes; written += std::ssize(block)) {
     REPOTXN_RETURN_IF_ERROR(file->Append(block));
@@ -103,49 +96,14 @@ absl::Status DiskSpace::WriteReserve(int64_t bytes) {
   return file->Close();
 }
 
-bool DiskSpace::CoverWaitingPacks(int64_t bytes) {
-  if (reserve_bytes_max_ == 0) return true;
-  if (is_full() || !has_plenty_.load()) return false;
-  if (bytes <= extension_bytes_.load()) return true;
-  const storage::MutexLock lock(&mutex_);
-  // Only a reserve of its full size is never written anew.
-  if (!has_reserve_ || reserve_bytes_ < reserve_bytes_max_) return false;
-  if (ExtendReserve(bytes).ok()) return true;
-  has_plenty_.store(false);
-  return false;
-}
-
-absl::Status DiskSpace::ExtendReserve(int64_t bytes) {
-  if (bytes <= extension_bytes_.load()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto file,
-                           fs_->OpenForWrite(layout::ReserveFile(), storage::OpenMode::kExisting));
-  const std::string block = Filler(kExtensionStepBytes);
-  int64_t extension = extension_bytes_.load();
-  for (; extension < bytes; extension += std::ssize(block))
-    REPOTXN_RETURN_IF_ERROR(file->WriteAt(reserve_bytes_ + extension, block));
-  REPOTXN_RETURN_IF_ERROR(file->Close());
-  extension_bytes_.store(extension);
-  return absl::OkStatus();
-}
-
-void DiskSpace::UncoverWaitingPacks() {
-  if (reserve_bytes_max_ == 0) return;
-  const storage::MutexLock lock(&mutex_);
-  if (extension_bytes_.exchange(0) == 0 && has_reserve_) return;
-  const int64_t bytes = has_reserve_ ? reserve_bytes_ : reserve_bytes_max_;
-  const auto found = fs_->Stat(layout::ReserveFile());
-  if (!found.ok() || found->size <= bytes) return;
-  const auto file = fs_->OpenForWrite(layout::ReserveFile(), storage::OpenMode::kExisting);
-  if (const absl::Status cut = file.ok() ? (*file)->Truncate(bytes) : file.status(); !cut.ok())
-    storage::LogWarning(absl::StrCat("cannot shrink the reserve: ", cut.message()));
-}
-
 absl::Status DiskSpace::KeepInodes(int64_t least, int64_t most) {
   if (kept_inodes_ >= least && kept_inodes_ <= most) return absl::OkStatus();
   const storage::StorePath directory = layout::InodeReserve();
   kept_inodes_ = -1;
   REPOTXN_ASSIGN_OR_RETURN(
       auto files, storage::ListOrEmpty(*fs_, directory, storage::Vanished::kMissingOrReplaced));
+  std::erase_if(files,
+                [&](const auto& file) { return directory / file.name == layout::PackReserve(); });
   for (; std::ssize(files) > most; files.pop_back())
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, directory / files.back().name));
   if (std::ssize(files) < least) {
@@ -188,10 +146,9 @@ bool DiskSpace::Release() {
   has_reserve_ = false;
   WarnOfInodes(KeepInodes(0, kReservedInodes / 2));
   const auto found = fs_->Stat(layout::ReserveFile());
-  const int64_t extension = extension_bytes_.exchange(0);
   if (found.ok())
-    reserve_bytes_ = std::clamp(found->size - extension,
-                                std::min(reserve_bytes_, reserve_bytes_max_), reserve_bytes_max_);
+    reserve_bytes_ =
+        std::clamp(found->size, std::min(reserve_bytes_, reserve_bytes_max_), reserve_bytes_max_);
   return fs_->Remove(layout::ReserveFile()).ok();
 }
 

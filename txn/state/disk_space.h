@@ -7,8 +7,6 @@
 // Another program may take that room too. So half of the inodes, and the unused space of the log,
 // are kept until a call that frees space needs them.
 //
-// RESERVE grows by the space that waiting packs will take (txn/waiting/waiting_packs.h).
-//
 // Thread-safe. The file system and the clock must outlive the object.
 #ifndef REPOTXN_TXN_DISK_SPACE_H_
 #define REPOTXN_TXN_DISK_SPACE_H_
@@ -49,12 +47,8 @@ class DiskSpace {
   // The size of the reserve while it is released, and otherwise zero.
   int64_t released_bytes() const;
 
-  // Whether the reserve has `bytes` for waiting packs. It grows if the disk has plenty of space and
-  // inodes, and otherwise not even zero bytes are covered. Always true without a reserve.
-  bool CoverWaitingPacks(int64_t bytes);
-  // Gives that space back, once nothing waits or before recovery writes what had been waiting.
-  void UncoverWaitingPacks();
-
+  // Whether room may be held back for other things. As of the last Update().
+  bool has_plenty() const { return reserve_bytes_max_ == 0 || (has_plenty_.load() && !is_full()); }
   bool is_full() const { return is_full_.load(); }
   // kResourceExhausted while the disk is full. No I/O otherwise.
   absl::Status CheckNotFull();
@@ -66,7 +60,6 @@ class DiskSpace {
  private:
   bool Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status WriteReserve(int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::Status ExtendReserve(int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status KeepInodes(int64_t least, int64_t most) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Probe() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -74,6 +67,7 @@ class DiskSpace {
   storage::Clock* const clock_;
   const int64_t reserve_bytes_max_;
   std::atomic<bool> is_full_{false};
+  std::atomic<bool> has_plenty_{false};
   std::function<void(bool)> last_resort_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
@@ -83,9 +77,6 @@ class DiskSpace {
   int64_t kept_inodes_ ABSL_GUARDED_BY(mutex_) = -1;   // Negative while unknown.
   const std::shared_ptr<const int> freers_ = std::make_shared<int>();  // Each holds a copy.
   absl::Duration retry_at_ ABSL_GUARDED_BY(mutex_);
-  // Both are written under the mutex.
-  std::atomic<bool> has_plenty_{false};
-  std::atomic<int64_t> extension_bytes_{0};
 };
 
 }  // namespace repotxn::txn

@@ -36,8 +36,8 @@ std::vector<storage::StorePath> TopDirectories() {
 StoreRoot::StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
                      const StoreOptions& options)
     : owned_file_system_(std::move(owned)),
-      waiting_(
-          std::make_unique<WaitingPacks>(environment.file_system, options.overlay_bytes_high / 4)),
+      waiting_(std::make_unique<WaitingPacks>(
+          environment.file_system, options.overlay_bytes_high / 4, options.reserve_bytes > 0)),
       with_waiting_(std::make_unique<WaitingFileSystem>(environment.file_system, waiting_.get())),
       evictable_(with_waiting_.get(), !options.bucket.url.empty() ||
                                           options.bucket.bucket != nullptr ||

@@ -8,6 +8,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/base/status_payload.h"
 #include "storage/fs/directory_scope.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "wal/log/payload_store.h"
@@ -16,6 +17,9 @@ namespace repotxn::txn {
 namespace {
 
 constexpr int64_t kDiskBlockBytes = 4096;
+constexpr int64_t kFilesOfPack = kWaitingFiles.size();
+// Another program may take the room between its release and the write.
+constexpr int kWriteAttemptsMax = 3;
 
 int64_t InWholeBlocks(int64_t bytes) {
   return (bytes + kDiskBlockBytes - 1) / kDiskBlockBytes * kDiskBlockBytes;
@@ -27,21 +31,10 @@ int64_t BytesOnDisk(const WaitingPack& pack) {
   return bytes;
 }
 
-class ClaimedBytes {
- public:
-  ClaimedBytes(std::shared_ptr<std::atomic<int64_t>> total, int64_t bytes)
-      : total_(std::move(total)), bytes_(bytes), sum_(total_->fetch_add(bytes) + bytes) {}
-  ~ClaimedBytes() { total_->fetch_sub(bytes_); }
-  ClaimedBytes(const ClaimedBytes&) = delete;
-  ClaimedBytes& operator=(const ClaimedBytes&) = delete;
-
-  int64_t sum() const { return sum_; }
-
- private:
-  const std::shared_ptr<std::atomic<int64_t>> total_;
-  const int64_t bytes_;
-  const int64_t sum_;
-};
+absl::Status RemoveIfThere(storage::FileSystem& fs, const storage::StorePath& path) {
+  absl::Status removed = fs.Remove(path);
+  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+}
 
 void SortByAge(WaitingPacks::Packs* packs) {
   std::ranges::sort(*packs, {}, [](const auto& pack) { return std::tie(pack->first, pack->name); });
@@ -58,14 +51,39 @@ absl::Status AsFailureToWrite(const WaitingPack& pack, const absl::Status& cause
 
 }  // namespace
 
+class WaitingPacks::Share {
+ public:
+  Share(std::shared_ptr<Totals> totals, int64_t bytes)
+      : totals_(std::move(totals)),
+        bytes_(bytes),
+        sum_{totals_->bytes.fetch_add(bytes) + bytes,
+             totals_->files.fetch_add(kFilesOfPack) + kFilesOfPack} {}
+  ~Share() {
+    totals_->bytes.fetch_sub(bytes_);
+    totals_->files.fetch_sub(kFilesOfPack);
+  }
+  Share(const Share&) = delete;
+  Share& operator=(const Share&) = delete;
+
+  // The totals with this share.
+  PackRoom::Size sum() const { return sum_; }
+
+ private:
+  const std::shared_ptr<Totals> totals_;
+  const int64_t bytes_;
+  const PackRoom::Size sum_;
+};
+
 WaitingPacks::Claim WaitingPacks::TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space) {
+  REPOTXN_DCHECK(sizes.size() == kWaitingFiles.size());
   // A commit that writes its files itself notices a repository that cannot take them.
-  if (has_failure()) return nullptr;
+  if (has_failure() || !surroundings_.has_plenty()) return nullptr;
   int64_t bytes = 0;
   for (const int64_t size : sizes) bytes += InWholeBlocks(size);
-  auto claim = std::make_shared<const ClaimedBytes>(bytes_, bytes);
-  if (claim->sum() > bytes_max_) return nullptr;
-  return surroundings_.has_room(needs_disk_space ? claim->sum() : 0) ? claim : nullptr;
+  auto claim = std::make_shared<const Share>(claimed_, bytes);
+  if (claim->sum().bytes > bytes_max_) return nullptr;
+  if (needs_disk_space && holds_room_ && !room_.Cover(claim->sum()).ok()) return nullptr;
+  return claim;
 }
 
 bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
@@ -74,7 +92,8 @@ bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
   Repository& repository = repositories_[pack->id];
   if (!repository.packs.emplace(pack->name, pack).second) return false;
   repository.newest = std::max(repository.newest, pack->last);
-  bytes_->fetch_add(BytesOnDisk(*pack));
+  claimed_->bytes.fetch_add(BytesOnDisk(*pack));
+  claimed_->files.fetch_add(kFilesOfPack);
   count_.fetch_add(1);
   return true;
 }
@@ -108,7 +127,7 @@ absl::Status WaitingPacks::WriteOutAll() {
 
 absl::Status WaitingPacks::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
                                           absl::FunctionRef<bool(const WaitingPack&)> is_replaced) {
-  if (empty() || REPOTXN_PLANT("waiting.overtaken")) return absl::OkStatus();
+  if (empty() || REPOTXN_PLANT("txn.overtake_waiting_packs")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> pools, surroundings_.chain_of(id));
   std::erase(pools, id);
   REPOTXN_RETURN_IF_ERROR(WriteOut(pools));
@@ -128,9 +147,19 @@ absl::Status WaitingPacks::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
   return absl::OkStatus();
 }
 
+absl::Status WaitingPacks::WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed) {
+  // A merge has put all objects into one pack, which is on the disk already.
+  if (removed.value() > repacked_at_.load() || REPOTXN_PLANT("txn.delete_before_waiting_packs"))
+    return absl::OkStatus();
+  return WriteOutWithPools(id);
+}
+
 absl::Status WaitingPacks::WriteOutWhatIsDue() {
-  if (empty()) return absl::OkStatus();
-  if (has_failure() || !surroundings_.has_room(0)) return WriteOutAll();
+  if (!surroundings_.has_plenty()) {
+    REPOTXN_RETURN_IF_ERROR(WriteOutAll());
+    if (bytes() == 0) room_.Clear();
+  }
+  if (has_failure()) return WriteOutAll();
   if (bytes() <= bytes_max_ / 4 * 3) return absl::OkStatus();
   // The packs of a busy repository are the most likely to be merged soon.
   absl::Status status;
@@ -179,15 +208,22 @@ absl::Status WaitingPacks::WriteWanted(absl::Span<const RepositoryId> ids, bool 
 }
 
 absl::Status WaitingPacks::WritePersistently(const std::shared_ptr<WaitingPack>& pack) {
+  if (pack->has_left.load()) return absl::OkStatus();
+  const PackRoom::Size size{BytesOnDisk(*pack), kFilesOfPack};
+  // The little that is free then is for reads, deletions and the metadata store.
+  const bool is_first = !pack->was_reported.load();
+  if (is_first && !surroundings_.has_plenty()) room_.GiveUp(size);
   absl::Status status = WriteOnce(pack);
-  if (status.ok()) return status;
-  // Another thread may just have freed the space, so there is a second attempt in any case.
-  if (storage::IsOutOfSpace(status)) {
-    surroundings_.free_room(status);
-  } else if (!surroundings_.make_directory(pack->id).ok()) {
-    return status;
+  for (int attempt = 1; attempt < kWriteAttemptsMax && storage::IsOutOfSpace(status); ++attempt) {
+    // A pack that fails for good must not use up the room of all others.
+    if (is_first) room_.GiveUp(size);
+    if (attempt + 1 == kWriteAttemptsMax) surroundings_.release_reserve(status);
+    status = WriteOnce(pack);
   }
-  return WriteOnce(pack);
+  if (!status.ok() && !storage::IsOutOfSpace(status) && surroundings_.make_directory(pack->id).ok())
+    status = WriteOnce(pack);
+  if (!status.ok() && !pack->was_reported.exchange(true)) storage::LogError(status.message());
+  return status;
 }
 
 absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
@@ -206,8 +242,8 @@ absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
     changed_.SignalAll();
     if (!written.ok()) {
       pack->may_have_files = true;
-      if (!std::exchange(pack->has_failed, true)) failures_.fetch_add(1);
-      return AsFailureToWrite(*pack, written);
+      if (pack->failure.ok()) failures_.fetch_add(1);
+      return pack->failure = AsFailureToWrite(*pack, written);
     }
     Erase(*pack);
   }
@@ -230,15 +266,13 @@ absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_fil
     absl::Status status = CreateFile(pack, file, temporary);
     if (status.ok()) status = disk_->Rename(temporary, target);
     // Renaming one link of a file to another leaves both.
-    if (!status.ok() || !pack.sources.empty())
-      IgnoreBecause(disk_->Remove(temporary), "staging/ is emptied at the next opening");
+    if (!status.ok() || !pack.sources.empty()) status.Update(RemoveIfThere(*disk_, temporary));
     REPOTXN_RETURN_IF_ERROR(status);
   }
   if (!may_have_files) return absl::OkStatus();
   // The objects of a cruft pack of this name are new again.
-  absl::Status removed =
-      disk_->Remove(layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes));
-  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+  return RemoveIfThere(*disk_,
+                       layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes));
 }
 
 absl::Status WaitingPacks::CreateFile(const WaitingPack& pack, size_t file,
@@ -282,8 +316,9 @@ void WaitingPacks::Erase(WaitingPack& pack) {
   REPOTXN_DCHECK(erased == 1);
   if (repository->second.packs.empty()) repositories_.erase(repository);
   pack.has_left.store(true);
-  if (pack.has_failed) failures_.fetch_sub(1);
-  bytes_->fetch_sub(BytesOnDisk(pack));
+  if (!pack.failure.ok()) failures_.fetch_sub(1);
+  claimed_->bytes.fetch_sub(BytesOnDisk(pack));
+  claimed_->files.fetch_sub(kFilesOfPack);
   count_.fetch_sub(1);
 }
 
@@ -295,6 +330,18 @@ std::shared_ptr<WaitingPack> WaitingPacks::Find(const RepositoryId& id,
   if (repository == repositories_.end()) return nullptr;
   const auto pack = repository->second.packs.find(name);
   return pack == repository->second.packs.end() ? nullptr : pack->second;
+}
+
+std::map<RepositoryId, absl::Status> WaitingPacks::Failures() const {
+  std::map<RepositoryId, absl::Status> failures;
+  if (!has_failure()) return failures;
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [id, repository] : repositories_) {
+    for (const auto& [name, pack] : repository.packs) {
+      if (!pack->failure.ok()) failures.emplace(id, pack->failure);
+    }
+  }
+  return failures;
 }
 
 WaitingPacks::Packs WaitingPacks::PacksOf(const RepositoryId& id) const {

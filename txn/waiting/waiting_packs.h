@@ -9,7 +9,7 @@
 // it after those that it refers to, and an object that is there stays there when its pack is
 // replaced.
 //
-// Sizes are those that the files will have on the disk, which is more than they take in memory.
+// Sizes are those that the files will have on the disk, where room is held back for them.
 //
 // Thread-safe. Its mutex is innermost, and is not held over I/O or a callback.
 #ifndef REPOTXN_TXN_WAITING_WAITING_PACKS_H_
@@ -19,6 +19,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -32,6 +33,7 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
+#include "txn/waiting/pack_room.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -53,12 +55,13 @@ struct WaitingPack {
   std::vector<storage::StorePath> sources;
 
   // The mutex of the table guards these.
-  bool may_have_files = false;  // An attempt to write it has failed.
+  bool may_have_files = false;  // Then they are replaced by renames.
   bool is_being_written = false;
-  bool has_failed = false;
-  int wanted = 0;  // So many calls are about to write it.
+  absl::Status failure;  // Of the last attempt to write it.
+  int wanted = 0;        // So many calls are about to write it.
 
-  std::atomic<bool> has_left{false};  // It has been written or dropped.
+  std::atomic<bool> was_reported{false};  // Its failure is in the log.
+  std::atomic<bool> has_left{false};      // It has been written or dropped.
 };
 
 class WaitingPacks {
@@ -69,10 +72,10 @@ class WaitingPacks {
 
   // What the table needs of the objects above it.
   struct Surroundings {
-    // Whether disk space is held back for so many bytes of waiting packs.
-    std::function<bool(int64_t bytes)> has_room;
-    // Gives that space up, after a write has failed for lack of it.
-    std::function<void(const absl::Status&)> free_room;
+    // Whether the disk is far from full.
+    std::function<bool()> has_plenty;
+    // Releases the store's reserve, after a write has failed for lack of space.
+    std::function<void(const absl::Status&)> release_reserve;
     // Makes objects/pack of a repository, whatever stands in the way.
     std::function<absl::Status(const RepositoryId&)> make_directory;
     // The repository and all that it borrows from.
@@ -81,8 +84,9 @@ class WaitingPacks {
     std::function<void(const WaitingPack&)> on_written;
   };
 
-  // `disk` must outlive it.
-  WaitingPacks(storage::FileSystem* disk, int64_t bytes_max) : disk_(disk), bytes_max_(bytes_max) {}
+  // `disk` must outlive it. With `holds_room`, a claim is backed by space on it.
+  WaitingPacks(storage::FileSystem* disk, int64_t bytes_max, bool holds_room)
+      : disk_(disk), bytes_max_(bytes_max), holds_room_(holds_room), room_(disk) {}
   // Call it before the first claim.
   void set_surroundings(Surroundings surroundings) { surroundings_ = std::move(surroundings); }
 
@@ -102,6 +106,11 @@ class WaitingPacks {
   // Writes what a pack of `id` may refer to whose objects are not newer than the entry `last`.
   absl::Status WriteOutBefore(const RepositoryId& id, wal::Lsn last,
                               absl::FunctionRef<bool(const WaitingPack&)> is_replaced);
+  // The entry at `lsn` removes packs and is not known to be a merge, so any pack may have the
+  // objects now. Entries come in order.
+  void NoteRepack(wal::Lsn lsn) { repacked_at_.store(lsn.value()); }
+  // Call it before deleting the files of a pack that the entry at `removed` has removed.
+  absl::Status WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed);
   // For the background: writes what has to go for lack of memory or disk space, and tries again
   // what has failed.
   absl::Status WriteOutWhatIsDue();
@@ -113,6 +122,8 @@ class WaitingPacks {
   // For a purge, and for a store that gives up its lock.
   void DropAllOf(const RepositoryId& id);
   void DropAll();
+  // Gives the disk space back: at a close, and before recovery writes what had been waiting.
+  void ClearRoom() { room_.Clear(); }
 
   // Null unless it waits.
   std::shared_ptr<WaitingPack> Find(const RepositoryId& id, absl::string_view name) const;
@@ -120,10 +131,17 @@ class WaitingPacks {
   bool empty() const { return count_.load() == 0; }
   int64_t count() const { return count_.load(); }
   // Includes the claims.
-  int64_t bytes() const { return bytes_->load(); }
+  int64_t bytes() const { return claimed_->bytes.load(); }
   bool has_failure() const { return failures_.load() > 0; }
+  // The repositories with a pack that could not be written, and why.
+  std::map<RepositoryId, absl::Status> Failures() const;
 
  private:
+  // Of the waiting packs and the claims.
+  struct Totals {
+    std::atomic<int64_t> bytes{0}, files{0};
+  };
+  class Share;
   struct Repository {
     absl::flat_hash_map<std::string, std::shared_ptr<WaitingPack>> packs;
     wal::Lsn newest;
@@ -141,11 +159,14 @@ class WaitingPacks {
 
   storage::FileSystem* const disk_;
   const int64_t bytes_max_;
+  const bool holds_room_;
+  PackRoom room_;
   Surroundings surroundings_;
-  const std::shared_ptr<std::atomic<int64_t>> bytes_ = std::make_shared<std::atomic<int64_t>>(0);
+  const std::shared_ptr<Totals> claimed_ = std::make_shared<Totals>();
   std::atomic<int64_t> count_{0};
   std::atomic<int64_t> failures_{0};
   std::atomic<uint64_t> temporaries_{0};
+  std::atomic<uint64_t> repacked_at_{0};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kInnermost};
   storage::CondVar changed_;

@@ -14,13 +14,18 @@
 #include "gtest/gtest.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/support/intact_store.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
+#include "txn/activity.h"
+#include "txn/fork_network.h"
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"
+#include "txn/waiting/pack_room.h"
 
 REPOTXN_LABEL("*ReadersBesideMerges*", kThreads);
 
@@ -116,13 +121,22 @@ class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
     faulty_ = std::make_unique<FaultFileSystem>(disk_.get());
     world_.OpenOn(faulty_.get(), nullptr, options);
   }
-  void FailWritesOfPacks(int error) {
+  txn::PackRoom::Size Room() {
+    txn::PackRoom::Size size;
+    const auto files = storage::ListOrEmpty(*disk_, txn::layout::PackReserve()).value();
+    for (const auto& file : files) {
+      size.bytes += disk_->Stat(txn::layout::PackReserve() / file.name)->size;
+      size.files += file.name == "bytes" ? 0 : 1;
+    }
+    return size;
+  }
+  void FailWritesOfPacks(int error, const RepositoryId& id) {
     faulty_->AddRule({.operation = FileOperation::kOpenForWrite,
-                      .path_prefix = txn::layout::RepositoryDirectory(id_).text() + "/objects",
+                      .path_prefix = txn::layout::RepositoryDirectory(id).text() + "/objects",
                       .status = storage::ErrnoStatus(error, "open"),
                       .is_sticky = true});
     faulty_->AddRule({.operation = FileOperation::kRename,
-                      .path_prefix = txn::layout::RepositoryDirectory(id_).text() + "/objects",
+                      .path_prefix = txn::layout::RepositoryDirectory(id).text() + "/objects",
                       .status = storage::ErrnoStatus(error, "rename"),
                       .is_sticky = true});
   }
@@ -206,7 +220,7 @@ TEST_P(WaitingPacksTest, APackComesToTheDiskAfterThoseThatItRefersTo) {
   Commit("small");
   EXPECT_TRUE(IsOnDisk(Commit(Incompressible(100'000))));
   Commit("small again");
-  const PlantedBug bug("waiting.overtaken");
+  const PlantedBug bug("txn.overtake_waiting_packs");
   EXPECT_FALSE(IsOnDisk(Commit(Incompressible(100'001))));
 }
 
@@ -226,6 +240,22 @@ TEST_P(WaitingPacksTest, TheReplacementOfAPackOnTheDiskDoesNotWait) {
   const PlantedBug bug("waiting.replacement_stays");
   Merge();
   EXPECT_FALSE(IsOnDisk(seen));
+}
+
+// A follower cannot tell which packs have the objects that such an entry keeps.
+TEST_P(WaitingPacksTest, AllPacksAreWrittenBeforeARepackDeletesOne) {
+  const auto waiting_after_deletion = [&](const std::string& content) {
+    Commit(content);
+    Commit(content + " again");
+    EXPECT_OK(world_.Do([&](Txn& t) { return t.RepackObjects(id_, {}).status(); }));
+    Commit(content + " at last");
+    EXPECT_OK(store().RunBackgroundWork());
+    EXPECT_EQ(store().Metrics().packs_condemned, 0);
+    return Waiting();
+  };
+  EXPECT_EQ(waiting_after_deletion("sound"), 0);
+  const PlantedBug bug("txn.delete_before_waiting_packs");
+  EXPECT_EQ(waiting_after_deletion("planted"), 1);
 }
 
 TEST_P(WaitingPacksTest, MemoryHasOneBoundForAllRepositories) {
@@ -264,7 +294,7 @@ TEST_P(WaitingPacksTest, APackThatCannotBeWrittenStaysReadableAndHoldsUpNoOtherR
   Reopen();
   const RepositoryId other = world_.Create("other");
   const ObjectId tip = Commit("kept");
-  FailWritesOfPacks(EIO);
+  FailWritesOfPacks(EIO, id_);
   EXPECT_THAT(store().ReadSnapshot(Path("r")), StatusIs(StatusCode::kUnavailable));
   EXPECT_THAT(store().Checkpoint(), StatusIs(StatusCode::kUnavailable));
   EXPECT_EQ(ReadFileOf(store(), id_).value_or(""), "kept");
@@ -272,6 +302,9 @@ TEST_P(WaitingPacksTest, APackThatCannotBeWrittenStaysReadableAndHoldsUpNoOtherR
   ASSERT_OK(store().RunBackgroundWork());
   EXPECT_THAT(store().Readiness(), IsOk());
   EXPECT_TRUE(store().Metrics().background_is_failing);
+  EXPECT_EQ(store().Metrics().repositories_set_aside, 1);
+  EXPECT_THAT(store().activity()->RepositoriesSetAside(),
+              ::testing::ElementsAre(::testing::HasSubstr("cannot write the committed")));
   faulty_->ClearRules();
   ASSERT_OK(store().RunBackgroundWork());
   EXPECT_FALSE(store().Metrics().background_is_failing);
@@ -281,7 +314,7 @@ TEST_P(WaitingPacksTest, APackThatCannotBeWrittenStaysReadableAndHoldsUpNoOtherR
 TEST_P(WaitingPacksTest, RecoveryOnAFullDiskKeepsThePacksInMemory) {
   Reopen();
   const ObjectId tip = Commit("kept");
-  FailWritesOfPacks(ENOSPC);
+  FailWritesOfPacks(ENOSPC, id_);
   EXPECT_THAT(store().Close(), StatusIs(StatusCode::kResourceExhausted));
   world_.Drop();
   world_.OpenOn(faulty_.get());
@@ -292,26 +325,52 @@ TEST_P(WaitingPacksTest, RecoveryOnAFullDiskKeepsThePacksInMemory) {
   EXPECT_TRUE(IsOnDisk(tip));
 }
 
-TEST_P(WaitingPacksTest, TheReserveCoversThePacksAndIsGivenUpForThem) {
+TEST_P(WaitingPacksTest, RoomIsHeldForThePacksAndGivenUpOneByOne) {
   txn::StoreOptions options = GitStore::Options();
   options.reserve_bytes = 1 << 20;
   Reopen(options);
-  const auto reserve = [&] {
-    return disk_->Stat(txn::layout::ReserveFile()).value_or(storage::FileInfo()).size;
-  };
-  Commit("first");
-  EXPECT_GE(reserve(), options.reserve_bytes + kSmallPackBytes);
-  Reopen(options);
-  EXPECT_EQ(reserve(), options.reserve_bytes);
+  const RepositoryId other = world_.Create("other");
+  CommitTo(other, "of the other");
+  const ObjectId tip = Commit("first");
+  const txn::PackRoom::Size before = Room();
+  EXPECT_GE(before.bytes, 2 * kSmallPackBytes);
+  EXPECT_EQ(before.files, 6);
 
-  const ObjectId tip = Commit("second");
   faulty_->AddRule({.operation = FileOperation::kAppend,
                     .path_suffix = ".pack",
                     .status = storage::ErrnoStatus(ENOSPC, "write"),
                     .partial_bytes = 10});
   ASSERT_OK(store().KeepFilesOf(Path("r")).status());
-  EXPECT_EQ(reserve(), 0);
   EXPECT_TRUE(IsOnDisk(tip));
+  EXPECT_EQ(Room().bytes, before.bytes - kSmallPackBytes);
+  EXPECT_EQ(Room().files, 3);
+  EXPECT_FALSE(store().Metrics().disk_is_full);
+
+  // The room outlasts the release of the reserve, and a crash.
+  FailWritesOfPacks(EIO, other);
+  faulty_->SetFreeBytes(0);
+  EXPECT_THAT(store().Readiness(), StatusIs(StatusCode::kResourceExhausted));
+  EXPECT_EQ(Room().files, 3);
+  faulty_->SetFreeBytes(-1);
+  EXPECT_FALSE(store().Close().ok());
+  world_.Drop();
+  faulty_->ClearRules();
+  world_.OpenOn(faulty_.get(), nullptr, options);
+  EXPECT_EQ(Room().bytes, 0);
+  EXPECT_EQ(PacksOnDisk(other), 1);
+}
+
+TEST_P(WaitingPacksTest, RefsThatAreAheadOfAnOwedPackAreNoDamage) {
+  Reopen();
+  Commit("kept");
+  FailWritesOfPacks(EIO, id_);
+  EXPECT_FALSE(store().Materialize().ok());
+  EXPECT_FALSE(store().Close().ok());
+  world_.Drop();
+  world_.OpenOn(faulty_.get());
+  EXPECT_EQ(store().Metrics().repositories_set_aside, 1);
+  EXPECT_OK(CheckScrubFindsNothing(store()));
+  faulty_->ClearRules();
 }
 
 TEST_P(WaitingPacksTest, NothingWaitsOnADiskThatIsNearlyFull) {
@@ -326,7 +385,7 @@ TEST_P(WaitingPacksTest, NothingWaitsOnADiskThatIsNearlyFull) {
   faulty_->SetFreeBytes(4 * options.reserve_bytes - 1);
   for (int round = 0; round < 2; ++round) ASSERT_OK(store().RunBackgroundWork());
   EXPECT_EQ(Waiting(), 0);
-  EXPECT_EQ(disk_->Stat(txn::layout::ReserveFile())->size, options.reserve_bytes);
+  EXPECT_EQ(Room().bytes + Room().files, 0);
   EXPECT_TRUE(IsOnDisk(Commit("does not wait")));
 }
 
@@ -381,6 +440,42 @@ TEST(WaitingPacksOfAClusterTest, WaitOnEveryNodeAndSurviveItsCrash) {
     ASSERT_OK(nodes.Follow(node));
     EXPECT_EQ(ReadFileOf(nodes.world(node).store(), id).value_or(""), "kept") << node;
   }
+}
+
+// Two forks have the same pack. On the follower only the second has it on the disk.
+TEST(WaitingPacksOfAClusterTest, AFollowerWritesThePoolsCopyBeforeItDeletesTheForks) {
+  Replicas nodes(3);
+  EXPECT_OK(nodes.Found());
+  txn::Store& owner = nodes.world(0).store();
+  txn::Store& follower = nodes.world(1).store();
+  RepositoryId source, first, second;
+  const auto run = [&](absl::FunctionRef<absl::Status(Txn&)> body) {
+    EXPECT_OK(owner.Run({}, body).status);
+    EXPECT_OK(nodes.FollowAll());
+  };
+  run([&](Txn& t) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(source, t.CreateRepository(Path("r"), {}));
+    return absl::OkStatus();
+  });
+  for (RepositoryId* fork : {&first, &second}) {
+    const auto path = Path(fork == &first ? "first" : "second");
+    run([&](Txn& t) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(*fork, t.ForkRepository(source, path, {.network = true}));
+      return absl::OkStatus();
+    });
+    EXPECT_OK(CommitFile(owner, *fork, "same").status());
+    run([&](Txn& t) { return txn::SetSharing(t, *fork, true); });
+  }
+  EXPECT_OK(follower.KeepFilesById(second));
+  for (const RepositoryId& fork : {first, second})
+    run([&](Txn& t) { return t.SharePacks(fork).status(); });
+  for (int round = 0; round < 2; ++round) EXPECT_OK(follower.RunBackgroundWork());
+  const auto files = [&](const RepositoryId& id) {
+    return nodes.world(1).fs().List(txn::layout::RepositoryDirectory(id) / "objects/pack")->size();
+  };
+  EXPECT_EQ(files(second), 0U);
+  const auto pool = txn::NetworkOf(**owner.Begin({}), second).value();
+  EXPECT_EQ(files(pool.value_or(RepositoryId())), 3U);
 }
 
 }  // namespace waiting_packs_test
