@@ -291,6 +291,16 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
         if (!IsSettledAfter(materialized)) return absl::OkStatus();
         return AddChangedFiles(id, &*damage);
       }));
+  // Refs are written before a pack that waits in memory, so they can be ahead of one that is owed.
+  if (applier_->deferred()->empty()) return damage;
+  absl::Status failure;
+  const auto owes = [this](const RepositoryId& each) {
+    return applier_->deferred()->Concerns(each);
+  };
+  if (std::ranges::any_of(state_->ChainOf(id, wal::Lsn::Max(), &failure), owes)) {
+    std::erase_if(*damage,
+                  [](const FileDamage& one) { return one.kind == DamageKind::kMissingObject; });
+  }
   return damage;
 }
 
