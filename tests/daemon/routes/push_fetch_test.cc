@@ -172,12 +172,13 @@ TEST_F(PushFetchTest, GoesOnWhenWhatGitDerivesIsDamaged) {
   Start("one", "demo");
   const std::string second = git_.Commit("one", "b", "second\n");
   git_.Must("one", {"push", "-q", "origin", "main"});
+  Restart();  // Writes the packs that wait in memory.
+  git_.Must("one", {"remote", "set-url", "origin", Url("demo")});
   const std::string live = RepositoryDirectory();
   git_.Must("", {"-C", live, "multi-pack-index", "write", "--bitmap"});
   const std::string index = live + "/objects/pack/multi-pack-index";
   std::filesystem::permissions(index, std::filesystem::perms::owner_write, std::filesystem::perm_options::add);
   std::ofstream(index, std::ios::in | std::ios::out) << "XXXX";
-  // By id, because the ref may not have been written to the directory yet.
   ASSERT_FALSE(git_.Run("", {"-C", live, "rev-list", "--objects", second}).ok());
 
   const std::string third = git_.Commit("one", "c", "third\n");
