@@ -277,7 +277,8 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
       Remember(loose, &fault);
     }
     if (look > 0 && (!is_in_condemned || AreAlike(before, directories))) break;
-    before = std::move(directories);
+    // After a fault, the next listing may still precede the pack that replaces a condemned one.
+    before = fault.ok() ? std::move(directories) : DirectoryList();
   }
   if (live_ != nullptr) {
     const absl::Status visited = live_->Visit(oid, looks_max, visit);
@@ -333,6 +334,7 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
   }
   if (IsCondemned(listed.file)) {
     *is_in_condemned = true;
+    if (options_.check_replaced) REPOTXN_RETURN_IF_ERROR(options_.check_replaced(listed.file));
     return NotHere();
   }
   // A handle outlives its name; only what still has one counts.

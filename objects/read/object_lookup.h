@@ -80,6 +80,9 @@ class ObjectLookup {
     CondemnedPredicate is_condemned = nullptr;
     // For a short-lived lookup on a directory whose owner closes the shared packs.
     bool leaves_packs_open = false;
+    // Asked about a condemned pack that has the object. An error says that the packs which replace
+    // it are not in place, and is returned instead of kNotFound. Unset: they always are.
+    std::function<absl::Status(const storage::StorePath&)> check_replaced = nullptr;
   };
 
   // A commit, tree or blob behind any number of annotated tags.

@@ -52,6 +52,7 @@ void DeferredWork::Defer(wal::Lsn lsn, Entry entry) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
   }
   NoteFailure(entry);
+  condemned_->SetOwesPacks(lsn, !entry.effects.packs.empty());
   blocked_.merge(DirectoriesOf(entry.effects));
   for (const auto& [id, target] : entry.effects.released) {
     if (auto state = repositories_->Find(id))
@@ -105,6 +106,7 @@ absl::Status DeferredWork::Retry(Materializer::Try which) {
         (which == Materializer::Try::kAll || clock_->Monotonic() >= entry.retry_at)) {
       entry.failure = work_(entry.effects, entry.id, it->first);
       if (entry.failure.ok()) {
+        condemned_->SetOwesPacks(it->first, false);
         it = entries_.erase(it);
         continue;
       }

@@ -78,7 +78,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       placer_(std::make_unique<PackPlacer>(root, state, payloads, materializer_.get(),
                                            role->is_replica())),
       deferred_(
-          std::make_unique<DeferredWork>(state->repositories(), root->clock(),
+          std::make_unique<DeferredWork>(state->repositories(), &state->condemned(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),

@@ -1,5 +1,6 @@
 #include "txn/staging/visible_objects.h"
 
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -92,7 +93,9 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
         {.format = format,
          .open_packs = committed.repositories()->open_packs(),
          .is_condemned = OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes),
-         .leaves_packs_open = true});
+         .leaves_packs_open = true,
+         .check_replaced =
+             std::bind_front(&CondemnedFiles::CheckReplaced, &committed.condemned())});
   }
   return lookup;
 }

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "txn/format/layout.h"
+#include "txn/state/usability.h"
 
 namespace repotxn::txn {
 
@@ -29,6 +30,24 @@ bool CondemnedFiles::Contains(const storage::StorePath& file) const {
 
 bool CondemnedFiles::Contains(const RepositoryId& id, absl::string_view name) const {
   return size_.load() > 0 && Contains(layout::PackFile(id, name, objects::PathKind::kPack));
+}
+
+void CondemnedFiles::SetOwesPacks(wal::Lsn entry, bool owes) {
+  const storage::MutexLock lock(&mutex_);
+  if (owes) {
+    owing_.insert(entry);
+  } else {
+    owing_.erase(entry);
+  }
+}
+
+absl::Status CondemnedFiles::CheckReplaced(const storage::StorePath& file) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto pack = packs_.find(file);
+  if (pack == packs_.end() || !owing_.contains(pack->second.lsn)) return absl::OkStatus();
+  return MarkUnusable(Unusable::kDeferred,
+                      absl::UnavailableError(absl::StrCat("repository is set aside: the packs that replace ",
+                                                          pack->second.name, " have not been written")));
 }
 
 bool CondemnedFiles::PardonAhead(const RepositoryId& id, absl::string_view name) {

@@ -18,11 +18,13 @@
 
 #include <atomic>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "storage/base/store_path.h"
 #include "storage/base/sync.h"
@@ -48,6 +50,11 @@ class CondemnedFiles {
   // Whether `file` (…/objects/pack/<name>.pack) is condemned.
   bool Contains(const storage::StorePath& file) const ABSL_LOCKS_EXCLUDED(mutex_);
   bool Contains(const RepositoryId& id, absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // An entry is published even if its packs could not be put in place. Until they are, the objects of the packs that it
+  // removes are in no file that may answer, and CheckReplaced() fails with kUnavailable for those packs.
+  void SetOwesPacks(wal::Lsn entry, bool owes) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status CheckReplaced(const storage::StorePath& file) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Pardons one that is not condemned; false: it is, and nothing is done. Needs no latch: nobody unlinks it.
   bool PardonAhead(const RepositoryId& id, absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -97,6 +104,7 @@ class CondemnedFiles {
   absl::flat_hash_map<RepositoryId, Pack> unlinked_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, wal::Lsn> relinked_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, std::vector<Pack>> undecided_ ABSL_GUARDED_BY(mutex_);
+  std::set<wal::Lsn> owing_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

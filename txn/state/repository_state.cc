@@ -567,6 +567,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   options.format = format_;
   options.open_packs = open_packs_;
   options.is_condemned = [condemned = condemned_](const storage::StorePath& file) { return condemned->Contains(file); };
+  options.check_replaced = std::bind_front(&CondemnedFiles::CheckReplaced, condemned_);
   REPOTXN_ASSIGN_OR_RETURN(auto opened,
                            objects::ObjectLookup::Open(fs_, directory_ / "objects", options));
   const storage::MutexLock lock(&mutex_);
