@@ -287,7 +287,12 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
   request.inherited.erase(std::unique(request.inherited.begin(), request.inherited.end()),
                           request.inherited.end());
   for (const ChildLimit& limit : options.limits) {
-    request.limits.emplace_back(ResourceNumber(limit.resource), rlimit{limit.value, limit.value});
+    // Raising an inherited limit would need a privilege, and would overrule whoever set it.
+    const int resource = ResourceNumber(limit.resource);
+    rlimit inherited{};
+    if (getrlimit(static_cast<__rlimit_resource_t>(resource), &inherited) != 0) return ErrnoStatus(errno, "get limits");
+    request.limits.emplace_back(resource, rlimit{std::min<rlim_t>(limit.value, inherited.rlim_cur),
+                                                 std::min<rlim_t>(limit.value, inherited.rlim_max)});
   }
 
   REPOTXN_ASSIGN_OR_RETURN(auto group, ChildGroup::Make(request.directory, request.inherited));

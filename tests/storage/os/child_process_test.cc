@@ -2,6 +2,7 @@
 #include "storage/child_process.h"
 
 #include <fcntl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -178,6 +179,19 @@ TEST(ChildProcess, LimitsAreSet) {
   options.limits = {{ChildLimit::Resource::kCoreBytes, 0}, {ChildLimit::Resource::kOpenFiles, 33}};
   ASSERT_OK_AND_ASSIGN(const ChildOutput output, RunToEnd(options));
   EXPECT_EQ(output.out, "0\n33\n33\n");
+}
+
+TEST(ChildProcess, ALimitOnlyLowersTheInheritedOne) {
+  rlimit before{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
+  const rlimit lowered{500, before.rlim_max};
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &lowered), 0);
+  ChildOptions options = Shell("ulimit -Sn; ulimit -Hn");
+  options.limits = {{ChildLimit::Resource::kOpenFiles, before.rlim_max + 1}};
+  const auto output = RunToEnd(options);
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
+  ASSERT_OK(output);
+  EXPECT_EQ(output->out, absl::StrCat("500\n", before.rlim_max, "\n"));
 }
 
 TEST(ChildProcess, WhatCannotStartIsReportedAndLeavesNothing) {
