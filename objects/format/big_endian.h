@@ -11,9 +11,9 @@ namespace repotxn::objects {
 
 // `bytes` holds at least four.
 inline uint32_t LoadBigEndian32(const char* bytes) {
-  uint32_t value = 0;
-  for (int i = 0; i < 4; ++i) value = value << 8 | static_cast<uint8_t>(bytes[i]);
-  return value;
+  // GCC makes one load of this, but not of a loop.
+  const auto at = [bytes](int i) { return uint32_t{static_cast<uint8_t>(bytes[i])}; };
+  return at(0) << 24 | at(1) << 16 | at(2) << 8 | at(3);
 }
 
 // `bytes` holds at least eight.

@@ -8,6 +8,7 @@
 #include "absl/types/span.h"
 #include "objects/error_detail.h"
 #include "objects/format/big_endian.h"
+#include "objects/format/page_table.h"
 #include "objects/format/trailing_checksum.h"
 #include "storage/base/check.h"
 #include "storage/fs/bytes_file.h"
@@ -66,6 +67,7 @@ absl::Status PackIndex::Load(int64_t resident_bytes_max) {
     REPOTXN_RETURN_IF_ERROR(Read(0, whole.size(), whole.data()));
     resident_ = std::move(whole);
     file_.reset();
+    pages_.reset();
   }
   REPOTXN_ASSIGN_OR_RETURN(const uint32_t magic, ReadU32(0));
   if (magic != kPackIndexMagic) {
@@ -88,6 +90,7 @@ absl::Status PackIndex::Load(int64_t resident_bytes_max) {
   if (large_count_ > std::max<int64_t>(0, count_ - 1)) {
     return Damage("pack index has too many large offsets", LargeOffsetsStart());
   }
+  if (resident_.empty()) pages_ = std::make_shared<PageTable>(static_cast<uint64_t>(size_));
   if (resident_.empty() || count_ > kFilteredRowsMax) return absl::OkStatus();
   unused_second_bytes_.fill(UINT64_MAX);
   for (int64_t row = 0; row < count_; ++row) {
@@ -135,9 +138,26 @@ absl::Status PackIndex::Read(int64_t offset, size_t bytes, char* out) const {
   return absl::OkStatus();
 }
 
+const char* PackIndex::FindRecord(int64_t offset) const {
+  REPOTXN_DCHECK(offset >= 0 && offset < size_);
+  if (pages_ == nullptr) return resident_.empty() ? nullptr : resident_.data() + offset;
+  const char* const found = pages_->Find(static_cast<uint64_t>(offset));
+  if (found != nullptr || pages_->loaded_bytes() >= kPagedBytesMax) return found;
+  // After an error the caller reads the file, and that names the damage.
+  return pages_->Load(*file_, static_cast<uint64_t>(offset), [](absl::string_view) { return true; }).value_or(nullptr);
+}
+
+absl::Status PackIndex::ReadRecord(int64_t offset, size_t bytes, char* out) const {
+  REPOTXN_DCHECK(bytes <= PageTable::kRecordBytesMax && offset + static_cast<int64_t>(bytes) <= size_);
+  const char* const record = FindRecord(offset);
+  if (record == nullptr) return Read(offset, bytes, out);
+  std::memcpy(out, record, bytes);
+  return absl::OkStatus();
+}
+
 absl::StatusOr<uint32_t> PackIndex::ReadU32(int64_t offset) const {
   char bytes[4];
-  REPOTXN_RETURN_IF_ERROR(Read(offset, sizeof bytes, bytes));
+  REPOTXN_RETURN_IF_ERROR(ReadRecord(offset, sizeof bytes, bytes));
   return LoadBigEndian32(bytes);
 }
 
@@ -158,12 +178,25 @@ absl::StatusOr<std::optional<int64_t>> PackIndex::Find(const ObjectId& oid) cons
     const int64_t first = std::clamp(low + static_cast<int64_t>(share * static_cast<double>(high - low)) - rows / 2, low, high - rows);
     const int64_t start = IdsStart() + first * hash_bytes_;
     REPOTXN_DCHECK(start + rows * hash_bytes_ <= size_);
-    if (resident_.empty()) REPOTXN_RETURN_IF_ERROR(Read(start, static_cast<size_t>(rows) * hash_bytes, block.data()));
-    const char* const ids = resident_.empty() ? block.data() : resident_.data() + start;
+    // The block lies in at most two pages, which are those of its ends.
+    static_assert(kBlockRows * 32 <= PageTable::kPageBytes);
+    const int64_t last = (rows - 1) * hash_bytes_;
+    const char* first_id = FindRecord(start);
+    const char* last_id = FindRecord(start + last);
+    if (first_id == nullptr || last_id == nullptr) {
+      REPOTXN_RETURN_IF_ERROR(Read(start, static_cast<size_t>(rows) * hash_bytes, block.data()));
+      first_id = block.data();
+      last_id = first_id + last;
+    }
+    constexpr auto kPageBytes = static_cast<int64_t>(PageTable::kPageBytes);
+    const int64_t in_first_page = kPageBytes - start % kPageBytes;
     int64_t before = 0;
     for (int64_t end = rows; before < end;) {
       const int64_t middle = (before + end) / 2;
-      const int order = std::memcmp(ids + middle * hash_bytes_, wanted.data(), hash_bytes);
+      const int64_t at = middle * hash_bytes_;
+      const char* const id = at < in_first_page ? first_id + at : last_id - (last - at);
+      const uint64_t head = LoadBigEndian64(id), wanted_head = LoadBigEndian64(wanted.data());
+      const int order = head != wanted_head ? (head < wanted_head ? -1 : 1) : std::memcmp(id, wanted.data(), hash_bytes);
       if (order == 0) {
         REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, OffsetAt(first + middle));
         return std::optional<int64_t>(offset);
@@ -176,10 +209,10 @@ absl::StatusOr<std::optional<int64_t>> PackIndex::Find(const ObjectId& oid) cons
     }
     if (before == 0) {
       high = first;
-      high_key = key_of(ids);
+      high_key = key_of(first_id);
     } else if (before == rows) {
       low = first + rows;
-      low_key = key_of(ids + (rows - 1) * hash_bytes_);
+      low_key = key_of(last_id);
     } else {
       break;
     }
@@ -191,7 +224,7 @@ absl::StatusOr<ObjectId> PackIndex::IdAt(int64_t row) const {
   if (row < 0 || row >= count_) return absl::OutOfRangeError("pack index row out of range");
   char id[32];
   const size_t hash_bytes = static_cast<size_t>(hash_bytes_);
-  REPOTXN_RETURN_IF_ERROR(Read(IdsStart() + row * hash_bytes_, hash_bytes, id));
+  REPOTXN_RETURN_IF_ERROR(ReadRecord(IdsStart() + row * hash_bytes_, hash_bytes, id));
   return ObjectId::FromBytes(absl::string_view(id, hash_bytes));
 }
 
@@ -205,7 +238,7 @@ absl::StatusOr<int64_t> PackIndex::OffsetAt(int64_t row) const {
     return Damage("pack index refers to a missing large offset", place);
   }
   char bytes[8];
-  REPOTXN_RETURN_IF_ERROR(Read(place, sizeof bytes, bytes));
+  REPOTXN_RETURN_IF_ERROR(ReadRecord(place, sizeof bytes, bytes));
   const uint64_t large = LoadBigEndian64(bytes);
   if (large > uint64_t{INT64_MAX}) return Damage("pack index offset is out of range", place);
   return static_cast<int64_t>(large);
@@ -241,8 +274,17 @@ absl::Status PackIndex::ForEach(absl::FunctionRef<absl::Status(const ObjectId&, 
 }
 
 absl::Status PackIndex::VerifyChecksum() const {
-  if (file_ != nullptr) return VerifyTrailingChecksum(*file_, name_, format_).status();
-  return VerifyTrailingChecksum(storage::BytesFile(resident_), name_, format_).status();
+  if (file_ == nullptr) return VerifyTrailingChecksum(storage::BytesFile(resident_), name_, format_).status();
+  // A page may be from before the file was repaired.
+  std::array<char, PageTable::kPageBytes> bytes;
+  for (int64_t at = 0; at < size_; at += std::ssize(bytes)) {
+    const char* const page = pages_->Find(static_cast<uint64_t>(at));
+    if (page == nullptr) continue;
+    const auto length = static_cast<size_t>(std::min(std::ssize(bytes), size_ - at));
+    REPOTXN_RETURN_IF_ERROR(Read(at, length, bytes.data()));
+    if (std::memcmp(page, bytes.data(), length) != 0) return Damage("pack index has changed", at);
+  }
+  return VerifyTrailingChecksum(*file_, name_, format_).status();
 }
 
 absl::StatusOr<std::string> PackIndex::PackChecksum() const {

@@ -44,11 +44,14 @@
 
 namespace repotxn::objects {
 
+class PageTable;
+
 class PackIndex {
  public:
-  // An index of at most this many bytes is kept in memory whole; a larger one is read piece by
-  // piece.
+  // An index of at most this many bytes is kept in memory whole. Of a larger one, the pages are
+  // kept that were asked for, up to kPagedBytesMax.
   static constexpr int64_t kResidentBytesMax = 8 << 20;
+  static constexpr int64_t kPagedBytesMax = 64 << 20;
 
   // Opens and validates the index at `path`.
   //
@@ -70,8 +73,10 @@ class PackIndex {
   // Number of objects.
   int64_t count() const { return count_; }
   ObjectFormat format() const { return format_; }
-  // What it holds in memory.
+  // What it holds in memory, besides pages().
   int64_t resident_bytes() const { return static_cast<int64_t>(resident_.size()); }
+  // Null if the index is in memory whole.
+  PageTable* pages() const { return pages_.get(); }
   // Bit b % 64 of word b / 64 is set if no id begins with the byte b.
   const std::array<uint64_t, 4>& unused_first_bytes() const { return unused_first_bytes_; }
   // The same for the second byte, but no bit is set for an index of many objects.
@@ -99,6 +104,9 @@ class PackIndex {
   absl::Status Load(int64_t resident_bytes_max);
   absl::Status LoadFanout();
   absl::Status Read(int64_t offset, size_t bytes, char* out) const;
+  // A record in memory, or null if it has to be read from the file.
+  const char* FindRecord(int64_t offset) const;
+  absl::Status ReadRecord(int64_t offset, size_t bytes, char* out) const;
   absl::StatusOr<uint32_t> ReadU32(int64_t offset) const;
   absl::Status Damage(absl::string_view what, int64_t offset) const;
   int64_t IdsStart() const;
@@ -117,6 +125,7 @@ class PackIndex {
   std::array<uint64_t, 4> unused_first_bytes_{};
   std::array<uint64_t, 4> unused_second_bytes_{};
   std::string resident_;  // the whole file, or empty
+  std::shared_ptr<PageTable> pages_;
 };
 
 }  // namespace repotxn::objects
