@@ -52,7 +52,8 @@ std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& 
 std::string IndexesReason(const RepositorySizes& sizes, const HousekeepingRules& rules, absl::Time now) {
   if (sizes.packs == 0) return "";
   if (sizes.packs_rewritten_since_indexes) return "packs were rewritten";
-  if (sizes.lacks_path_filters) return "the commit-graph has no changed-path filters";
+  if (sizes.has_foreign_graph) return "the commit-graph was not checked by this store";
+  if (sizes.lacks_path_filters) return "the commit-graph lacks changed-path filters";
   if (sizes.packs_since_indexes == 0) return "";
   const bool are_many = rules.packs_added_max > 0 && sizes.packs_since_indexes >= rules.packs_added_max;
   const bool are_old = now - std::max(sizes.indexed_at, sizes.oldest_unindexed_pack) >= rules.indexes_interval;

@@ -8,7 +8,8 @@
 //                and objects are older than the grace. Never for loose objects alone.
 //                Also when it had borrowers at the last one, and that is longer ago than the grace.
 //   indexes      packs were rewritten by a merge or a repack; packs_added_max packs are younger than the indexes, or one has
-//                been for indexes_interval. Store::PlanHousekeeping() puts it off while a large multi-pack-index covers nearly
+//                been for indexes_interval; the commit-graph is foreign or lacks filters.
+//                Store::PlanHousekeeping() puts it off while a large multi-pack-index covers nearly
 //                all objects (docs/server/housekeeping.md).
 //
 // Thread-compatible.
@@ -62,7 +63,8 @@ struct RepositorySizes {
   int64_t packs_since_indexes = 0;
   absl::Time oldest_unindexed_pack = absl::InfiniteFuture();
   bool has_lent = false;  // had borrowers at its last repack
-  bool lacks_path_filters = false;  // Its commit-graph is from a release that wrote none.
+  bool lacks_path_filters = false;  // Some commits of its commit-graph do.
+  bool has_foreign_graph = false;   // Its commit-graph was adopted, or is from an earlier release.
 };
 
 // Bounds; StoreOptions says what they mean.

@@ -135,6 +135,8 @@ struct Repack {
 struct DerivedIndexes {
   bool has_commit_graph = false, has_multi_pack_index = false, has_bitmap = false;  // afterwards
   bool is_changed = false;
+  // Commits whose changed-path filter Git did not compute within its limits. Another call tries again.
+  int64_t missing_path_filters = 0;
 };
 
 struct ForkOptions {

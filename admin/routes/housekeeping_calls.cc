@@ -43,6 +43,10 @@ void AddCounts(const txn::TaskResult& result, Json& item) {
       item["commit_graph"] = result.indexes.has_commit_graph;
       item["multi_pack_index"] = result.indexes.has_multi_pack_index;
       item["bitmap"] = result.indexes.has_bitmap;
+      if (const int64_t missing = result.indexes.missing_path_filters; missing > 0) {
+        item["missing_path_filters"] = missing;
+        item["message"] = std::to_string(missing) + " changed-path filters are left for a later run";
+      }
       break;
   }
 }

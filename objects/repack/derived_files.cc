@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
+#include "objects/format/commit_graph.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
@@ -17,6 +18,7 @@
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
 #include "objects/read/pack_list.h"
+#include "objects/repack/graph_sealer.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_bitmap.h"
 #include "storage/base/errno_status.h"
@@ -30,7 +32,6 @@ namespace {
 using storage::StorePath;
 
 constexpr size_t kPieceBytes = 256 << 10;
-constexpr absl::string_view kGraphMagic = "CGPH\1";
 
 // The trailing checksum of a file, in hex; nothing when it is absent or does not end in it.
 absl::StatusOr<std::optional<std::string>> SoundChecksum(storage::FileSystem& fs, const StorePath& path,
@@ -80,7 +81,7 @@ class Writer {
     }
     REPOTXN_RETURN_IF_ERROR(ShowAlternates(std::nullopt));
     REPOTXN_RETURN_IF_ERROR(WritePackIndex());
-    if (request_.keeps_old_indexes && !request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(WantLayersOf(request_.live));
+    if (request_.keeps_old_indexes && !request_.has_commit_graph) REPOTXN_RETURN_IF_ERROR(KeepCommitGraph());
     REPOTXN_RETURN_IF_ERROR(Compare());
     return std::move(result_);
   }
@@ -151,36 +152,31 @@ class Writer {
     return lines;
   }
 
-  // Hashes of the layers that the chain of `repository` names; nothing when it or one of them is damaged or absent.
-  absl::StatusOr<std::optional<std::vector<std::string>>> SoundLayers(const StorePath& repository) {
-    const auto chain = storage::ReadFile(fs_, repository / kCommitGraphChain, kCommitGraphChainBytesMax);
-    if (storage::HasVanished(chain.status()) || absl::IsOutOfRange(chain.status())) return std::nullopt;
-    if (!chain.ok()) return chain.status();
-    std::optional<std::vector<std::string>> hashes = ParseCommitGraphChain(*chain);
-    if (!hashes) return std::nullopt;
-    for (const std::string& hash : *hashes) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_sound, IsLayerSound(repository / LayerPath(hash), hash));
-      if (!is_sound) return std::nullopt;
+  // The files of the repository's commit-graph, the chain last; none unless all of them are sound and sealed.
+  absl::StatusOr<SealedGraph> TrustedGraph() {
+    const auto graph = CommitGraph::Open(&fs_, request_.live, request_.format);
+    const absl::Status& status = graph.status();
+    if (storage::HasVanished(status) || absl::IsFailedPrecondition(status) || absl::IsDataLoss(status)) return SealedGraph();
+    REPOTXN_RETURN_IF_ERROR(status);
+    SealedGraph trusted{.files = {}, .missing_filters = (*graph)->missing_filters()};
+    for (const std::string& hash : (*graph)->LayerHashes()) {
+      const StorePath path = request_.live / trusted.files.emplace_back(LayerPath(hash));
+      REPOTXN_ASSIGN_OR_RETURN(const auto checksum, SoundChecksum(fs_, path, request_.format));
+      if (checksum != hash) return SealedGraph();
+      REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_.OpenForRead(path));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, IsSealedLayer(*file, request_.live, request_.format));
+      if (!is_sealed) return SealedGraph();
     }
-    return hashes;
+    trusted.files.emplace_back(kCommitGraphChain);
+    return trusted;
   }
 
-  absl::StatusOr<bool> IsLayerSound(const StorePath& path, const std::string& hash) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto checksum, SoundChecksum(fs_, path, request_.format));
-    if (checksum != hash) return false;
-    REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_.OpenForRead(path));
-    std::string head(kGraphMagic.size() + 1, '\0');
-    REPOTXN_ASSIGN_OR_RETURN(const size_t got, file->ReadAt(0, absl::MakeSpan(&head[0], head.size())));
-    return got == head.size() && absl::StartsWith(head, kGraphMagic) &&
-           head.back() == (request_.format == ObjectFormat::kSha1 ? '\1' : '\2');
-  }
-
-  absl::Status LinkLayers(const std::vector<std::string>& hashes) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, request_.snapshot / kCommitGraphs));
-    for (const std::string& hash : hashes) {
-      REPOTXN_RETURN_IF_ERROR(fs_.Link(request_.live / LayerPath(hash), request_.snapshot / LayerPath(hash)));
-    }
-    return fs_.Link(request_.live / kCommitGraphChain, request_.snapshot / kCommitGraphChain);
+  // Gives Git `files` of the best graph so far, in place of whatever an earlier run has left.
+  absl::Status ShowGraph(const std::vector<std::string>& files) {
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
+    if (!files.empty()) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, request_.snapshot / kCommitGraphs));
+    for (const std::string& file : files) REPOTXN_RETURN_IF_ERROR(fs_.Link(graph_directory_ / file, request_.snapshot / file));
+    return absl::OkStatus();
   }
 
   // A few small trees can describe billions of paths, so filters get limits that follow the real size of the objects.
@@ -202,56 +198,79 @@ class Writer {
     return limits;
   }
 
-  absl::Status WriteCommitGraph() {
-    if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const auto layers, SoundLayers(request_.live));
-    // Git adds filters only to the layers that it writes.
-    const bool keeps_layers = layers && !LacksPathFilters(fs_, request_.live);
-    std::vector<std::string> arguments = {"commit-graph", "write", "--split", "--changed-paths", "--no-progress"};
+  absl::StatusOr<GitResult> RunGraphWrite(absl::string_view split, int64_t filters_max, const RunLimits& limits) {
+    std::vector<std::string> arguments = {"commit-graph", "write", std::string(split), "--changed-paths", "--no-progress",
+                                          absl::StrCat("--max-new-filters=", std::min<int64_t>(filters_max, INT32_MAX))};
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
-    const std::string input = request_.has_all_commits ? "" : TipLines();
-    const auto write = [&](const RunLimits& limits) -> absl::StatusOr<GitResult> {
-      if (keeps_layers) {
-        REPOTXN_RETURN_IF_ERROR(LinkLayers(*layers));
-        REPOTXN_ASSIGN_OR_RETURN(GitResult added, Run(arguments, input, limits));
-        if (added.exit_code == 0 || added.was_killed()) return added;
-        // Whatever is wrong with those that were there: from nothing.
-        REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      }
-      return Run(arguments, input, limits);
-    };
-    REPOTXN_ASSIGN_OR_RETURN(const RunLimits filter_limits, LimitsForFilters());
-    absl::StatusOr<GitResult> tried = write(filter_limits);
-    // One signal may have any cause. Only a second is put down to the filters.
-    if (tried.ok() && tried->was_killed()) {
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      tried = write(filter_limits);
-    }
-    // The graph must not fail for its filters. With empty ones it is not due again, so a passing fault must not cause them.
-    const bool omits_filters = tried.ok() ? tried->exit_code != 0 && !CauseOfGitErrors(tried->errors).mentions_local_error
-                                          : absl::IsDeadlineExceeded(tried.status());
-    if (omits_filters) {
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
-      arguments.push_back("--max-new-filters=0");
-      tried = write({.timeout = absl::InfiniteDuration()});
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const GitResult written, std::move(tried));
-    if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
-    if (omits_filters) {
-      storage::LogWarning(absl::StrCat("Git did not compute the changed-path filters of ", request_.live.text(),
-                                       " within its limits of time and memory; the history of a file will be slower"));
-    }
-    return WantLayersOf(request_.snapshot);
+    return Run(std::move(arguments), request_.has_all_commits ? "" : TipLines(), limits);
   }
 
-  absl::Status WantLayersOf(const StorePath& repository) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto now, SoundLayers(repository));
-    // None: there is no commit. Or its base is a layer that a pool has got meanwhile, and may lose again.
-    if (!now) return absl::OkStatus();
-    for (const std::string& hash : *now) wanted_.insert(LayerPath(hash));
-    wanted_.insert(std::string(kCommitGraphChain));
-    result_.has_commit_graph = true;
+  absl::StatusOr<GitResult> AddLayer(int64_t filters_max, const RunLimits& limits) {
+    REPOTXN_RETURN_IF_ERROR(ShowGraph(graph_.files));
+    REPOTXN_ASSIGN_OR_RETURN(GitResult added, RunGraphWrite("--split", filters_max, limits));
+    if (added.exit_code == 0 || added.was_killed() || graph_.files.empty() || filters_max > 0) return added;
+    // Whatever is wrong with those that were there: from nothing.
+    REPOTXN_RETURN_IF_ERROR(ShowGraph({}));
+    return RunGraphWrite("--split", filters_max, limits);
+  }
+
+  // Makes what Git has written the best graph so far.
+  absl::Status SealWrittenGraph() {
+    const StorePath sealed = request_.snapshot / absl::StrCat("sealed-", ++sealings_);
+    auto graph = SealGraph(fs_, {.format = request_.format, .owner = request_.live, .from = request_.snapshot, .to = sealed});
+    // There is no commit. Or its base is a layer that a pool has got meanwhile, and may lose again.
+    if (absl::IsNotFound(graph.status())) graph = SealedGraph();
+    REPOTXN_ASSIGN_OR_RETURN(graph_, std::move(graph));
+    const StorePath before = std::exchange(graph_directory_, sealed);
+    return before == request_.live ? absl::OkStatus() : storage::RemoveTree(fs_, before);
+  }
+
+  // Git computes filters only for the layers that it writes. A run that fails loses only its own work.
+  absl::Status CompleteFilters(const RunLimits& limits) {
+    for (int64_t count = request_.new_filters_max, missing = INT64_MAX; graph_.missing_filters > 0 && graph_.missing_filters < missing;) {
+      missing = graph_.missing_filters;
+      count = std::min<int64_t>(2 * count, INT32_MAX);
+      REPOTXN_RETURN_IF_ERROR(ShowGraph(graph_.files));
+      const absl::StatusOr<GitResult> tried = RunGraphWrite("--split=replace", count, limits);
+      if (!absl::IsDeadlineExceeded(tried.status())) REPOTXN_RETURN_IF_ERROR(tried.status());
+      if (tried.ok() && tried->exit_code == 0) REPOTXN_RETURN_IF_ERROR(SealWrittenGraph());
+    }
     return absl::OkStatus();
+  }
+
+  absl::Status WriteCommitGraph() {
+    if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(graph_, TrustedGraph());
+    REPOTXN_ASSIGN_OR_RETURN(const RunLimits filter_limits, LimitsForFilters());
+    absl::StatusOr<GitResult> tried = AddLayer(request_.new_filters_max, filter_limits);
+    // One signal may have any cause. Only a second is put down to the filters.
+    if (tried.ok() && tried->was_killed()) tried = AddLayer(request_.new_filters_max, filter_limits);
+    // The graph must not fail for its filters, which a later run can add.
+    const bool omits_filters = tried.ok() ? tried->exit_code != 0 && !CauseOfGitErrors(tried->errors).mentions_local_error
+                                          : absl::IsDeadlineExceeded(tried.status());
+    if (omits_filters) tried = AddLayer(0, {.timeout = absl::InfiniteDuration()});
+    REPOTXN_ASSIGN_OR_RETURN(const GitResult written, std::move(tried));
+    if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
+    REPOTXN_RETURN_IF_ERROR(SealWrittenGraph());
+    if (request_.completes_filters && !omits_filters) REPOTXN_RETURN_IF_ERROR(CompleteFilters(filter_limits));
+    result_.missing_path_filters = graph_.missing_filters;
+    if (graph_.missing_filters > 0 && (request_.completes_filters || omits_filters)) {
+      storage::LogWarning(absl::StrCat("Git did not compute ", graph_.missing_filters, " changed-path filters of ", request_.live.text(),
+                                       " within its limits of time and memory; until it does, the history of a file is slower"));
+    }
+    WantGraph();
+    return ShowGraph(graph_.files);
+  }
+
+  absl::Status KeepCommitGraph() {
+    REPOTXN_ASSIGN_OR_RETURN(graph_, TrustedGraph());
+    WantGraph();
+    return absl::OkStatus();
+  }
+
+  void WantGraph() {
+    wanted_.insert(graph_.files.begin(), graph_.files.end());
+    result_.has_commit_graph = !graph_.files.empty();
   }
 
   // Whether the multi-pack-index of the repository may stay; it is wanted then. `for_bitmap`: however few packs it covers.
@@ -380,6 +399,10 @@ class Writer {
   std::string absolute_;
   std::set<std::string> wanted_;  // derived files of the repository afterwards
   DerivedFiles result_;
+  // The best commit-graph so far, and the directory that has its files.
+  SealedGraph graph_;
+  StorePath graph_directory_ = request_.live;
+  int sealings_ = 0;
 };
 
 }  // namespace

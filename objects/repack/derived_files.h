@@ -5,8 +5,9 @@
 // objects are symbolic links, and it borrows what the repository borrows. So Git sees exactly these packs, and what it
 // writes lies apart.
 //
-//   commit-graph      A chain of layers. The layers that are there, when all of them are sound, are linked in first, so that Git
-//                     adds one, merged with those that are not much larger. Otherwise it is written from nothing.
+//   commit-graph      A chain of layers. The layers that are there, when all of them are sound and sealed, are linked in first, so
+//                     that Git adds one, merged with those that are not much larger. Otherwise it is written from nothing. What
+//                     Git wrote is then sealed (objects/repack/graph_sealer.h).
 //   multi-pack-index  Kept when it is sound, names exactly these packs, and has the bitmap that is wanted; else written from
 //                     nothing. There is none for a single pack, but to give it a bitmap. One with a bitmap is built in this
 //                     process (objects/repack/pack_bitmap.h), and by Git only if that fails.
@@ -65,6 +66,10 @@ struct DerivedFilesRequest {
   bool keeps_old_indexes = false;
   // An object directory, outside `alternates`, whose packs may have trees that the changed-path filters need.
   std::optional<storage::StorePath> tree_lender{};
+  // How many changed-path filters the first run of Git may compute. Each further run may compute twice as many.
+  int64_t new_filters_max = 16384;
+  // There are further runs, until no filter is missing or one of them fails.
+  bool completes_filters = true;
 };
 
 struct DerivedChange {
@@ -76,6 +81,7 @@ struct DerivedChange {
 struct DerivedFiles {
   std::vector<DerivedChange> changes;
   bool has_commit_graph = false, has_multi_pack_index = false, has_bitmap = false;  // afterwards
+  int64_t missing_path_filters = 0;  // that another call may add
 };
 
 // Errors

@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/commit_graph.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
@@ -31,19 +32,30 @@ bool IsSame(const storage::FileInfo& a, const storage::FileInfo& b) {
 }  // namespace
 
 std::vector<std::string> DerivedWatch::SettingsFor(const StorePath& objects, ObjectFormat format) {
+  bool has_foreign_graph = false;
+  if (!IsAllSound(objects, format, &has_foreign_graph)) return {"core.commitGraph=false", "core.multiPackIndex=false", "pack.useBitmaps=false"};
+  if (has_foreign_graph) return {"core.commitGraph=false"};
+  return {};
+}
+
+bool DerivedWatch::HasDamage(const StorePath& objects, ObjectFormat format) {
+  bool has_foreign_graph = false;
+  return !IsAllSound(objects, format, &has_foreign_graph);
+}
+
+bool DerivedWatch::IsAllSound(const StorePath& objects, ObjectFormat format, bool* has_foreign_graph) {
   std::vector<StorePath> directories = {objects};
   const auto chain = ResolveChain(*fs_, objects);
   bool are_sound = chain.ok();
   if (chain.ok()) directories.insert(directories.end(), chain->begin(), chain->end());
   for (size_t i = 0; are_sound && i < directories.size(); ++i) {
-    const auto sound = AreSound(directories[i], format);
+    const auto sound = AreSound(directories[i], format, has_foreign_graph);
     are_sound = sound.ok() && *sound;
   }
-  if (are_sound) return {};
-  return {"core.commitGraph=false", "core.multiPackIndex=false", "pack.useBitmaps=false"};
+  return are_sound;
 }
 
-absl::StatusOr<bool> DerivedWatch::AreSound(const StorePath& objects, ObjectFormat format) {
+absl::StatusOr<bool> DerivedWatch::AreSound(const StorePath& objects, ObjectFormat format, bool* has_foreign_graph) {
   const StorePath repository = objects.Parent();
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> files, ListDerivedFiles(*fs_, repository));
   std::set<std::string> packs;
@@ -65,6 +77,7 @@ absl::StatusOr<bool> DerivedWatch::AreSound(const StorePath& objects, ObjectForm
     if (absl::IsNotFound(verdict.status())) continue;  // replaced meanwhile
     REPOTXN_RETURN_IF_ERROR(verdict.status());
     if (!verdict->is_sound) return false;
+    *has_foreign_graph |= verdict->is_foreign_graph;
     for (const std::string& pack : verdict->packs) {
       if (packs.contains(pack)) continue;
       // Added with its index since the listing, or gone.
@@ -120,6 +133,12 @@ absl::StatusOr<DerivedWatch::Verdict> DerivedWatch::Judge(const StorePath& path,
   }
   if (absl::IsDataLoss(status) || absl::IsUnimplemented(status)) return verdict;
   REPOTXN_RETURN_IF_ERROR(status);
+  if (absl::EndsWith(path.text(), ".graph")) {
+    // The path is <repository>/objects/info/commit-graphs/<layer>.
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, IsSealedLayer(*file, path.Parent().Parent().Parent().Parent(), format));
+    verdict.is_foreign_graph = !is_sealed;
+  }
+  verdict.is_foreign_graph |= absl::EndsWith(path.text(), kCommitGraph);
   verdict.is_sound = true;
   return verdict;
 }

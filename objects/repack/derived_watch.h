@@ -30,10 +30,13 @@ class DerivedWatch {
   explicit DerivedWatch(storage::FileSystem* fs) : fs_(fs) {}
 
   // Settings (`key=value`, for GitCommand::settings) that a child needs now that reads the object directory `objects` and
-  // what that borrows from; none when all is well. A file that cannot be read counts as damaged.
+  // what that borrows from; none when all is well. A file that cannot be read counts as damaged, and a commit-graph that
+  // was not sealed for its repository (objects/format/graph_layout.h) is not used either.
   //
   // Cost: two directory listings and a stat of each derived file a level of the chain; more when one is new.
   std::vector<std::string> SettingsFor(const storage::StorePath& objects, ObjectFormat format) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether it is for damage that SettingsFor() gives any.
+  bool HasDamage(const storage::StorePath& objects, ObjectFormat format) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   // What a file was when it was read.
@@ -41,9 +44,11 @@ class DerivedWatch {
     storage::FileInfo info;
     bool is_sound = false;
     std::vector<std::string> packs = {};  // that a multi-pack-index names
+    bool is_foreign_graph = false;
   };
 
-  absl::StatusOr<bool> AreSound(const storage::StorePath& objects, ObjectFormat format);
+  bool IsAllSound(const storage::StorePath& objects, ObjectFormat format, bool* has_foreign_graph);
+  absl::StatusOr<bool> AreSound(const storage::StorePath& objects, ObjectFormat format, bool* has_foreign_graph);
   absl::StatusOr<Verdict> VerdictOn(const storage::StorePath& path, ObjectFormat format) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<Verdict> Judge(const storage::StorePath& path, ObjectFormat format);
   // Whether the layers are there that a chain names.

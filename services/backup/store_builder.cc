@@ -257,9 +257,7 @@ class StoreBuilder {
   // ones.
   absl::Status RemoveDamagedIndexes(const RepositoryState& repository) {
     const storage::StorePath& directory = repository.directory();
-    if (objects::DerivedWatch(store_)
-            .SettingsFor(directory / "objects", repository.format())
-            .empty())
+    if (!objects::DerivedWatch(store_).HasDamage(directory / "objects", repository.format()))
       return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto files, objects::ListDerivedFiles(*store_, directory));
     for (const std::string& file : files)

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
+#include "objects/format/commit_graph.h"
 #include "objects/repack/derived_files.h"
 #include "objects/repack/index_coverage.h"
 #include "services/housekeeping/after_repack.h"
@@ -15,6 +16,7 @@
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
+#include "services/housekeeping/task_choice.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
@@ -51,35 +53,6 @@ constexpr int kRefusedRepackRest = 50;
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
 size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
-
-HousekeepingRules RulesOf(const StoreOptions& options) {
-  HousekeepingRules rules;
-  rules.loose_refs_max = options.loose_refs_max;
-  rules.packs_added_max = options.packs_added_max;
-  rules.unreachable_grace = options.unreachable_grace;
-  rules.repack_interval = options.repack_interval;
-  rules.indexes_interval = options.indexes_interval;
-  return rules;
-}
-
-// The tasks that a run asks for by name, each once, in their order; none: what is needed.
-std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
-  std::vector<HousekeepingTask> tasks = run.tasks;
-  std::sort(tasks.begin(), tasks.end());
-  tasks.erase(std::unique(tasks.begin(), tasks.end()), tasks.end());
-  return tasks;
-}
-
-// Fails if the task would have to download. A repack reads the packs of all borrowers, to learn what they need.
-absl::StatusOr<FileHold> HoldIfCached(CommittedState& state, const RepositoryId& id, HousekeepingTask task) {
-  if (state.gate() == nullptr) return FileHold();
-  std::vector<RepositoryId> ids = {id};
-  if (task == HousekeepingTask::kRepack) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, state.BorrowersOf(id, ScopedSnapshot(state.registry()).lsn()));
-    ids.insert(ids.end(), borrowers.begin(), borrowers.end());
-  }
-  return state.Hold(ids, {.owner = HoldOwner::kUpkeep, .download = {PackUse::kIfCached}, .since = kCurrentFiles, .is_in_process = true});
-}
 
 bool HasPile(const RepositoryState& repository, const HousekeepingRules& rules) {
   return repository.packs_added() >= std::min<int64_t>(kMergesPerPile * rules.packs_added_max, PackPressure::kPacksWaitingMin);
@@ -183,6 +156,7 @@ bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const 
   const absl::Time wall = root_->clock()->Now();
   // Other repositories should not wait with this one.
   absl::Duration until = jobs_.HasLongJob(id) ? now + kIndexesPause : now;
+  const bool is_for_filters = task == HousekeepingTask::kIndexes && LacksOnlyFilters(id, sizes);
   const storage::MutexLock lock(&mutex_);
   if (task == HousekeepingTask::kMergePacks) {
     const absl::Duration age = wall - sizes.oldest_unindexed_pack;
@@ -195,6 +169,7 @@ bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const 
   if (task == HousekeepingTask::kIndexes) {
     const History& history = histories_[id];
     until = std::max(until, history.indexes_rest_until);
+    if (is_for_filters) until = std::max(until, history.filters.rests_until());
     if (sizes.pack_bytes > kFloodIndexedBytesMax && !history.are_indexes_urgent) {
       const absl::Duration left = history.indexed_at + kFloodIndexesPauseMax - wall;
       until = std::max(until, std::min(history.flooded_until, now + left));
@@ -394,8 +369,14 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
                                                                          row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
-  // It is tried once after each opening, because a fork may have to keep its old graph.
-  sizes.lacks_path_filters = indexed_at == absl::InfinitePast() && objects::LacksPathFilters(*root_->file_system(), layout::RepositoryDirectory(id));
+  // From the first run on its result tells, because a fork may have to keep a graph that lacks filters.
+  if (indexed_at == absl::InfinitePast()) {
+    const storage::StorePath directory = layout::RepositoryDirectory(id);
+    const auto graph = objects::CommitGraph::Open(root_->file_system(), directory, row->format);
+    sizes.has_foreign_graph = absl::IsFailedPrecondition(graph.status());
+    sizes.lacks_path_filters = graph.ok() ? (*graph)->missing_filters() > 0
+                                          : sizes.has_foreign_graph && objects::LacksPathFilters(*root_->file_system(), directory);
+  }
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
   const std::optional<ClosedRepository> closed = state_->repositories()->FindClosed(id);
@@ -417,6 +398,7 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   sizes.packs_added += record.packs_owed;
   sizes.repacked_at = record.repacked_at;
   sizes.has_lent = record.has_lent;
+  sizes.lacks_path_filters |= record.filters.are_missing();
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
   sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
   // A new pool has packs that were indexed while its founder had them.
@@ -433,7 +415,7 @@ bool Housekeeper::CanLooseRefsWait(const RepositoryId& id, const RepositorySizes
 }
 
 bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {
-  if (sizes.lacks_path_filters || root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
+  if (sizes.lacks_path_filters || sizes.has_foreign_graph || root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = histories_.find(id);
@@ -445,6 +427,12 @@ bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& 
   const auto packs = ListPacks(*state_, id);
   if (!state.ok() || !packs.ok()) return false;
   return !objects::PacksOfCurrentIndex(*root_->file_system(), layout::RepositoryDirectory(id), *packs, (*state)->format()).empty();
+}
+
+bool Housekeeper::LacksOnlyFilters(const RepositoryId& id, RepositorySizes sizes) {
+  if (!std::exchange(sizes.lacks_path_filters, false)) return false;
+  const std::vector<TaskNeed> needs = WhatIsNeeded(sizes, rules_, root_->clock()->Now());
+  return std::ranges::count(needs, HousekeepingTask::kIndexes, &TaskNeed::task) == 0 || CanIndexesWait(id, sizes);
 }
 
 absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
@@ -613,6 +601,11 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   }
   // An error costs only the bitmap of a member, until its next repack.
   if (result->task == HousekeepingTask::kRepack) terms.whole_history_bytes_max = RoomForWholeHistory(*transactions_, id).value_or(0);
+  if (result->task == HousekeepingTask::kIndexes) {
+    const absl::Duration now = root_->clock()->Monotonic();
+    const storage::MutexLock lock(&mutex_);
+    terms.filters = histories_[id].filters.TermsAt(now, terms.is_background);
+  }
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
@@ -666,10 +659,12 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
   if (!repository.CheckNotPurged().ok()) return;
   const absl::Duration now = root_->clock()->Monotonic();
   History& record = histories_[repository.id()];
-  TaskStatus& task = UseRecord(repository.id()).tasks[IndexOf(result.task)];
+  Record& shown = UseRecord(repository.id());
+  TaskStatus& task = shown.tasks[IndexOf(result.task)];
   task.is_running = false;
   task_ended_.SignalAll();
   task.last = result;
+  const absl::Time needed_since = task.needed_since;
   if (result.is_success()) {
     task.needed_since = absl::InfiniteFuture();
     task.reason.clear();
@@ -699,6 +694,13 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       record.packs_rewritten_since_indexes = false;
       record.packs_merged_since_indexes = 0;
       record.are_indexes_urgent = false;
+      record.filters.NoteRun(now, shown.runs_in_background[IndexOf(result.task)], result.indexes.missing_path_filters);
+      if (!record.filters.are_missing()) break;
+      task.needed_since = std::min(needed_since, result.started_at);
+      task.reason = "the commit-graph lacks changed-path filters";
+      if (workers_.empty()) break;
+      postponed_[repository.id()] = record.filters.rests_until();
+      wake_.Signal();
       break;
   }
 }

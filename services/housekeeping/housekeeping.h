@@ -38,6 +38,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/housekeeping/filter_retries.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
@@ -120,6 +121,7 @@ class Housekeeper {
     absl::Duration indexes_rest_until = -absl::InfiniteDuration();  // monotonic
     absl::Duration repack_rests_until = -absl::InfiniteDuration();  // monotonic
     absl::Duration flooded_until = -absl::InfiniteDuration();       // monotonic
+    FilterRetries filters;
   };
   // Who works: whether it goes on after a task, and how it can be called off.
   struct Work {
@@ -152,6 +154,7 @@ class Housekeeper {
   bool CanLooseRefsWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
   bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool LacksOnlyFilters(const RepositoryId& id, RepositorySizes sizes) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background = false)
       ABSL_LOCKS_EXCLUDED(mutex_);

@@ -34,7 +34,8 @@ bool AddsNothing(const StagedChanges& changes, const wal::Operation& operation) 
     return repository.removes_packs() && repository.objects == nullptr &&
            repository.written_packs.empty();
   }
-  if (const auto* derived = std::get_if<wal::ReplaceDerived>(&operation)) return derived->remove;
+  if (const auto* derived = std::get_if<wal::ReplaceDerived>(&operation))
+    return derived->remove || changes.repositories.at(derived->id).removes_packs();
   if (const auto* key = std::get_if<wal::PutKey>(&operation)) return wal::IsDeltaKey(key->key);
   return std::holds_alternative<wal::EditPackedRefs>(operation) ||
          std::holds_alternative<wal::RemoveRepository>(operation) ||

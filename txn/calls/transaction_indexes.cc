@@ -97,6 +97,10 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   REPOTXN_RETURN_IF_ERROR(SetRoomAsideForJob(committed, *changes, /*pack_bytes=*/0, count));
   request.format = live->format();
   request.is_incremental = changes->is_incremental;
+  if (changes->job != nullptr) {
+    request.new_filters_max /= changes->job->filter_terms().divisor;
+    request.completes_filters = changes->job->filter_terms().completes;
+  }
   request.snapshot = staged->directory();
   request.live = live->directory();
   request.lock_fd = committed.root().lock_descriptor();
@@ -172,6 +176,7 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   indexes.has_multi_pack_index = written.has_multi_pack_index;
   indexes.has_bitmap = written.has_bitmap;
   indexes.is_changed = !written.changes.empty();
+  indexes.missing_path_filters = written.missing_path_filters;
   return indexes;
 }
 

@@ -401,7 +401,9 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed_, changes_, repository_, removal_->removed_packs));
     // Git believes it about commits that are gone; those that are given up may go elsewhere later.
     if (!packed.expired.empty() || !packed.borrowed.empty()) {
-      REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(committed_, changes_, repository_));
+      // What is left of a fork's own graph would hide that of its pool.
+      REPOTXN_RETURN_IF_ERROR(packed.borrowed.empty() ? StagePruneOfCommitGraph(committed_, stager_, staging_, changes_, repository_, packed.expired)
+                                                      : StageDropOfCommitGraph(committed_, changes_, repository_));
       repository_->drops_after_changes = !MayRemoveObjects(*changes_);
     }
     repository_->given_up_objects = std::move(packed.borrowed);

@@ -40,6 +40,7 @@ PackJob::PackJob(PackJobs* jobs, const RepositoryId& id, Terms terms)
       id_(id),
       scope_(terms.scope),
       whole_history_bytes_max_(terms.whole_history_bytes_max),
+      filter_terms_(terms.filters),
       is_background_(terms.is_background) {
   const storage::MutexLock lock(&table_->mutex_);
   table_->jobs_.push_back(this);

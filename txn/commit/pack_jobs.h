@@ -61,11 +61,17 @@ class PackJob {
     kFreePacksAndLooseObjects,
     kAllPacks,
   };
+  // For the changed-path filters. See objects::DerivedFilesRequest.
+  struct FilterTerms {
+    int64_t divisor = 1;  // Of the usual number in one run.
+    bool completes = true;
+  };
   struct Terms {
     Scope scope = Scope::kAllPacks;
     bool is_background = false;
     // See objects::RepackRequest.
     int64_t whole_history_bytes_max = 0;
+    FilterTerms filters = {};
   };
 
   // `jobs` must outlive it.
@@ -81,6 +87,7 @@ class PackJob {
   // False also while a job waits for all packs, which long merges in a row would starve.
   bool MayBeLong() const;
   int64_t whole_history_bytes_max() const { return whole_history_bytes_max_; }
+  const FilterTerms& filter_terms() const { return filter_terms_; }
   bool takes_loose_objects() const { return scope_ >= Scope::kFreePacksAndLooseObjects; }
   // Replaces the job's reservation. kAborted if one of `packs` is in ReservedByOthers().
   absl::Status Reserve(const std::vector<std::string>& packs, bool is_long);
@@ -107,6 +114,7 @@ class PackJob {
   const RepositoryId id_;
   const Scope scope_;
   const int64_t whole_history_bytes_max_;
+  const FilterTerms filter_terms_;
   const bool is_background_;
   absl::Status put_off_;
   // The table's mutex guards the rest.

@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
+#include "objects/format/commit_graph.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/multi_pack_index.h"
+#include "objects/repack/graph_sealer.h"
 #include "storage/status_macros.h"
 #include "txn/staging/object_stager.h"
 #include "txn/state/committed_state.h"
@@ -40,6 +42,44 @@ absl::StatusOr<bool> NamesOneOf(storage::FileSystem& fs, const RepositoryState& 
   const auto names = objects::ReadPackNames(**file, path.text(), live.format());
   if (!names.ok()) return true;
   return std::any_of(names->begin(), names->end(), [&](const std::string& name) { return packs.contains(name); });
+}
+
+// `there` are the derived files of the repository.
+absl::Status StageGraphWithout(storage::FileSystem& fs, ObjectStager& stager, const StagingOptions& staging, StagedChanges* changes,
+                               StagedRepository* repository, const std::vector<ObjectId>& removed, const std::vector<std::string>& there) {
+  const RepositoryState& live = *repository->live;
+  REPOTXN_ASSIGN_OR_RETURN(const auto graph, objects::CommitGraph::Open(&fs, live.directory(), live.format()));
+  objects::CommitGraphReader reader(graph);
+  absl::flat_hash_set<ObjectId> commits;
+  for (const ObjectId& oid : removed) {
+    if (reader.Find(oid)) commits.insert(oid);
+  }
+  REPOTXN_RETURN_IF_ERROR(reader.status());
+
+  std::vector<std::string> files = {std::string(objects::kCommitGraphChain)};
+  for (const std::string& hash : graph->LayerHashes()) files.push_back(objects::LayerPath(hash));
+  objects::DerivedFiles written;
+  std::shared_ptr<StagedObjects> scratch;
+  if (!commits.empty()) {
+    for (size_t n = 1; n < files.size(); ++n) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto file, fs.OpenForRead(live.directory() / files[n]));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, objects::IsSealedLayer(*file, live.directory(), live.format()));
+      if (!is_sealed) return absl::DataLossError("commit-graph is damaged");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(scratch, stager.StageObjectsOf(changes->id, repository->live, live.format(), staging));
+    REPOTXN_ASSIGN_OR_RETURN(objects::SealedGraph sealed,
+                             objects::SealGraph(fs, {live.format(), live.directory(), live.directory(), scratch->directory(), &commits}));
+    files = std::move(sealed.files);
+    for (const std::string& path : files) {
+      if (path == objects::kCommitGraphChain || !std::ranges::binary_search(there, path))
+        written.changes.push_back({path, scratch->directory() / path});
+    }
+  }
+  // A layer that the chain does not name may have removed commits too.
+  for (const std::string& path : there) {
+    if (!IsOfPackIndex(path) && std::ranges::count(files, path) == 0) written.changes.push_back({path, storage::StorePath(), true});
+  }
+  return StageDerivedFiles(stager, changes, repository, written);
 }
 
 }  // namespace
@@ -85,6 +125,22 @@ absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* ch
     if (!IsOfPackIndex(path)) StageRemoval(repository, path);
   }
   return absl::OkStatus();
+}
+
+absl::Status StagePruneOfCommitGraph(CommittedState& committed, ObjectStager& stager, const StagingOptions& staging,
+                                     StagedChanges* changes, StagedRepository* repository, const std::vector<ObjectId>& removed) {
+  storage::FileSystem& fs = *committed.file_system();
+  // The committed graph is not the one that this transaction would leave.
+  if (!std::ranges::any_of(repository->operations, [](const wal::Operation& operation) {
+        const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
+        return derived != nullptr && !IsOfPackIndex(derived->path);
+      })) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, repository->live->directory()));
+    DeclareDerivedRead(changes, repository->id, objects::kCommitGraph, there);
+    if (StageGraphWithout(fs, stager, staging, changes, repository, removed, there).ok()) return absl::OkStatus();
+  }
+  // A prune must also work with a full disk, or with a graph that cannot be trusted.
+  return StageDropOfCommitGraph(committed, changes, repository);
 }
 
 absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,

@@ -30,6 +30,10 @@ absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* ch
 // Removes the commit-graph of `repository`, in whatever form. Requires a live repository.
 absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* changes, StagedRepository* repository);
 
+// Takes the commits among `removed` out of the commit-graph, or else removes the graph. `staging` is for a scratch directory.
+absl::Status StagePruneOfCommitGraph(CommittedState& committed, ObjectStager& stager, const StagingOptions& staging,
+                                     StagedChanges* changes, StagedRepository* repository, const std::vector<ObjectId>& removed);
+
 // Stages what was written: new files become payload.
 absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,
                                const objects::DerivedFiles& written);

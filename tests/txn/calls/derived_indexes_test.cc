@@ -183,10 +183,22 @@ exec git "$@"
   EXPECT_THAT(world_.Do([&](Transaction& txn) { return txn.WriteDerivedIndexes(id_).status(); }),
               StatusIs(StatusCode::kResourceExhausted));
   git().Write("failing-git.error", "fatal: Out of memory, malloc failed\n");
-  EXPECT_TRUE(Write().has_commit_graph);
+  const auto indexes = [&] {
+    const auto path = GitStore::Path("r");
+    HousekeepingRun run;
+    run.tasks = {HousekeepingTask::kIndexes};
+    EXPECT_THAT(store().RunHousekeeping(path, run), IsOk());
+    return store().HousekeepingStatus(path)->tasks[static_cast<size_t>(HousekeepingTask::kIndexes)];
+  };
+  const TaskStatus stalled = indexes();
   ASSERT_THAT(objects::SetGitProgram("git"), IsOk());
-  world_.Close();
+  EXPECT_TRUE(stalled.is_needed());
+  EXPECT_TRUE(stalled.last->indexes.has_commit_graph);
+  EXPECT_GT(stalled.last->indexes.missing_path_filters, 0);
+  EXPECT_TRUE(store().PlanHousekeeping(GitStore::Path("r"))->sizes.lacks_path_filters);
   EXPECT_EQ(git().Line(first_layer), with_filters);
+  EXPECT_FALSE(indexes().is_needed());
+  world_.Close();
   EXPECT_EQ(Verify(), "");
 }
 
@@ -198,7 +210,7 @@ exec git "$@"
   ASSERT_THAT(objects::SetGitProgram(git().Line("chmod +x dying-git && realpath dying-git")), IsOk());
   EXPECT_TRUE(Write().has_commit_graph);
   ASSERT_THAT(objects::SetGitProgram("git"), IsOk());
-  EXPECT_EQ(git().Line("grep -vc max-new-filters dying-git.log"), "2");
+  EXPECT_EQ(git().Line("grep -vc max-new-filters=0 dying-git.log"), "2");
   EXPECT_EQ(git().Line("wc -l <dying-git.log"), "2");
 }
 
