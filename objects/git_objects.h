@@ -73,6 +73,17 @@ struct TreeEntry {
   bool operator==(const TreeEntry&) const = default;
 };
 
+// Which commits a history lists. The choice and the order are those of `git rev-list`.
+struct LogOptions {
+  // Lists only the commits that change this file or directory. Renames are not followed.
+  std::string path = {};
+  int64_t limit = INT64_MAX;
+  bool follows_first_parent = false;
+  int64_t skip = 0;  // Leaves out so many before it lists the first.
+  // Looks at no more commits, listed or not. It bounds the search for a path that seldom changes.
+  int64_t visits_max = INT64_MAX;
+};
+
 // A change to one path of a tree, such as "src/main.cc".
 struct TreeEdit {
   enum class Kind : uint8_t { kPut, kSet, kRemove };

@@ -66,7 +66,6 @@ class RepositoryObjects {
   virtual absl::StatusOr<std::string> ReadPath(absl::string_view revision,
                                                absl::string_view path) = 0;
   // A commit is its own ancestor. History ends at shallow commits, here and in Resolve().
-  // It may start Git for commits that are far apart.
   virtual absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant) = 0;
 
   // Each returns the id of the new object. Everything that it names must exist already.
@@ -85,6 +84,12 @@ class RepositoryObjects {
   // directory or the reverse; kOutOfRange, more than 512 MiB of new content.
   virtual absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
                                             absl::Span<const objects::TreeEdit> edits) = 0;
+
+  // The ids of the history of `tip`, newest first, as `git rev-list` lists them. Peels tags, and
+  // ends at shallow commits. A path that never existed gives an empty list. For a subclass that
+  // does not override it, it works through Info(), Read() and Resolve().
+  virtual absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
+                                                    const objects::LogOptions& options);
 };
 
 }  // namespace repotxn::txn

@@ -27,6 +27,11 @@ class StoredObjects : public RepositoryObjects {
   // or of its pools, and never recurs while the store is open. kAborted if one of them has changed
   // since the transaction's snapshot.
   virtual absl::StatusOr<std::string> Version() = 0;
+
+  // Whether `commit` is a commit that one of `tips` is or reaches. They are values of refs in the
+  // transaction's snapshot, of any type.
+  virtual absl::StatusOr<bool> IsReached(const ObjectId& commit,
+                                         absl::Span<const ObjectId> tips) = 0;
 };
 
 // Ends a read-only transaction as soon as its next ReadBlobStream() or RunGit() streams. A slow

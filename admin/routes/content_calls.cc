@@ -187,20 +187,16 @@ absl::StatusOr<Json> ListCommits(const Call& call, const ShownContent& shown,
                                  const std::string& path) {
   REPOTXN_ASSIGN_OR_RETURN(const ContentPage page, ContentPage::Of(call, shown));
   // One more than asked for tells whether there is a next page.
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::string ids,
-      shown.RunGit({"rev-list", absl::StrCat("--skip=", page.skipped),
-                    absl::StrCat("--max-count=", page.limit + 1), page.commit.ToHex()},
-                   path, {.timeout = kContentGitTimeout}));
+  const objects::LogOptions options{.path = path, .limit = page.limit + 1, .skip = page.skipped};
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, shown.git().Log(page.commit, options));
   Json body = Json::object();
   Json listed = Json::array();
   int64_t bytes = 0;
-  for (const absl::string_view hex : absl::StrSplit(ids, '\n', absl::SkipEmpty())) {
+  for (const ObjectId& oid : ids) {
     if (std::ssize(listed) == page.limit || bytes > kLogPageBytes) {
       body["next"] = page.After(listed);
       break;
     }
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromHex(hex));
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, shown.git().Read(oid));
     REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
                              objects::ParseCommit(object.content, oid.format()));
@@ -281,13 +277,15 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
   return Json{{"commit", commit.ToHex()}};
 }
 
-template <auto kRead>
+// With `kIsTimed`, the read starts no Git, whose timeout bounds the others.
+template <auto kRead, bool kIsTimed = false>
 absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, TreePathOf(matched.call, "path"));
   const Call& call = matched.call;
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   begin.deadline = call.deadline;
+  if (kIsTimed) begin.deadline = std::min(begin.deadline, absl::Now() + kContentGitTimeout);
   // A download may wait for its client for long, and an abort has to reach it there.
   std::shared_ptr<txn::TrackedTransaction> download;
   if (call.cut_off) {
@@ -318,7 +316,8 @@ std::vector<RouteRule> ContentRoutes() {
   return {
       row("repositories/-/raw", ServeContent<SendRawFile>, {"rev", "path"}, CallKind::kDownload),
       row("repositories/-/tree", ServeContent<ListTree>, {"rev", "path", "after", "limit"}),
-      row("repositories/-/log", ServeContent<ListCommits>, {"rev", "path", "after", "limit"}),
+      row("repositories/-/log", ServeContent<ListCommits, /*kIsTimed=*/true>,
+          {"rev", "path", "after", "limit"}),
       row("repositories/-/diff", ServeContent<ShowDiff>, {"from", "to", "path", "patch"}),
       row("repositories/-/archive", ServeContent<SendArchive>, {"rev", "path", "format", "prefix"},
           CallKind::kDownload),

@@ -5,7 +5,6 @@
 #include <map>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
@@ -167,32 +166,25 @@ absl::StatusOr<ObjectId> ShownContent::ResolveUnambiguous(const std::string& rev
 absl::StatusOr<bool> ShownContent::IsReached(const ObjectId& oid) const {
   // A write that read all refs itself would conflict with every push.
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, BeginRead(matched_->store, matched_->call));
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader->SelectRefs(id_, {""}));
-  const std::string hex = oid.ToHex();
-  std::string revisions = hex + "\n";
-  bool is_tip = false;
-  const auto add = [&](absl::string_view name, absl::string_view tip) {
-    if (tip.size() != hex.size() || objects::IsRefHidden(hidden_, name)) return;
-    is_tip = is_tip || tip == hex;
-    absl::StrAppend(&revisions, "^", tip, "\n");
-  };
+  REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects* const git, txn::StoredObjects::Of(*reader, id_));
+  // Most ids are in the history of HEAD, which spares the list of all refs.
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head,
                            protocol::ReadResolved(*reader, id_, refs::RefName::Head()));
-  if (head.is_object()) add("HEAD", head.oid().ToHex());
-  all.refs.ForEach([&](const refs::RefList::Ref& ref) {
-    add(ref.name, ref.hex);
-    return !is_tip;
+  if (head.is_object() && !objects::IsRefHidden(hidden_, "HEAD")) {
+    if (head.oid() == oid) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_reached, git->IsReached(oid, {head.oid()}));
+    if (is_reached) return true;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader->SelectRefs(id_, {""}));
+  const std::string hex = oid.ToHex();
+  std::vector<ObjectId> tips;
+  const bool is_no_tip = all.refs.ForEach([&](const refs::RefList::Ref& ref) {
+    const auto tip = ObjectId::FromHex(ref.peeled_hex.empty() ? ref.hex : ref.peeled_hex);
+    if (!tip.ok() || objects::IsRefHidden(hidden_, ref.name)) return true;
+    tips.push_back(*tip);
+    return ref.hex != hex;
   });
-  if (is_tip) return true;
-
-  const absl::StatusOr<objects::ObjectInfo> info = git_->Info(oid);
-  if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
-  if (!info.ok() || info->type != objects::ObjectType::kCommit) return false;
-  REPOTXN_ASSIGN_OR_RETURN(const txn::GitRun unreached,
-                           txn::RunGit(*reader, id_, {"rev-list", "--max-count=1", "--stdin"},
-                                       {.input = objects::TextSource(std::move(revisions)),
-                                        .environment = {{"GIT_NO_REPLACE_OBJECTS", "1"}}}));
-  return unreached.output.empty();
+  return is_no_tip ? git->IsReached(oid, tips) : true;
 }
 
 absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> arguments,
@@ -201,9 +193,6 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
   arguments.emplace_back("--");
   if (!path.empty()) arguments.push_back(path);
   options.environment = {{"GIT_LITERAL_PATHSPECS", "1"}, {"GIT_NO_REPLACE_OBJECTS", "1"}};
-  // Git hashes other bytes differently on x86 and ARM, and the filters may come from either.
-  if (!absl::c_all_of(path, absl::ascii_isascii))
-    options.settings.emplace_back("commitGraph.readChangedPaths=false");
   // With `true`, a repository could turn replace refs on again in Git 2.39.
   options.settings.emplace_back("core.useReplaceRefs=false");
   REPOTXN_ASSIGN_OR_RETURN(txn::GitRun run,

@@ -1,132 +1,210 @@
 #include "objects/read/ancestry.h"
 
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <queue>
 #include <utility>
-
-#include "absl/strings/str_cat.h"
-#include "storage/base/check.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
 
-// Long parent lists compress well, so a small pack could otherwise fill memory.
-constexpr size_t kAncestryEdgesMax = 10'000'000;
+using Places = std::vector<uint32_t>;
 
-}  // namespace
+// Passes marks from commits to their parents. A commit is queued again whenever it gains a mark, so
+// the order affects only the amount of work.
+class MarkSpread {
+ public:
+  enum Mark : uint8_t { kOfOne = 1, kOfOther = 2, kOfBoth = 3, kBelowCommon = 4 };
+  enum class Order : uint8_t {
+    kByTime,
+    // The commits outside the graph by time, and then the others by level. A commit in the graph
+    // thus has all its marks when its turn comes.
+    kByLevel,
+  };
 
-uint32_t Ancestry::PlaceOf(const ObjectId& oid) {
-  const auto [found, is_new] = places_.try_emplace(oid, static_cast<uint32_t>(nodes_.size()));
-  if (is_new) nodes_.push_back({oid});
-  return found->second;
-}
+  MarkSpread(CommitTable* commits, Order order)
+      : commits_(*commits), order_(order), marks_(commits->size()), queue_({}, QueueWithRoom()) {}
 
-absl::Status Ancestry::Load(ObjectSource& source, uint32_t place) {
-  if (place >= commits_max_) return absl::OutOfRangeError("the commits are too far apart");
-  REPOTXN_ASSIGN_OR_RETURN(const Commit commit,
-                           MustExist(LoadCommitInHistory(source, nodes_[place].oid)));
-  if (edges_.size() + commit.parents.size() > kAncestryEdgesMax) {
-    return absl::OutOfRangeError(absl::StrCat("history is too large to search: expected at most ",
-                                              kAncestryEdgesMax, " parent links"));
-  }
-  nodes_[place].first_edge = static_cast<uint32_t>(edges_.size());
-  for (const ObjectId& parent : commit.parents) edges_.push_back(PlaceOf(parent));
-  nodes_[place].end_edge = static_cast<uint32_t>(edges_.size());
-  nodes_[place].time = commit.committer.time;
-  return absl::OkStatus();
-}
-
-absl::Status Ancestry::Enqueue(ObjectSource& source, uint32_t place, bool is_excluded) {
-  if (nodes_[place].search == 0) REPOTXN_RETURN_IF_ERROR(Load(source, place));
-  Node& node = nodes_[place];
-  if (std::exchange(node.search, search_) != search_) {
-    node.is_queued = false;
-    if (!is_excluded) ++candidates_;
-  } else if (node.is_excluded || !is_excluded) {
+  absl::Status Add(uint32_t place, uint8_t marks) {
+    const uint8_t old = marks_[place];
+    if ((old & marks) == marks) return absl::OkStatus();
+    marks_[place] = old | marks | kQueued;
+    ++queued_[(old | marks) % kQueued];
+    if (old >= kQueued) {
+      --queued_[old - kQueued];
+      return absl::OkStatus();
+    }
+    REPOTXN_RETURN_IF_ERROR(commits_.Load(place));
+    const int64_t priority = order_ == Order::kByLevel && commits_.IsInGraph(place)
+                                 ? INT64_MIN + commits_.LevelAt(place)
+                                 : std::max<int64_t>(commits_.TimeAt(place), 0);
+    queue_.push({priority, ++arrivals_, place});
     return absl::OkStatus();
-  } else if (node.is_queued) {
-    --candidates_;
   }
-  node.is_excluded = is_excluded;
-  if (!std::exchange(node.is_queued, true)) queue_.emplace(node.time, --rank_, place);
-  return absl::OkStatus();
-}
 
-// This walks the history of `target` alongside. A commit in that history cannot lead to `target`,
-// so the search ends where the two meet. Commit times only order the work: a wrong clock cannot
-// change the answer.
-absl::StatusOr<bool> Ancestry::Search(ObjectSource& source, uint32_t target, uint32_t start) {
-  ++search_;
-  queue_ = {};
-  candidates_ = 0;
-  REPOTXN_RETURN_IF_ERROR(Enqueue(source, start, /*is_excluded=*/false));
-  REPOTXN_RETURN_IF_ERROR(Enqueue(source, target, /*is_excluded=*/true));
-  while (candidates_ > 0) {
+  uint32_t Pop() {
     REPOTXN_DCHECK(!queue_.empty());
-    Node& node = nodes_[std::get<uint32_t>(queue_.top())];
+    const uint32_t place = queue_.top().place;
     queue_.pop();
-    node.is_queued = false;
-    // These are copies, because Enqueue() moves the nodes.
-    const bool is_excluded = node.is_excluded;
-    const uint32_t end = node.end_edge;
-    if (!is_excluded) --candidates_;
-    for (uint32_t edge = node.first_edge; edge < end; ++edge) {
-      const uint32_t parent = edges_[edge];
-      if (parent == target) return true;
-      REPOTXN_RETURN_IF_ERROR(Enqueue(source, parent, is_excluded));
+    marks_[place] -= kQueued;
+    --queued_[marks_[place]];
+    return place;
+  }
+
+  uint8_t MarksOf(uint32_t place) { return marks_[place] % kQueued; }
+  // Whether a queued commit has exactly these marks.
+  bool HasQueued(Mark marks) const { return queued_[marks] > 0; }
+
+ private:
+  static constexpr uint8_t kQueued = 8;
+
+  static std::vector<QueuedCommit> QueueWithRoom() {
+    std::vector<QueuedCommit> queue;
+    queue.reserve(32);
+    return queue;
+  }
+
+  CommitTable& commits_;
+  const Order order_;
+  CommitMarks marks_;
+  std::priority_queue<QueuedCommit> queue_;
+  std::array<int64_t, kQueued> queued_{};
+  uint32_t arrivals_ = 0;
+};
+
+// Only a commit of a higher level can lead to a target in the graph. Any order may have to visit
+// all of those, so this takes the cheapest: depth first, with the first parent first.
+absl::StatusOr<bool> ReachesInGraph(CommitTable& commits, uint32_t target, Places open) {
+  const uint32_t level = commits.LevelAt(target);
+  CommitMarks is_seen(commits.size());
+  while (!open.empty()) {
+    const uint32_t place = open.back();
+    open.pop_back();
+    REPOTXN_RETURN_IF_ERROR(commits.Load(place));
+    if (commits.IsInGraph(place) && commits.LevelAt(place) <= level) continue;
+    const CommitTable::Parents parents = commits.ParentsAt(place);
+    for (auto parent = parents.rbegin(); parent != parents.rend(); ++parent) {
+      if (*parent == target) return true;
+      if (std::exchange(is_seen[*parent], 1) == 0) open.push_back(*parent);
     }
   }
   return false;
 }
 
-absl::Status Ancestry::AddMarks(ObjectSource& source, uint32_t place, uint8_t marks) {
-  if (nodes_[place].search == 0) REPOTXN_RETURN_IF_ERROR(Load(source, place));
-  Node& node = nodes_[place];
-  if (std::exchange(node.search, search_) != search_) {
-    node.marks = 0;
-    node.is_queued = false;
+// No commit in the graph leads to a target outside it, and neither does one in the target's own
+// history. So this walks that history alongside, and ends where the two walks meet.
+absl::StatusOr<bool> ReachesOutsideGraph(CommitTable& commits, uint32_t target,
+                                         const Places& starts) {
+  MarkSpread spread(&commits, MarkSpread::Order::kByTime);
+  const auto add = [&](uint32_t place, uint8_t marks) {
+    return commits.IsInGraph(place) ? absl::OkStatus() : spread.Add(place, marks);
+  };
+  for (const uint32_t start : starts) REPOTXN_RETURN_IF_ERROR(add(start, MarkSpread::kOfOther));
+  REPOTXN_RETURN_IF_ERROR(add(target, MarkSpread::kOfBoth));
+  while (spread.HasQueued(MarkSpread::kOfOther)) {
+    const uint32_t place = spread.Pop();
+    for (const uint32_t parent : commits.ParentsAt(place)) {
+      if (parent == target) return true;
+      REPOTXN_RETURN_IF_ERROR(add(parent, spread.MarksOf(place)));
+    }
   }
-  if ((node.marks & marks) == marks) return absl::OkStatus();
-  if (node.is_queued && node.marks < kBelowCommon) --candidates_;
-  node.marks |= marks;
-  if (node.marks < kBelowCommon) ++candidates_;
-  if (!std::exchange(node.is_queued, true)) queue_.emplace(node.time, --rank_, place);
-  return absl::OkStatus();
+  return false;
 }
 
-// No commit between a tip and a best ancestor is below a common one, so the walk reaches each best
-// one in any order.
-absl::StatusOr<std::vector<ObjectId>> Ancestry::CommonAncestors(ObjectSource& source,
-                                                                const ObjectId& one,
-                                                                const ObjectId& other) {
-  ++search_;
-  queue_ = {};
-  candidates_ = 0;
-  REPOTXN_RETURN_IF_ERROR(AddMarks(source, PlaceOf(one), kOfOne));
-  REPOTXN_RETURN_IF_ERROR(AddMarks(source, PlaceOf(other), kOfOther));
-  while (candidates_ > 0) {
-    REPOTXN_DCHECK(!queue_.empty());
-    const uint32_t place = std::get<uint32_t>(queue_.top());
-    queue_.pop();
-    nodes_[place].is_queued = false;
-    uint8_t marks = nodes_[place].marks;
-    if (marks < kBelowCommon) --candidates_;
-    if (marks == kOfBoth) marks |= kBelowCommon;
-    for (uint32_t edge = nodes_[place].first_edge; edge < nodes_[place].end_edge; ++edge)
-      REPOTXN_RETURN_IF_ERROR(AddMarks(source, edges_[edge], marks));
+absl::StatusOr<bool> IsReachedFrom(CommitTable& commits, uint32_t target, Places starts) {
+  if (std::ranges::find(starts, target) != starts.end()) return true;
+  return commits.IsInGraph(target) ? ReachesInGraph(commits, target, std::move(starts))
+                                   : ReachesOutsideGraph(commits, target, starts);
+}
+
+// Returns common ancestors in the order in which they are met. No commit between a tip and a best
+// ancestor is below a common one, so all the best are among them.
+absl::StatusOr<Places> FindCommon(CommitTable& commits, uint32_t one, uint32_t other,
+                                  MarkSpread::Order order) {
+  using enum MarkSpread::Mark;
+  MarkSpread spread(&commits, order);
+  REPOTXN_RETURN_IF_ERROR(spread.Add(one, kOfOne));
+  REPOTXN_RETURN_IF_ERROR(spread.Add(other, kOfOther));
+  Places common;
+  while (spread.HasQueued(kOfOne) || spread.HasQueued(kOfOther) || spread.HasQueued(kOfBoth)) {
+    const uint32_t place = spread.Pop();
+    uint8_t marks = spread.MarksOf(place);
+    if (marks == kOfBoth) {
+      common.push_back(place);
+      marks |= kBelowCommon;
+    }
+    for (const uint32_t parent : commits.ParentsAt(place))
+      REPOTXN_RETURN_IF_ERROR(spread.Add(parent, marks));
   }
-  std::vector<ObjectId> common;
-  for (const Node& node : nodes_) {
-    if (node.search == search_ && node.marks == kOfBoth) common.push_back(node.oid);
-  }
+  std::erase_if(common, [&](uint32_t place) { return spread.MarksOf(place) != kOfBoth; });
   return common;
 }
+
+absl::StatusOr<Places> FindBestCommon(CommitTable& commits, uint32_t one, uint32_t other) {
+  REPOTXN_ASSIGN_OR_RETURN(const Places common,
+                           FindCommon(commits, one, other, MarkSpread::Order::kByLevel));
+  if (common.size() <= 1) return common;
+  Places best;
+  for (const uint32_t place : common) {
+    // Outside the graph, a wrong clock can bring up a commit before one that descends from it.
+    if (!commits.IsInGraph(place)) {
+      Places others = common;
+      std::erase(others, place);
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_below, ReachesOutsideGraph(commits, place, others));
+      if (is_below) continue;
+    }
+    best.push_back(place);
+  }
+  const auto time_of = [&](uint32_t place) { return commits.TimeAt(place); };
+  std::ranges::sort(best, std::greater(), time_of);
+  if (std::ranges::adjacent_find(best, {}, time_of) == best.end()) return best;
+
+  // Git lists bases of the same time as its walk by time meets them. The order must not change when
+  // a graph is written.
+  REPOTXN_ASSIGN_OR_RETURN(Places met, FindCommon(commits, one, other, MarkSpread::Order::kByTime));
+  std::ranges::sort(best);
+  std::erase_if(met, [&](uint32_t place) { return !std::ranges::binary_search(best, place); });
+  std::ranges::stable_sort(met, std::greater(), time_of);
+  return met;
+}
+
+}  // namespace
 
 absl::StatusOr<bool> Ancestry::IsAncestor(ObjectSource& source, const ObjectId& ancestor,
                                           const ObjectId& descendant) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId target, PeelTo(source, ancestor, ObjectType::kCommit));
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId start, PeelTo(source, descendant, ObjectType::kCommit));
   if (start == target) return true;
-  return Search(source, PlaceOf(target), PlaceOf(start));
+  return commits_.Run(source, [&] {
+    return IsReachedFrom(commits_, commits_.PlaceOf(target), {commits_.PlaceOf(start)});
+  });
+}
+
+absl::StatusOr<bool> Ancestry::IsReached(ObjectSource& source, const ObjectId& commit,
+                                         absl::Span<const ObjectId> tips) {
+  return commits_.Run(source, [&]() -> absl::StatusOr<bool> {
+    const uint32_t target = commits_.PlaceOf(commit);
+    Places starts;
+    for (const ObjectId& tip : tips) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<uint32_t> start, commits_.PlaceOfTip(tip));
+      if (start) starts.push_back(*start);
+    }
+    return IsReachedFrom(commits_, target, std::move(starts));
+  });
+}
+
+absl::StatusOr<std::vector<ObjectId>> Ancestry::MergeBases(ObjectSource& source,
+                                                           const ObjectId& one,
+                                                           const ObjectId& other) {
+  return commits_.Run(source, [&]() -> absl::StatusOr<std::vector<ObjectId>> {
+    const uint32_t first = commits_.PlaceOf(one), second = commits_.PlaceOf(other);
+    REPOTXN_ASSIGN_OR_RETURN(const Places best, FindBestCommon(commits_, first, second));
+    std::vector<ObjectId> bases;
+    bases.reserve(best.size());
+    for (const uint32_t place : best) bases.push_back(commits_.IdAt(place));
+    return bases;
+  });
 }
 
 }  // namespace repotxn::objects

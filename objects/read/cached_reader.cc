@@ -25,7 +25,7 @@ std::optional<CachedObject> CachedReader::Peek(const ObjectId& oid) {
 absl::StatusOr<ObjectInfo> CachedReader::Info(const ObjectId& oid) {
   if (Seek(oid)) {
     if (kept_) return ObjectInfo{kept_->type, std::ssize(*kept_->content)};
-    if (auto info = pack_->InfoThrough(cache_, offset_); info.ok()) return info;
+    if (auto info = pack_->InfoAndKeep(*cache_, offset_); info.ok()) return info;
   }
   // The lookup finds another copy of a damaged object, or words the error.
   return lookup_->Info(oid);

@@ -28,6 +28,8 @@ class CachedReader {
   // next reader.
   const std::shared_ptr<const Pack>& pack() const { return pack_; }
 
+  ObjectLookup& lookup() const { return *lookup_; }
+
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid);
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid, int64_t bytes_max);
   // The object without a copy, if the repository has it and it is in the cache.

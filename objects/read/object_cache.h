@@ -45,6 +45,7 @@ struct CachedObject {
   int depth = 0;                  // For a place in a pack, the number of deltas that lead to it.
   // For the place of a well-formed and sorted tree, where each of its entries begins.
   std::shared_ptr<const std::vector<uint32_t>> entries = nullptr;
+  int64_t size = -1;  // For a place without `content`, the size of that if it was read.
 };
 
 class ObjectCache {

@@ -25,6 +25,8 @@ absl::StatusOr<ObjectId> LoadTreeIdOf(ObjectSource& source, const ObjectId& comm
   return raw.tree;
 }
 
+}  // namespace
+
 absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,
                                                      absl::string_view name) {
   CachedObject object = source.Peek(tree).value_or(CachedObject());
@@ -39,8 +41,6 @@ absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(entry->id));
   return TreeEntry{std::string(name), static_cast<EntryMode>(entry->standard_mode()), oid};
 }
-
-}  // namespace
 
 absl::Status CheckObjectType(const ObjectId& oid, ObjectType found, ObjectType expected) {
   if (found == expected) return absl::OkStatus();

@@ -9,6 +9,7 @@
 #ifndef REPOTXN_OBJECTS_OBJECT_GRAPH_H_
 #define REPOTXN_OBJECTS_OBJECT_GRAPH_H_
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,6 +20,8 @@
 #include "objects/read/object_cache.h"
 
 namespace repotxn::objects {
+
+class CommitGraph;
 
 class ObjectSource {
  public:
@@ -31,6 +34,10 @@ class ObjectSource {
   virtual std::optional<CachedObject> Peek(const ObjectId& /*oid*/) { return std::nullopt; }
   // Whether history is cut off below this commit.
   virtual absl::StatusOr<bool> IsShallow(const ObjectId& commit) = 0;
+  // Null if there is none, or if history is cut off anywhere.
+  virtual absl::StatusOr<std::shared_ptr<CommitGraph>> Graph() { return nullptr; }
+  // Fails once the work has to end. Reads check that too, so it is for work that needs none.
+  virtual absl::Status CheckLimits() { return absl::OkStatus(); }
 };
 
 absl::Status CheckObjectType(const ObjectId& oid, ObjectType found, ObjectType expected);
@@ -48,6 +55,8 @@ absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& o
                                          ObjectType type);
 absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid);
+absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,
+                                                     absl::string_view name);
 // The commit without its parents if it is shallow.
 absl::StatusOr<Commit> LoadCommitInHistory(ObjectSource& source, const ObjectId& oid);
 

@@ -9,6 +9,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/read/alternates.h"
+#include "objects/read/graph_cache.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -427,6 +428,15 @@ absl::StatusOr<ObjectLookup::DirectoryList> ObjectLookup::Refresh() {
   storage::MutexLock lock(&mutex_);
   directories_ = directories;
   return directories;
+}
+
+std::shared_ptr<CommitGraph> ObjectLookup::Graph() {
+  if (live_ != nullptr) return live_->Graph();
+  if (!follows_alternates_) return nullptr;
+  for (const auto& directory : Directories()) {
+    if (auto graph = open_packs_->graphs().Get(fs_, directory->path, options_.format)) return graph;
+  }
+  return nullptr;
 }
 
 void ObjectLookup::NotePackAdded(absl::string_view name) {

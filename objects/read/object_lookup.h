@@ -58,6 +58,7 @@
 
 namespace repotxn::objects {
 
+class CommitGraph;
 class PendingObjects;
 
 // Most annotated tags that Peel() follows.
@@ -154,6 +155,8 @@ class ObjectLookup {
   void KeepCached(const ObjectId& oid, CachedObject object);
   // The cache of Options::open_packs behind all quarantines, or null if none was given.
   ObjectCache* shared_cache() { return Innermost().options_.open_packs != nullptr ? &Cache() : nullptr; }
+  // The commit-graph of the nearest directory behind all quarantines that has a usable one, or null. It may be an old one.
+  std::shared_ptr<CommitGraph> Graph();
 
   // The pack `name` ("pack-…", no suffix) was linked into the object directory given to Open().
   void NotePackAdded(absl::string_view name);

@@ -84,9 +84,16 @@ absl::StatusOr<std::shared_ptr<const Pack>> Pack::OpenWithIndex(storage::FileSys
                            directory.Child(PackFileName(name, PathKind::kPackIndex)));
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath pack,
                            directory.Child(PackFileName(name, PathKind::kPack)));
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto parsed, index.empty() ? PackIndex::Open(fs, idx, format)
-                                 : PackIndex::FromFile(std::make_unique<storage::BytesFile>(std::move(index)), idx.text(), format));
+  // Most who open a pack want a few objects, and must not wait for the whole index.
+  constexpr int64_t kUnpagedIndexBytesMax = 64 << 10;
+  const int64_t resident_bytes_max = index.empty() ? kUnpagedIndexBytesMax : PackIndex::kResidentBytesMax;
+  std::unique_ptr<storage::ReadableFile> index_file;
+  if (index.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(index_file, fs.OpenForRead(idx));
+  } else {
+    index_file = std::make_unique<storage::BytesFile>(std::move(index));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(auto parsed, PackIndex::FromFile(std::move(index_file), idx.text(), format, resident_bytes_max));
   REPOTXN_ASSIGN_OR_RETURN(auto file, PackFile::Open(fs, pack, format));
   REPOTXN_ASSIGN_OR_RETURN(auto opened, FromParts(std::move(parsed), std::move(file)));
   // After its names were noted: it had this one then.
@@ -140,6 +147,10 @@ absl::StatusOr<ObjectInfo> Pack::InfoThrough(ObjectCache* cache, int64_t offset)
   // Most commits and tags are stored whole and need no chain.
   REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader wanted, file_->ReadHeader(offset));
   if (!wanted.IsDelta()) return ObjectInfo{static_cast<ObjectType>(wanted.kind), wanted.size};
+  return InfoOfDelta(cache, offset, wanted);
+}
+
+absl::StatusOr<ObjectInfo> Pack::InfoOfDelta(ObjectCache* cache, int64_t offset, const PackEntryHeader& wanted) const {
   REPOTXN_ASSIGN_OR_RETURN(const Chain chain, ChainOf(offset, cache, false));
   int depth = chain.last_depth;
   // The first link was not looked for, and may be in the cache with its content.
@@ -150,6 +161,17 @@ absl::StatusOr<ObjectInfo> Pack::InfoThrough(ObjectCache* cache, int64_t offset)
   const auto size = DeltaResultSize(prefix);
   if (!size.ok()) return Damaged(size.status().message(), file_->name(), offset);
   return ObjectInfo{chain.type, *size};
+}
+
+absl::StatusOr<ObjectInfo> Pack::InfoAndKeep(ObjectCache& cache, int64_t offset) const {
+  const std::optional<CachedObject> kept = cache.Find({cache_scope_, offset});
+  if (kept && kept->size >= 0) return ObjectInfo{kept->type, kept->size};
+  REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader header, file_->ReadHeader(offset));
+  // An entry has to know its depth, which only the whole chain tells.
+  if (header.IsDelta()) return InfoOfDelta(&cache, offset, header);
+  const ObjectInfo info{static_cast<ObjectType>(header.kind), header.size};
+  if (info.type == ObjectType::kCommit) cache.Keep({cache_scope_, offset}, {.type = info.type, .size = info.size});
+  return info;
 }
 
 absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) const {

@@ -75,6 +75,9 @@ class Pack {
   // they find there. Asking for every object of a chain then takes linear time.
   absl::StatusOr<ObjectInfo> InfoThrough(ObjectCache* cache, int64_t offset) const;
   absl::StatusOr<ObjectContent> ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const;
+  // As InfoThrough(), but the answer for a commit is also left in `cache`, and taken from there. A walk over the commit-graph never
+  // reads the commits that it is asked about, so their content does not get there.
+  absl::StatusOr<ObjectInfo> InfoAndKeep(ObjectCache& cache, int64_t offset) const;
   // As ReadThrough(), but the object itself is also left in `cache`.
   absl::StatusOr<ObjectContent> ReadAndKeep(ObjectCache& cache, int64_t offset, int64_t bytes_max) const;
   // The object at `offset`, if `cache` has its content.
@@ -96,6 +99,7 @@ class Pack {
   absl::StatusOr<Chain> ChainOf(int64_t offset, ObjectCache* cache, bool needs_content) const;
   absl::StatusOr<ObjectContent> Resolve(const Chain& chain, ObjectCache* cache, int64_t bytes_max, std::string* stream) const;
   void Keep(ObjectCache& cache, int64_t offset, const ObjectContent& object, int depth) const;
+  absl::StatusOr<ObjectInfo> InfoOfDelta(ObjectCache* cache, int64_t offset, const PackEntryHeader& wanted) const;
   absl::StatusOr<int64_t> BaseOffset(const Link& link) const;
 
   const std::shared_ptr<const PackIndex> index_;

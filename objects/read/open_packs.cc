@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "objects/format/page_table.h"
+#include "objects/read/graph_cache.h"
 #include "storage/base/check.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/descriptor_caches.h"
@@ -28,6 +30,7 @@ class OpenPacks::Membership final : public storage::DescriptorCache {
 OpenPacks::OpenPacks(Limits limits)
     : limits_(limits),
       cache_(limits.cached_object_bytes),
+      graphs_(std::make_unique<GraphCache>(limits.index_bytes / 2)),
       membership_(limits.is_of_process ? std::make_unique<Membership>(this) : nullptr) {}
 
 OpenPacks::~OpenPacks() = default;
@@ -41,11 +44,13 @@ OpenPacks::Limits OpenPacks::LimitsOfProcess() {
 }
 
 std::shared_ptr<const Pack> OpenPacks::Find(const storage::StorePath& stem) {
+  UseOrder closed;
   const std::lock_guard lock(mutex_);
   const auto place = places_.find(stem);
   if (place == places_.end()) return nullptr;
   packs_.splice(packs_.begin(), packs_, place->second);
-  return place->second->pack;
+  MakeRoom(&closed);
+  return packs_.front().pack;
 }
 
 void OpenPacks::Keep(const storage::StorePath& stem, std::shared_ptr<const Pack> pack) {
@@ -55,15 +60,20 @@ void OpenPacks::Keep(const storage::StorePath& stem, std::shared_ptr<const Pack>
   const auto place = places_.find(stem);
   if (place != places_.end()) TakeOut(place->second, &closed);
   index_bytes_ += opened.front().pack->index().resident_bytes();
+  if (PageTable* const pages = opened.front().pack->index().pages()) pages->ChargeTo(paged_bytes_);
   packs_.splice(packs_.begin(), opened);
   places_[stem] = packs_.begin();
-  while (packs_.size() > 1 &&
-         (static_cast<int64_t>(packs_.size()) > limits_.packs || index_bytes_ > limits_.index_bytes)) {
-    REPOTXN_PROBE("an open pack makes room");
-    TakeOut(std::prev(packs_.end()), &closed);
-  }
+  MakeRoom(&closed);
   lock.unlock();
   if (limits_.is_of_process) storage::TrimDescriptorCaches(limits_.packs);
+}
+
+void OpenPacks::MakeRoom(UseOrder* out) {
+  while (packs_.size() > 1 &&
+         (static_cast<int64_t>(packs_.size()) > limits_.packs || index_bytes_ + *paged_bytes_ > limits_.index_bytes)) {
+    REPOTXN_PROBE("an open pack makes room");
+    TakeOut(std::prev(packs_.end()), out);
+  }
 }
 
 void OpenPacks::Drop(const storage::StorePath& stem) {
@@ -74,6 +84,7 @@ void OpenPacks::Drop(const storage::StorePath& stem) {
 }
 
 void OpenPacks::DropBelow(const storage::StorePath& directory) {
+  graphs_->Drop(directory / "objects");
   UseOrder closed;
   const std::lock_guard lock(mutex_);
   for (auto next = packs_.begin(); next != packs_.end();) {
@@ -84,6 +95,7 @@ void OpenPacks::DropBelow(const storage::StorePath& directory) {
 
 void OpenPacks::TakeOut(UseOrder::iterator kept, UseOrder* out) {
   index_bytes_ -= kept->pack->index().resident_bytes();
+  if (PageTable* const pages = kept->pack->index().pages()) pages->ChargeTo(nullptr);
   places_.erase(kept->stem);
   out->splice(out->begin(), packs_, kept);
 }

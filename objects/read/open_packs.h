@@ -6,12 +6,14 @@
 // Keyed by path below the store's root, without suffix (…/objects/pack/pack-x). Whoever removes a pack drops it here;
 // a handle that somebody still uses lives on until he lets it go.
 //
-// Invariant I1: at most `packs` are kept, with at most `index_bytes` of indexes in memory; the newest one always.
+// Invariant I1: at most `packs` are kept, with at most `index_bytes` of indexes in memory; the newest one always. An index
+// that has gained pages counts with them from the next call on.
 //
 // Thread-safe; the latch is a leaf, held for an instant, never over input or output.
 #ifndef REPOTXN_OBJECTS_OPEN_PACKS_H_
 #define REPOTXN_OBJECTS_OPEN_PACKS_H_
 
+#include <atomic>
 #include <cstdint>
 #include <list>
 #include <memory>
@@ -25,6 +27,8 @@
 #include "storage/base/sync.h"
 
 namespace repotxn::objects {
+
+class GraphCache;
 
 class OpenPacks {
  public:
@@ -55,6 +59,8 @@ class OpenPacks {
   int64_t size() const;
   // The inflated objects of the same repositories.
   ObjectCache& cache() { return cache_; }
+  // Their commit-graphs, which may take half as much memory as the indexes.
+  GraphCache& graphs() { return *graphs_; }
 
  private:
   class Membership;
@@ -65,9 +71,12 @@ class OpenPacks {
   using UseOrder = std::list<Kept>;
   // Moves a pack to `out`, to be closed after the latch is released.
   void TakeOut(UseOrder::iterator kept, UseOrder* out);
+  void MakeRoom(UseOrder* out);
 
   const Limits limits_;
   ObjectCache cache_;
+  const std::unique_ptr<GraphCache> graphs_;
+  const std::shared_ptr<std::atomic<int64_t>> paged_bytes_ = std::make_shared<std::atomic<int64_t>>(0);
   // Guards the next three. It has no rank, because a file may be opened under any mutex.
   mutable std::mutex mutex_;
   UseOrder packs_;  // the one used last in front

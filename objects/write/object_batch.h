@@ -32,6 +32,9 @@ class ObjectBatch final : public ObjectSource {
   ObjectFormat format() const override { return repository_->format(); }
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid) override;
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid) override;
+  std::optional<CachedObject> Peek(const ObjectId& oid) override {
+    return objects_.Find(oid) != nullptr ? std::nullopt : repository_->Peek(oid);
+  }
   absl::StatusOr<bool> IsShallow(const ObjectId& commit) override {
     return repository_->IsShallow(commit);
   }

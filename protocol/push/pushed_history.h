@@ -56,6 +56,10 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   absl::StatusOr<bool> IsShallow(const ObjectId& commit) override {
     return shallow_.contains(commit);
   }
+  absl::StatusOr<std::shared_ptr<objects::CommitGraph>> Graph() override {
+    return shallow_.empty() && stored_ != nullptr ? stored_->Graph() : nullptr;
+  }
+  absl::Status CheckLimits() override { return context_.check(); }
 
   absl::StatusOr<bool> Has(const ObjectId& commit) override;
   absl::StatusOr<std::vector<ObjectId>> Tips(NewCommitWalk::Refs which) override;

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "objects/format/git_path.h"
+#include "objects/read/graph_cache.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/fs/directory_scope.h"
@@ -216,6 +217,8 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
   // After the packs that a multi-pack-index names.
   for (const wal::ReplaceDerived& derived : effects.derived) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
+    state_->repositories()->open_packs()->graphs().Drop(layout::RepositoryDirectory(derived.id) /
+                                                        "objects");
   }
   // After the packs: what an unlinked repository borrowed is its own by now.
   REPOTXN_RETURN_IF_ERROR(DoAlternatesWork(effects, lsn));

@@ -1,5 +1,6 @@
-// Merge(), Rebase() and MergeBase(). Git merges the trees. The commits are
-// written here, into a batch that is staged only if the whole call succeeds.
+// Merge(), Rebase() and MergeBase(). Git merges the trees unless the merge is plainly clean. The
+// commits are written here, into a batch that is staged only if the whole call succeeds.
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -8,11 +9,12 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/read/ancestry.h"
+#include "objects/write/clean_merge.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
-#include "txn/calls/history_search.h"
 #include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/calls/tree_merger.h"
@@ -24,19 +26,14 @@ namespace {
 // The state of one call of Merge() or Rebase().
 class MergeCall {
  public:
-  MergeCall(const TransactionParts* parts, const RepositoryId& id, ObjectView* view,
-            ObjectScratch scratch)
-      : parts_(*parts),
-        id_(id),
-        view_(view),
-        scratch_(std::move(scratch)),
-        batch_(view),
-        trees_(parts->state->file_system(), &scratch_, &batch_) {}
+  MergeCall(const TransactionParts* parts, const RepositoryId& id, ObjectView* view)
+      : parts_(*parts), id_(id), view_(view), batch_(view) {}
 
   absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
     REPOTXN_ASSIGN_OR_RETURN(theirs, CommitOf(theirs));
-    REPOTXN_ASSIGN_OR_RETURN(const auto bases, SearchMergeBases(parts_, id_, *view_, ours, theirs));
+    REPOTXN_ASSIGN_OR_RETURN(const auto bases,
+                             objects::Ancestry().MergeBases(*view_, ours, theirs));
     if (absl::c_linear_search(bases, theirs)) return MergeResult{MergeOutcome::kUpToDate, ours};
     if (bases.empty() && !options.allows_unrelated_histories)
       return MergeResult{MergeOutcome::kUnrelated};
@@ -50,7 +47,7 @@ class MergeCall {
     if (is_fast_forward) {
       REPOTXN_ASSIGN_OR_RETURN(merged.tree, TreeOf(theirs));
     } else {
-      REPOTXN_ASSIGN_OR_RETURN(merged, trees_.MergeCommits(ours, theirs));
+      REPOTXN_ASSIGN_OR_RETURN(merged, MergeTrees(ours, theirs, bases));
     }
     if (merged.tree.empty())
       return MergeResult{MergeOutcome::kConflict, {}, std::move(merged.conflicts)};
@@ -74,13 +71,14 @@ class MergeCall {
     REPOTXN_ASSIGN_OR_RETURN(head, CommitOf(head));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId upstream,
                              options.upstream.empty() ? onto : CommitOf(options.upstream));
+    REPOTXN_RETURN_IF_ERROR(PrepareGit());
     // These are the commits that `git rebase` picks, in its order. Each line begins with '=' if
     // the patch is upstream, and otherwise with '+'.
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::GitResult listed,
-        scratch_.Run(scratch_.Command({"rev-list", "--reverse", "--topo-order", "--no-merges",
-                                       "--right-only", "--cherry-mark",
-                                       absl::StrCat(upstream.ToHex(), "...", head.ToHex())})));
+        scratch_->Run(scratch_->Command({"rev-list", "--reverse", "--topo-order", "--no-merges",
+                                         "--right-only", "--cherry-mark",
+                                         absl::StrCat(upstream.ToHex(), "...", head.ToHex())})));
     Tip tip{onto};
     REPOTXN_ASSIGN_OR_RETURN(tip.tree, TreeOf(onto));
     for (const absl::string_view line : absl::StrSplit(listed.output, '\n', absl::SkipEmpty())) {
@@ -111,6 +109,27 @@ class MergeCall {
     return objects::MustExist(objects::PeelTo(batch_, commit, objects::ObjectType::kTree));
   }
 
+  absl::Status PrepareGit() {
+    REPOTXN_DCHECK(!scratch_);
+    REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(parts_, id_, /*reads_history=*/true));
+    trees_.emplace(parts_.state->file_system(), &*scratch_, &batch_);
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<MergedTree> MergeTrees(const ObjectId& ours, const ObjectId& theirs,
+                                        const std::vector<ObjectId>& bases) {
+    if (bases.size() == 1) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId base_tree, TreeOf(bases.front()));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(ours));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree, TreeOf(theirs));
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> tree,
+                               objects::MergeCleanly(batch_, base_tree, our_tree, their_tree));
+      if (tree) return MergedTree{*tree};
+    }
+    REPOTXN_RETURN_IF_ERROR(PrepareGit());
+    return trees_->MergeCommits(ours, theirs);
+  }
+
   // Puts `pick` on top of `*tip`, or drops it. Returns false after a conflict.
   absl::StatusOr<bool> Replay(const ObjectId& pick, bool is_upstream, const RebaseOptions& options,
                               Tip* tip, std::vector<std::string>* conflicts) {
@@ -130,7 +149,7 @@ class MergeCall {
     if (was_empty) {
       commit.tree = tip->tree;
     } else if (base != tip->tree) {
-      REPOTXN_ASSIGN_OR_RETURN(MergedTree merged, trees_.Pick(tip->tree, pick, parent));
+      REPOTXN_ASSIGN_OR_RETURN(MergedTree merged, trees_->Pick(tip->tree, pick, parent));
       *conflicts = std::move(merged.conflicts);
       if (merged.tree.empty()) return false;
       if (merged.tree == tip->tree) return true;
@@ -168,9 +187,10 @@ class MergeCall {
   const TransactionParts& parts_;
   const RepositoryId id_;
   ObjectView* const view_;
-  const ObjectScratch scratch_;
   objects::ObjectBatch batch_;
-  TreeMerger trees_;
+  // PrepareGit() sets these.
+  std::optional<ObjectScratch> scratch_;
+  std::optional<TreeMerger> trees_;
 };
 
 absl::StatusOr<MergeResult> RunMergeCall(
@@ -179,9 +199,7 @@ absl::StatusOr<MergeResult> RunMergeCall(
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   if (!only_checks) REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(id));
   return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
-    REPOTXN_ASSIGN_OR_RETURN(ObjectScratch scratch,
-                             ObjectScratch::Make(parts, id, /*reads_history=*/true));
-    MergeCall call(&parts, id, &view, std::move(scratch));
+    MergeCall call(&parts, id, &view);
     REPOTXN_ASSIGN_OR_RETURN(MergeResult result, body(call));
     if (result.outcome == MergeOutcome::kMerged && !only_checks)
       parts.Keep(id, std::move(call.batch()));
@@ -213,7 +231,7 @@ absl::StatusOr<std::vector<ObjectId>> MergeBase(Transaction& transaction, const 
                              view.RequirePeeled(one, objects::ObjectType::kCommit));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId second,
                              view.RequirePeeled(other, objects::ObjectType::kCommit));
-    return SearchMergeBases(parts, id, view, first, second);
+    return objects::Ancestry().MergeBases(view, first, second);
   });
 }
 

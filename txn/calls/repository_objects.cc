@@ -9,6 +9,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
+#include "objects/read/ancestry.h"
+#include "objects/read/commit_log.h"
 #include "objects/read/revision.h"
 #include "objects/write/object_batch.h"
 #include "objects/write/tree_editor.h"
@@ -16,7 +18,6 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
-#include "txn/calls/history_search.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
@@ -130,9 +131,28 @@ class TransactionObjects final : public StoredObjects {
 
   absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant) override {
     return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
-      REPOTXN_RETURN_IF_ERROR(view.Require(ancestor).status());
-      REPOTXN_RETURN_IF_ERROR(view.Require(descendant).status());
-      return SearchAncestor(parts_, id_, view, ancestor, descendant);
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId older,
+                               view.RequirePeeled(ancestor, ObjectType::kCommit));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId newer,
+                               view.RequirePeeled(descendant, ObjectType::kCommit));
+      return older == newer ? true : objects::Ancestry().IsReached(view, older, {newer});
+    });
+  }
+
+  absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
+                                            const objects::LogOptions& options) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, view.RequirePeeled(tip, ObjectType::kCommit));
+      return objects::ListHistory(view, commit, options);
+    });
+  }
+
+  absl::StatusOr<bool> IsReached(const ObjectId& commit, absl::Span<const ObjectId> tips) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
+      const absl::StatusOr<objects::ObjectInfo> info = view.Require(commit);
+      if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
+      if (!info.ok() || info->type != ObjectType::kCommit) return false;
+      return objects::Ancestry().IsReached(view, commit, tips);
     });
   }
 
@@ -251,7 +271,36 @@ class TransactionObjects final : public StoredObjects {
   KeptView kept_;
 };
 
+// Reads through the calls that every subclass has.
+class CalledObjects final : public objects::ObjectSource {
+ public:
+  explicit CalledObjects(RepositoryObjects* git) : git_(*git) {}
+
+  ObjectFormat format() const override { return git_.format(); }
+  absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override { return git_.Info(oid); }
+  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override {
+    return git_.Read(oid);
+  }
+  // A commit without parents counts too, which makes no difference.
+  absl::StatusOr<bool> IsShallow(const ObjectId& commit) override {
+    const absl::Status parent = git_.Resolve(commit.ToHex() + "^").status();
+    if (!absl::IsNotFound(parent)) REPOTXN_RETURN_IF_ERROR(parent);
+    return !parent.ok();
+  }
+
+ private:
+  RepositoryObjects& git_;
+};
+
 }  // namespace
+
+absl::StatusOr<std::vector<ObjectId>> RepositoryObjects::Log(const ObjectId& tip,
+                                                             const objects::LogOptions& options) {
+  CalledObjects source(this);
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit,
+                           objects::PeelTo(source, tip, ObjectType::kCommit));
+  return objects::ListHistory(source, commit, options);
+}
 
 absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryObjects*> {

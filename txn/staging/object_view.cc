@@ -97,16 +97,25 @@ bool ObjectView::HasPruneSinceBegin() const {
   });
 }
 
-absl::StatusOr<bool> ObjectView::IsShallow(const ObjectId& commit) {
-  if (!shallow_) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string text,
-                             ReadContentOrEmpty(*state_, changes_, repository_->id, "shallow"));
-    shallow_.emplace();
-    for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
-      if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_->insert(*oid);
-    }
+absl::Status ObjectView::ReadShallow() {
+  if (shallow_) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           ReadContentOrEmpty(*state_, changes_, repository_->id, "shallow"));
+  shallow_.emplace();
+  for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
+    if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_->insert(*oid);
   }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> ObjectView::IsShallow(const ObjectId& commit) {
+  REPOTXN_RETURN_IF_ERROR(ReadShallow());
   return shallow_->contains(commit);
+}
+
+absl::StatusOr<std::shared_ptr<objects::CommitGraph>> ObjectView::Graph() {
+  REPOTXN_RETURN_IF_ERROR(ReadShallow());
+  return shallow_->empty() ? current_->lookup().Graph() : nullptr;
 }
 
 }  // namespace repotxn::txn

@@ -53,11 +53,14 @@ class ObjectView final : public objects::ObjectSource {
     return current_->Peek(oid);
   }
   absl::StatusOr<bool> IsShallow(const ObjectId& commit) override;
+  absl::StatusOr<std::shared_ptr<objects::CommitGraph>> Graph() override;
+  absl::Status CheckLimits() override { return changes_->limit.Check(); }
 
  private:
   template <typename T, typename Query>
   absl::StatusOr<T> Find(const ObjectId& oid, Query query);
   absl::StatusOr<objects::CachedReader*> AtSnapshot();
+  absl::Status ReadShallow();
 
   CommittedState* const state_;
   StagedChanges* const changes_;

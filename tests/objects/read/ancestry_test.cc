@@ -57,5 +57,19 @@ TEST(AncestryOfManyTest, AnswersEveryPairUnderWrongClocksAndReadsEachCommitOnce)
   }
 }
 
+TEST(CommitMarksTest, KeepEveryMarkWhetherSparseOrDenseAndAsTheTableGrows) {
+  for (const uint32_t size : {0U, CommitMarks::kDenseMax, CommitMarks::kDenseMax + 1}) {
+    CommitMarks marks(size);
+    std::map<uint32_t, uint8_t> expected;
+    std::mt19937 random(size);
+    for (uint32_t n = 1; n < 4000; ++n) {
+      const auto place = static_cast<uint32_t>(random() % (size + 10 * n));
+      ASSERT_EQ(marks[place], expected[place]);
+      marks[place] = expected[place] = static_cast<uint8_t>(n);
+    }
+    for (const auto& [place, mark] : expected) ASSERT_EQ(marks[place], mark);
+  }
+}
+
 }  // namespace
 }  // namespace repotxn::objects

@@ -1,0 +1,18 @@
+// Lists a history as `git rev-list` does. Private to the library. As thread-safe as the source.
+#ifndef REPOTXN_OBJECTS_READ_COMMIT_LOG_H_
+#define REPOTXN_OBJECTS_READ_COMMIT_LOG_H_
+
+#include <vector>
+
+#include "objects/read/object_graph.h"
+
+namespace repotxn::objects {
+
+// `tip` is a commit that the caller has found in the repository.
+// Errors: those of commit_table.h, and kInvalidArgument for a malformed path or a negative number.
+absl::StatusOr<std::vector<ObjectId>> ListHistory(ObjectSource& source, const ObjectId& tip,
+                                                  const LogOptions& options);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_READ_COMMIT_LOG_H_
