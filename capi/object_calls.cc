@@ -129,6 +129,28 @@ extern "C" repotxn_error* repotxn_commit_write(repotxn_tx* tx, repotxn_id reposi
   });
 }
 
+extern "C" repotxn_error* repotxn_commit_log(repotxn_tx* tx, repotxn_id repository,
+                                             const repotxn_oid* tip,
+                                             const repotxn_log_options* options,
+                                             repotxn_oids** commits) {
+  return Call({{"tx", tx}, {"tip", tip}, {"commits", commits}}, [&]() -> absl::Status {
+    Input in;
+    const ObjectId start = in.Oid("tip", *tip);
+    const auto given = in.Sized("options", options);
+    objects::LogOptions how{.path = in.Text("path", given.path),
+                            .follows_first_parent = given.follows_first_parent,
+                            .skip = given.skip};
+    if (given.limit != 0) how.limit = given.limit;
+    if (given.visits_max != 0) how.visits_max = given.visits_max;
+    REPOTXN_RETURN_IF_ERROR(in.status());
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> listed, git->Log(start, how));
+    Output out;
+    *commits = out.Release(out.Oids(listed));
+    return absl::OkStatus();
+  });
+}
+
 extern "C" repotxn_error* repotxn_tree_read(repotxn_tx* tx, repotxn_id repository,
                                             const repotxn_oid* oid, repotxn_tree** tree) {
   return Call({{"tx", tx}, {"oid", oid}, {"tree", tree}}, [&]() -> absl::Status {

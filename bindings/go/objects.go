@@ -72,6 +72,15 @@ type Edit struct {
 	Mode    Mode // ModeFile, except that Content keeps a file executable.
 }
 
+// LogOptions choose the commits of a history. The zero value lists all.
+type LogOptions struct {
+	Path        string // Only the commits that change this file or directory.
+	Limit       int
+	FirstParent bool
+	Skip        int
+	VisitsMax   int // Looks at no more commits, listed or not.
+}
+
 const zoneLayout = "-0700"
 
 func (i Identity) c(a *arena) C.repotxn_identity {
@@ -149,6 +158,18 @@ func (r *Repository) WriteBlob(content io.Reader) (ObjectID, error) {
 		return C.repotxn_blob_write(tx, cID(r.ID), C.repotxn_read_fn(C.repotxnGoRead), a.context(b), &oid)
 	})
 	return goOID(oid), err
+}
+
+// Log lists the history of a commit, newest first, as git rev-list does.
+func (r *Repository) Log(tip ObjectID, options LogOptions) ([]ObjectID, error) {
+	var commits *C.repotxn_oids
+	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
+		how := C.repotxn_log_options{size: C.sizeof_repotxn_log_options, path: a.text(options.Path),
+			limit: C.int64_t(options.Limit), follows_first_parent: C.bool(options.FirstParent),
+			skip: C.int64_t(options.Skip), visits_max: C.int64_t(options.VisitsMax)}
+		return C.repotxn_commit_log(tx, cID(r.ID), pointer(cOID(tip)), &how, &commits)
+	})
+	return take(commits, goOIDs), err
 }
 
 // ReadCommit returns a commit, or the one that a tag names.

@@ -87,7 +87,7 @@ TEST_F(CInterfaceTest, NullHandlesAndResultsAreErrors) {
                   repotxn_key_scan, repotxn_resolve, repotxn_object_read, repotxn_object_write,
                   repotxn_blob_read, repotxn_blob_write, repotxn_commit_read, repotxn_commit_write,
                   repotxn_tree_read, repotxn_tree_edit, repotxn_merge, repotxn_copy_commits,
-                  repotxn_git, repotxn_ref_scan);
+                  repotxn_git, repotxn_ref_scan, repotxn_commit_log);
   }
   for (repotxn_store* store : std::vector<repotxn_store*>{nullptr, store_}) {
     ExpectInvalid(store, repotxn_node_write, repotxn_run, repotxn_begin, repotxn_new_transaction_id,
@@ -225,6 +225,20 @@ TEST_F(CInterfaceTest, RunRetriesAndLetsNoExceptionOut) {
   EXPECT_EQ(RunBody(store_, fails), absl::UnknownError("mine"));
   const auto throws = [](repotxn_tx*) -> repotxn_error* { throw std::runtime_error("thrown"); };
   EXPECT_TRUE(absl::IsInternal(RunBody(store_, throws)));
+}
+
+TEST_F(CInterfaceTest, ALogHasAllCommitsUnlessItsOptionsSayOtherwise) {
+  const repotxn_oid child = CommitOn(&tip_.oid, "child");
+  Owned<repotxn_oids> all, some;
+  C_OK(repotxn_commit_log(tx_, app_, &child, nullptr, all.out()));
+  ASSERT_EQ(all->count, 2U);
+  EXPECT_STREQ(all->items[0].hex, child.hex);
+  auto options = Defaults<repotxn_log_options>();
+  options.path = Bytes("f");
+  options.skip = 1;
+  C_OK(repotxn_commit_log(tx_, app_, &child, &options, some.out()));
+  ASSERT_EQ(some->count, 1U);
+  EXPECT_STREQ(some->items[0].hex, tip_.oid.hex);
 }
 
 TEST_F(CInterfaceTest, ResultsOutliveTheirStore) {
