@@ -26,6 +26,8 @@ std::vector<NamedSetup> SetupsFor(HostCall call) {
   switch (call) {
     case HostCall::kMoveRef:
     case HostCall::kAncestry:
+    case HostCall::kMergeBase:
+    case HostCall::kFileHistory:
       return {{Libgit2Setup::kKeptOpen, "open", "kept open"}};
     case HostCall::kCommit:
     case HostCall::kMerge:
@@ -62,6 +64,8 @@ class Libgit2Bench final : public Program {
  private:
   void Add(const HostRow& row) {
     const Workload& workload = row.workload;
+    // libgit2 resolves some real merges differently from Git.
+    if (workload.allows_conflicts) return;
     for (const NamedSetup& peer : SetupsFor(workload.call)) {
       const std::string benchmark = absl::StrCat("Libgit2/", row.name, "/", peer.suffix);
       Pairing pairing = PairWithLibgit2(row.history, workload, peer.setup);

@@ -27,7 +27,7 @@ from release_turns import SIDE_PROGRAM, Cost, library_rows, print_shares, row_of
 from report import Row, print_table
 from repository_bench import MAIN, History, Step, positive, push
 
-MEASUREMENTS = ("library", "push", "listing", "cluster", "busy", "unlink")
+MEASUREMENTS = ("library", "push", "listing", "cluster", "busy", "unlink", "log")
 CLUSTER_CLIENTS = 32
 STRACE = ("strace", "-D", "-f", "--seccomp-bpf", "-y", "-s0", "-e", "trace=fsync,fdatasync,syncfs,pwrite64", "-o")
 # The log is opened with O_DSYNC, so each write to it is a sync.
@@ -179,6 +179,25 @@ class Comparison:
         self._report(f"CPU to unlink a fork of {source.name}", "s",
                      [[self._unlink(side, f"fork{number}") for side in range(2)] for number in range(self._rounds)])
 
+    def logs(self, source: Path) -> None:
+        for side in range(2):
+            with self._server(side, "log", NO_BACKGROUND) as server:
+                server.import_repository(source)
+                server.routine_housekeeping("indexes")
+        self._report(f"CPU of the route log, 20 commits of {source.name}", "us",
+                     [[self._log(side) for side in range(2)] for _ in range(self._rounds)])
+
+    def _log(self, side: int) -> float:
+        requests = 1000
+        with self._server(side, "log", NO_BACKGROUND) as server:
+            site = RepotxnSite("repotxn", server.port)
+            line = "GET /api/repositories/r/-/log?limit=20 HTTP/1.0"
+            site.send(line)
+            before = server.cpu_seconds_with_children()
+            for _ in range(requests):
+                site.send(line)
+            return 1e6 * (server.cpu_seconds_with_children() - before) / requests
+
     def _unlink(self, side: int, fork: str) -> float:
         """Counts the whole life of a server that does nothing else, with its Git processes."""
         with self._server(side, "unlink", NO_BACKGROUND) as server:
@@ -252,15 +271,15 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--rows", type=pattern, default="", metavar="REGEX", help="the library rows, by name (all)")
     parser.add_argument("--scale", type=float, default=1, help="multiplies the length of the library's turns (1)")
     parser.add_argument("--history", metavar="GIT-DIR[@REV]", help="for busy, and for the library's reads and merges")
-    parser.add_argument("--source", type=Path, metavar="GIT-DIR", help="the history for --only unlink")
+    parser.add_argument("--source", type=Path, metavar="GIT-DIR", help="the history for --only unlink and log")
     parser.add_argument("--pushes", type=positive, default=1000, help="pushes in a round (1000)")
     parser.add_argument("--refs", type=positive, default=1_000_000, help="refs in a listing (1000000)")
     parser.add_argument("--rounds", type=positive, default=4, help="turns of each side (4)")
     options = parser.parse_args()
     if not options.dir.is_dir():
         parser.error(f"--dir {options.dir}: expected an existing directory")
-    if ("unlink" in options.only) != (options.source is not None):
-        parser.error("expected --only unlink and --source together")
+    if bool({"unlink", "log"} & set(options.only)) != (options.source is not None):
+        parser.error("expected --only unlink or log, and --source, together")
     if "busy" in options.only and not options.history:
         parser.error("--only busy needs --history")
     if not 0.01 <= options.scale <= 1000:
@@ -294,6 +313,8 @@ def main() -> int:
                 comparison.busy_site(options.history)
             if "unlink" in options.only:
                 comparison.unlinks(options.source.resolve())
+            if "log" in options.only:
+                comparison.logs(options.source.resolve())
         print_shares([row for row in comparison.rows if "cpu_us" in row])
         print_table([row for row in comparison.rows if "cpu_us" not in row])
         if options.table:

@@ -16,6 +16,11 @@ AnswerDigest& AnswerDigest::Add(absl::string_view bytes) {
 
 AnswerDigest& AnswerDigest::Add(int64_t number) { return Add(std::to_string(number)); }
 
+void UseContent(absl::string_view content, AnswerDigest* answer) {
+  AnswerDigest unused;
+  [[maybe_unused]] const volatile uint64_t value = (answer ? *answer : unused).Add(content).value();
+}
+
 LoadResult Host::Run(absl::Duration duration) {
   return threads_.Run(duration, [this](int thread, int64_t) {
     return Serve(thread, next_[static_cast<size_t>(thread)]++, nullptr);

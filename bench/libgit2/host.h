@@ -23,6 +23,9 @@ class AnswerDigest {
   uint64_t value_ = 0;
 };
 
+// Reads every byte of a file, as a host that sends it does, and adds it to any `answer`.
+void UseContent(absl::string_view content, AnswerDigest* answer);
+
 using AnswerDigests = std::vector<uint64_t>;
 
 // Thread-compatible. Each call continues with the requests that follow those of the last one.

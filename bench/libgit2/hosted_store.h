@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "bench/libgit2/host.h"
 #include "bench/libgit2/workload.h"
@@ -22,6 +23,7 @@ class HostedStore {
   absl::Status Open(const History& history, const std::string& root,
                     txn::StoreOptions options = {});
 
+  const std::vector<RepositoryId>& ids() const { return ids_; }
   Host& host() { return *host_; }
   txn::Store& store() { return made_ ? made_->store() : *adopted_.store; }
   // Returns where stock Git finds the first repository.
@@ -31,6 +33,7 @@ class HostedStore {
   const Workload workload_;
   std::unique_ptr<BenchStore> made_;
   Adopted adopted_;
+  std::vector<RepositoryId> ids_;
   std::unique_ptr<Host> host_;
 };
 

@@ -13,6 +13,8 @@
 #include <filesystem>
 #include <iostream>
 #include <map>
+#include <unordered_set>
+#include <utility>
 #include <vector>
 
 namespace repotxn::bench {
@@ -65,11 +67,13 @@ git_oid ParseId(const std::string& hex) {
 }
 
 // Returns the zero id if there is no such path.
-git_oid IdAtPath(git_repository* git, const git_oid* root, const std::string& path) {
+git_oid IdAtPath(git_repository* git, const git_oid* root, const std::string& path,
+                 git_filemode_t* mode = nullptr) {
   git_tree_entry* entry = nullptr;
   const auto tree = Own(git_tree_lookup, git, root);
   if (!IsFound(git_tree_entry_bypath(&entry, tree.get(), path.c_str()))) return {};
   const git_oid id = *git_tree_entry_id(entry);
+  if (mode != nullptr) *mode = git_tree_entry_filemode(entry);
   git_tree_entry_free(entry);
   return id;
 }
@@ -87,10 +91,10 @@ void SetGlobalOptions(const Workload& workload, Libgit2Setup setup) {
   }
   // A cache that ends with its request pays only if the request reads the same trees again.
   const bool caches = setup != Libgit2Setup::kReopened || workload.call == HostCall::kFileChanges;
-  Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, caches ? 1 : 0));
-  Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, ssize_t{kPeerCacheBytes}));
+  Must(git_libgit2_opts(GIT_OPT_ENABLE_CACHING, caches && workload.cache_bytes > 0 ? 1 : 0));
+  Must(git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, ssize_t{workload.cache_bytes}));
   for (const auto type : {GIT_OBJECT_COMMIT, GIT_OBJECT_TREE, GIT_OBJECT_BLOB}) {
-    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{kPeerCacheBytes}));
+    Must(git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, type, size_t{kLargeCacheBytes}));
   }
 }
 
@@ -150,7 +154,7 @@ void ServeFile(git_repository* git, const git_oid& at, const std::string& path,
   const git_oid id = IdAtPath(git, git_commit_tree_id(commit.get()), path);
   const auto blob = Own(git_blob_lookup, git, &id);
   const auto* content = static_cast<const char*>(git_blob_rawcontent(blob.get()));
-  if (answer) answer->Add({content, git_blob_rawsize(blob.get())});
+  UseContent({content, git_blob_rawsize(blob.get())}, answer);
 }
 
 void ServeLog(git_repository* git, git_oid at, AnswerDigest* answer) {
@@ -169,13 +173,56 @@ void ServeLog(git_repository* git, git_oid at, AnswerDigest* answer) {
   }
 }
 
-void ServeFileChanges(git_repository* git, git_oid at, const std::string& path,
+// A commit, and what it has at one path.
+struct CommitAtPath {
+  CommitAtPath(git_repository* git, const git_oid& id, const std::string& path)
+      : commit(Own(git_commit_lookup, git, &id)) {
+    file = IdAtPath(git, git_commit_tree_id(commit.get()), path, &mode);
+  }
+  bool HasFileOf(const CommitAtPath& other) const {
+    return git_oid_equal(&file, &other.file) != 0 && mode == other.mode;
+  }
+  absl::string_view id() const { return BytesOf(*git_commit_id(commit.get())); }
+
+  Handle<git_commit> commit;
+  git_filemode_t mode = GIT_FILEMODE_UNREADABLE;
+  git_oid file;
+};
+
+void ServeFileChanges(git_repository* git, const git_oid& tip, const std::string& path,
                       AnswerDigest* answer) {
+  CommitAtPath at(git, tip, path);
   for (int n = 0; n < kChangesCommits; ++n) {
-    const auto commit = Own(git_commit_lookup, git, &at);
-    const git_oid id = IdAtPath(git, git_commit_tree_id(commit.get()), path);
-    if (answer) answer->Add(git_oid_is_zero(&id) ? "" : BytesOf(id));
-    at = *git_commit_parent_id(commit.get(), 0);
+    CommitAtPath parent(git, *git_commit_parent_id(at.commit.get(), 0), path);
+    if (answer && !at.HasFileOf(parent)) answer->Add(at.id());
+    at = std::move(parent);
+  }
+}
+
+// libgit2 has no log of a path. As Git does, this follows only the first parent with the same file.
+void ServeFileHistory(git_repository* git, const git_oid& tip, const std::string& path,
+                      AnswerDigest* answer) {
+  std::multimap<git_time_t, CommitAtPath, std::greater<>> queue;
+  std::unordered_set<std::string> seen;
+  const auto add = [&](CommitAtPath commit) {
+    const git_time_t time = git_commit_time(commit.commit.get());
+    if (seen.emplace(commit.id()).second) queue.emplace(time, std::move(commit));
+  };
+  add({git, tip, path});
+  std::vector<CommitAtPath> parents;
+  for (int listed = 0; listed < kHistoryCommits && !queue.empty(); parents.clear()) {
+    const CommitAtPath at = std::move(queue.extract(queue.begin()).mapped());
+    const unsigned count = git_commit_parentcount(at.commit.get());
+    bool changes = count > 0 || git_oid_is_zero(&at.file) == 0;
+    for (unsigned n = 0; n < count && changes; ++n) {
+      CommitAtPath parent(git, *git_commit_parent_id(at.commit.get(), n), path);
+      changes = !at.HasFileOf(parent);
+      if (!changes) parents.clear();
+      parents.push_back(std::move(parent));
+    }
+    for (CommitAtPath& parent : parents) add(std::move(parent));
+    listed += changes ? 1 : 0;
+    if (changes && answer) answer->Add(at.id());
   }
 }
 
@@ -246,9 +293,17 @@ class Libgit2Host final : public Host {
                                 : git_oid_fromstr(&at, request.commit.c_str()));
     if (workload_.call == HostCall::kReadFile) return ServeFile(git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(git, at, answer);
-    if (workload_.call != HostCall::kAncestry)
+    if (workload_.call == HostCall::kFileChanges)
       return ServeFileChanges(git, at, request.name, answer);
+    if (workload_.call == HostCall::kFileHistory)
+      return ServeFileHistory(git, at, request.name, answer);
     const git_oid ancestor = ParseId(request.name);
+    if (workload_.call == HostCall::kMergeBase) {
+      git_oid base;
+      Must(git_merge_base(&base, git, &at, &ancestor));
+      if (answer) answer->Add(BytesOf(base));
+      return;
+    }
     const int descends = git_graph_descendant_of(git, &at, &ancestor);
     if (answer) answer->Add(descends);
   }

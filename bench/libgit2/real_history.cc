@@ -77,6 +77,24 @@ absl::Status ChooseOldFiles(RealHistory& history, int64_t bytes) {
   return absl::OkStatus();
 }
 
+absl::Status ChooseRealMerges(RealHistory& history) {
+  const std::string& directory = history.copy.directory;
+  REPOTXN_ASSIGN_OR_RETURN(const Fields lines,
+                           GitFields(directory,
+                                     {"rev-list", "-100", "--min-parents=2", "--max-parents=2",
+                                      "--format=%P", "--no-commit-header", kMainBranch},
+                                     '\n'));
+  for (const std::string& line : lines) {
+    const Fields parents = absl::StrSplit(line, ' ');
+    history.real_merges.push_back({parents[0], parents[1]});
+    // Git fails for histories that are unrelated.
+    const auto bases = GitFields(directory, {"merge-base", "--all", parents[0], parents[1]}, '\n');
+    if (bases.ok() && bases->size() == 1)
+      history.single_base_merges.push_back(history.real_merges.back());
+  }
+  return absl::OkStatus();
+}
+
 // Every pack of a store has a reverse index, but `git fast-import` writes none.
 absl::Status AddReverseIndexes(const std::string& repository) {
   namespace fs = std::filesystem;
@@ -155,6 +173,7 @@ absl::StatusOr<RealHistory> CopyRealHistory(const std::string& source, const std
   history.far_commit = line[line.size() / 2];
   REPOTXN_RETURN_IF_ERROR(ChooseFiles(history));
   REPOTXN_RETURN_IF_ERROR(ChooseOldFiles(history, old_file_bytes));
+  REPOTXN_RETURN_IF_ERROR(ChooseRealMerges(history));
   REPOTXN_RETURN_IF_ERROR(PrepareMerges(history));
   return history;
 }

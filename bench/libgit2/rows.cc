@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "bench/libgit2/real_history.h"
 #include "bench/support/many_refs.h"
-#include "objects/read/open_packs.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {
@@ -47,9 +46,8 @@ std::vector<HostRow> SyntheticRows(const History& history, bool is_quick) {
 absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
                                                    const std::string& key,
                                                    const std::string& directory) {
-  const int64_t cache_bytes = objects::OpenPacks::Limits().cached_object_bytes;
   REPOTXN_ASSIGN_OR_RETURN(const RealHistory history,
-                           CopyRealHistory(source, directory, 3 * cache_bytes));
+                           CopyRealHistory(source, directory, 3 * kUsualCacheBytes));
   std::vector<HostRow> rows;
   const auto add = [&](const std::string& name, const std::string& text, HostCall call,
                        std::vector<HostRequest> requests) {
@@ -59,12 +57,16 @@ absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
                     {.call = call, .requests = std::move(requests)}});
   };
   add("ReadFile", "read a file", HostCall::kReadFile, history.files);
-  if (history.old_file_bytes > cache_bytes) {
+  add("ReadFilePackedRefs", "the same with packed refs", HostCall::kReadFile, history.files);
+  rows.back().workload.has_packed_refs = true;
+  add("ReadFileCold", "the same without object caches", HostCall::kReadFile, history.files);
+  rows.back().workload.cache_bytes = 0;
+  if (history.old_file_bytes > kUsualCacheBytes) {
     add("ReadOldFile", absl::StrCat("read an old file, of ", history.old_file_bytes >> 20, " MiB"),
         HostCall::kReadFile, history.old_files);
-    add("ReadOldFileEqualCache", "the same with equal caches", HostCall::kReadFile,
+    add("ReadOldFileLargeCache", "the same with caches of 1 GiB", HostCall::kReadFile,
         history.old_files);
-    rows.back().workload.has_equal_cache = true;
+    rows.back().workload.cache_bytes = kLargeCacheBytes;
   } else {
     std::cerr << history.name << ": old files are skipped, because they fit in the cache\n";
   }
@@ -73,9 +75,17 @@ absl::StatusOr<std::vector<HostRow>> RowsOfHistory(const std::string& source,
   few_files.resize(std::min<size_t>(few_files.size(), 32));
   add("FileChanges", absl::StrCat("a file's changes in ", kChangesCommits, " commits"),
       HostCall::kFileChanges, few_files);
+  add("FileHistory", absl::StrCat("a file's last ", kHistoryCommits, " changes"),
+      HostCall::kFileHistory, few_files);
+  // libgit2 reads every tree on the way, and would overflow the usual cache.
+  rows.back().workload.cache_bytes = kLargeCacheBytes;
   add("NearAncestor", "a near ancestor", HostCall::kAncestry, {{"", history.near_commit}});
   add("FarAncestor", "a far ancestor", HostCall::kAncestry, {{"", history.far_commit}});
   add("Merge", "merge", HostCall::kMerge, history.merges);
+  if (history.single_base_merges.empty()) return rows;
+  add("MergeBase", "a merge base", HostCall::kMergeBase, history.single_base_merges);
+  add("RealMerge", "its own merges", HostCall::kMerge, history.real_merges);
+  rows.back().workload.allows_conflicts = true;
   return rows;
 }
 

@@ -111,7 +111,9 @@ class Libgit2Side final : public Contender {
       const std::string tip = history.commits.back().ToHex();
       REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "update-ref", kMainBranch, tip}).status());
     }
-    if (workload_.call == HostCall::kAncestry || workload_.call == HostCall::kMerge) {
+    if (workload_.has_packed_refs)
+      REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "pack-refs", "--all"}).status());
+    if (workload_.has_commit_graph()) {
       REPOTXN_RETURN_IF_ERROR(RunGit({"-C", first_, "-c", "commitGraph.generationVersion=1",
                                       "commit-graph", "write", "--reachable"})
                                   .status());

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_split.h"
 #include "storage/status_macros.h"
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"
@@ -19,7 +20,7 @@ txn::BeginOptions ReadOnly() {
 absl::Status ServeFile(txn::RepositoryObjects& git, const ObjectId& at, const std::string& path,
                        AnswerDigest* answer) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, git.ReadPath(at, path));
-  if (answer) answer->Add(content);
+  UseContent(content, answer);
   return absl::OkStatus();
 }
 
@@ -38,16 +39,49 @@ absl::Status ServeLog(txn::RepositoryObjects& git, ObjectId at, AnswerDigest* an
   return absl::OkStatus();
 }
 
-absl::Status ServeFileChanges(txn::RepositoryObjects& git, ObjectId at, const std::string& path,
-                              AnswerDigest* answer) {
-  for (int n = 0; n < kChangesCommits; ++n) {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit, git.ReadCommit(at));
-    const auto entry = git.FindPath(commit.tree, path);
-    if (!entry.ok() && !absl::IsNotFound(entry.status())) return entry.status();
-    if (answer) answer->Add(entry.ok() ? entry->oid.bytes() : "");
-    at = commit.parents.front();
+#if __has_include("objects/read/commit_log.h")
+absl::StatusOr<std::vector<ObjectId>> ListChanges(txn::Transaction& txn, const RepositoryId& id,
+                                                  const ObjectId& tip, const std::string& path,
+                                                  HostCall call) {
+  objects::LogOptions options{.path = path, .limit = kHistoryCommits};
+  if (call == HostCall::kFileChanges)
+    options = {.path = path, .follows_first_parent = true, .visits_max = kChangesCommits};
+  REPOTXN_ASSIGN_OR_RETURN(auto* git, txn.Objects(id));
+  return git->Log(tip, options);
+}
+#else
+// This file is also built with releases that have no Log().
+absl::StatusOr<std::vector<ObjectId>> ListChanges(txn::Transaction& txn, const RepositoryId& id,
+                                                  const ObjectId& tip, const std::string& path,
+                                                  HostCall call) {
+  std::vector<ObjectId> listed;
+  if (call == HostCall::kFileHistory) {
+    const std::string limit = std::to_string(-kHistoryCommits);
+    REPOTXN_ASSIGN_OR_RETURN(const auto run,
+                             txn::RunGit(txn, id, {"rev-list", limit, tip.ToHex(), "--", path}));
+    for (const absl::string_view hex : absl::StrSplit(run.output, '\n', absl::SkipEmpty())) {
+      REPOTXN_ASSIGN_OR_RETURN(listed.emplace_back(), ObjectId::FromHex(hex));
+    }
+    return listed;
   }
-  return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(auto* git, txn.Objects(id));
+  ObjectId at = tip, child;
+  objects::TreeEntry of_child;
+  for (int n = 0; n <= kChangesCommits; ++n) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit commit, git->ReadCommit(at));
+    const auto entry = git->FindPath(commit.tree, path).value_or(objects::TreeEntry());
+    if (std::exchange(of_child, entry) != entry && n > 0) listed.push_back(child);
+    if (n < kChangesCommits) child = std::exchange(at, commit.parents.front());
+  }
+  return listed;
+}
+#endif
+
+absl::Status ServeIds(const absl::StatusOr<std::vector<ObjectId>>& ids, AnswerDigest* answer) {
+  if (ids.ok() && answer) {
+    for (const ObjectId& id : *ids) answer->Add(id.bytes());
+  }
+  return ids.status();
 }
 
 class StoreHost final : public Host {
@@ -110,9 +144,11 @@ class StoreHost final : public Host {
                                                     : ObjectId::FromHex(request.commit));
     if (workload_.call == HostCall::kReadFile) return ServeFile(*git, at, request.name, answer);
     if (workload_.call == HostCall::kLog) return ServeLog(*git, at, answer);
-    if (workload_.call != HostCall::kAncestry)
-      return ServeFileChanges(*git, at, request.name, answer);
+    if (workload_.call == HostCall::kFileChanges || workload_.call == HostCall::kFileHistory)
+      return ServeIds(ListChanges(*txn, id, at, request.name, workload_.call), answer);
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId ancestor, ObjectId::FromHex(request.name));
+    if (workload_.call == HostCall::kMergeBase)
+      return ServeIds(txn::MergeBase(*txn, id, at, ancestor), answer);
     REPOTXN_ASSIGN_OR_RETURN(const bool descends, git->IsAncestor(ancestor, at));
     if (answer) answer->Add(descends ? 1 : 0);
     return absl::OkStatus();
@@ -128,6 +164,7 @@ class StoreHost final : public Host {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, ObjectId::FromHex(request.name));
       const txn::MergeOptions options{.message = kCommitMessage, .author = author};
       REPOTXN_ASSIGN_OR_RETURN(const auto merged, txn::Merge(txn, id, ours, theirs, options));
+      if (!merged.succeeded() && workload_.allows_conflicts) return ours;
       if (!merged.succeeded()) return absl::InternalError("a prepared merge failed");
       return merged.commit;
     }

@@ -24,7 +24,7 @@ const HostRequest& Workload::RequestAt(int64_t number) const {
 
 std::ostream& operator<<(std::ostream& out, const Workload& workload) {
   out << static_cast<int>(workload.call) << ' ' << workload.threads << ' ' << workload.repositories
-      << ' ' << workload.requests.size() << '\n';
+      << ' ' << workload.cache_bytes << ' ' << workload.requests.size() << '\n';
   for (const HostRequest& request : workload.requests) {
     out << std::quoted(request.commit) << ' ' << std::quoted(request.name) << '\n';
   }
@@ -34,7 +34,7 @@ std::ostream& operator<<(std::ostream& out, const Workload& workload) {
 std::istream& operator>>(std::istream& in, Workload& workload) {
   int call = 0;
   size_t count = 0;
-  in >> call >> workload.threads >> workload.repositories >> count;
+  in >> call >> workload.threads >> workload.repositories >> workload.cache_bytes >> count;
   workload.call = static_cast<HostCall>(call);
   workload.requests.resize(count);
   for (HostRequest& request : workload.requests) {

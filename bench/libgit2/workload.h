@@ -19,8 +19,10 @@ enum class HostCall {
   kListRefs,     // Lists the refs that begin with `name`.
   kReadFile,     // Reads the file `name` at `commit`, or at kMainBranch if that is empty.
   kLog,          // Reads the last kLogCommits first-parent commits.
-  kFileChanges,  // Looks up the file `name` in the last kChangesCommits of them.
+  kFileChanges,  // Lists those of the last kChangesCommits of them that change the file `name`.
+  kFileHistory,  // Lists the last kHistoryCommits commits that change it, as `git log` does.
   kAncestry,     // Tells whether the commit `name` is an ancestor of kMainBranch.
+  kMergeBase,    // Finds the merge base of the commits `commit` and `name`.
 };
 
 // The ways to use libgit2. Writers always keep their repositories open.
@@ -29,9 +31,12 @@ enum class Libgit2Setup { kKeptOpen, kReopened, kLoose, kPack, kFsync, kSyncfs }
 // A workload of HostCall::kListRefs runs among so many packed refs.
 inline constexpr int64_t kRefsToList = 100'000;
 
-inline constexpr int64_t kPeerCacheBytes = 1 << 30;
+// Both sides always have the same cache. The first is repotxn's default.
+inline constexpr int64_t kUsualCacheBytes = 32 << 20;
+inline constexpr int64_t kLargeCacheBytes = 1 << 30;
 inline constexpr int kLogCommits = 100;
 inline constexpr int kChangesCommits = 200;
+inline constexpr int kHistoryCommits = 20;
 inline constexpr char kMainBranch[] = "refs/heads/main";
 inline constexpr char kMergedFile[] = "repotxn-bench/merged";
 
@@ -51,9 +56,15 @@ struct Workload {
   int threads = 1;
   int repositories = 1;  // It is 1 or a multiple of `threads`.
   std::vector<HostRequest> requests = {{}};
-  bool has_equal_cache = false;  // The store gets as large a cache as libgit2.
-  bool is_read_by_git = false;   // Git reads the file after each kCommit. Only repotxn has this.
+  int64_t cache_bytes = kUsualCacheBytes;
+  bool has_packed_refs = false;
+  // Only repotxn has these two.
+  bool is_read_by_git = false;    // Git reads the file after each kCommit.
+  bool allows_conflicts = false;  // A kMerge that fails points the branch at `commit`.
 
+  bool has_commit_graph() const {
+    return call == HostCall::kMerge || call >= HostCall::kFileChanges;
+  }
   bool moves_branches() const {
     return call == HostCall::kMoveRef || call == HostCall::kCommit || call == HostCall::kMerge;
   }

@@ -33,7 +33,7 @@ struct ReleaseRow {
 // A writer's turn ends with a checkpoint, which would dominate a short one.
 double TurnSecondsOf(const Workload& workload) {
   if (workload.repositories > 1) return 3;
-  if (workload.call == HostCall::kCommit) return 2;
+  if (workload.call == HostCall::kCommit || workload.allows_conflicts) return 2;
   return workload.writes() ? 0.5 : 0.2;
 }
 
@@ -43,6 +43,9 @@ void AddHostRows(const std::vector<HostRow>& hosted, std::vector<ReleaseRow>* ro
     if (row.workload.call == HostCall::kMoveRef) continue;
     rows->push_back(
         {row.name, row.text, TurnSecondsOf(row.workload), [row] { return NewHostTurns(row); }});
+    if (!row.name.starts_with("ReadFile/") && !row.name.starts_with("FarAncestor/")) continue;
+    rows->push_back({"First" + row.name, row.text + ", as the first request", 0.5,
+                     [row] { return NewFirstRequestTurns(row); }});
   }
 }
 

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "bench/libgit2/hosted_store.h"
+#include "bench/libgit2/store_host.h"
 #include "bench/support/disk.h"
 #include "storage/status_macros.h"
 
@@ -136,6 +137,47 @@ class RefTurns final : public LoadTurns {
   std::unique_ptr<StoreCommitters> committers_;
 };
 
+class FirstRequestTurns final : public Turns {
+ public:
+  explicit FirstRequestTurns(HostRow row) : row_(std::move(row)) {}
+
+  absl::Status Open(const std::string& root) override {
+    root_ = root;
+    HostedStore hosted(row_.workload);
+    REPOTXN_RETURN_IF_ERROR(hosted.Open(row_.history, root));
+    ids_ = hosted.ids();
+    return hosted.store().Close();
+  }
+
+  absl::StatusOr<TurnCost> Take(absl::Duration duration) override {
+    txn::StoreOptions options;
+    options.background_thread = false;
+    TurnCost cost;
+    for (const absl::Time end = absl::Now() + duration; absl::Now() < end; ++cost.done) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto store, txn::Store::Open(root_, options));
+      // This loads the refs, but opens no pack.
+      REPOTXN_RETURN_IF_ERROR(
+          store->Run({}, [&](txn::Transaction& txn) { return txn.ListRefs(ids_[0], "").status(); })
+              .status);
+      const std::unique_ptr<Host> host = NewStoreHost(row_.workload, store.get(), ids_);
+      const absl::Duration cpu = CpuTimeSoFar();
+      const absl::Time start = absl::Now();
+      REPOTXN_RETURN_IF_ERROR(host->Answers(1).status());
+      cost.elapsed += absl::Now() - start;
+      cost.cpu += CpuTimeSoFar() - cpu;
+      REPOTXN_RETURN_IF_ERROR(store->Close());
+    }
+    return cost;
+  }
+
+  absl::StatusOr<TurnCost> Finish() override { return TurnCost(); }
+
+ private:
+  const HostRow row_;
+  std::string root_;
+  std::vector<RepositoryId> ids_;
+};
+
 class RecoveryTurns final : public Turns {
  public:
   RecoveryTurns(HostRow row, int64_t entries) : row_(std::move(row)), entries_(entries) {}
@@ -187,6 +229,10 @@ class RecoveryTurns final : public Turns {
 }  // namespace
 
 std::unique_ptr<Turns> NewHostTurns(const HostRow& row) { return std::make_unique<HostTurns>(row); }
+
+std::unique_ptr<Turns> NewFirstRequestTurns(const HostRow& row) {
+  return std::make_unique<FirstRequestTurns>(row);
+}
 
 std::unique_ptr<Turns> NewRefTurns(const History* history, const StoreCommitters::Shape& shape) {
   return std::make_unique<RefTurns>(history, shape);

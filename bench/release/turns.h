@@ -34,6 +34,9 @@ class Turns {
 
 std::unique_ptr<Turns> NewHostTurns(const HostRow& row);
 
+// Each request is the first one after the store has opened. Only its own time counts.
+std::unique_ptr<Turns> NewFirstRequestTurns(const HostRow& row);
+
 // `history` must outlive the result.
 std::unique_ptr<Turns> NewRefTurns(const History* history, const StoreCommitters::Shape& shape);
 
