@@ -37,6 +37,8 @@ class Host {
   LoadResult Run(absl::Duration duration);
   // Serves `count` requests of each thread. The result is ordered by thread.
   absl::StatusOr<AnswerDigests> Answers(int64_t count);
+  // Serves the next request of the first thread, but on the caller's.
+  absl::Status ServeOne() { return Serve(0, next_[0]++, nullptr); }
 
  private:
   // Is called by all threads at once. A timed request has no `answer`, because hashing would take

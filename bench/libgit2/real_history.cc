@@ -178,4 +178,27 @@ absl::StatusOr<RealHistory> CopyRealHistory(const std::string& source, const std
   return history;
 }
 
+absl::StatusOr<RealHistory> MakeHistoryWithLargeIndex(const std::string& directory) {
+  std::string stream;
+  for (int n = 100'000; n < 430'000; ++n) absl::StrAppend(&stream, "blob\ndata 6\n", n, "\n");
+  absl::StrAppend(&stream, "commit ", kMainBranch, "\nmark :1\ncommitter A <a@example.org> ",
+                  kFirstCommitTime, " +0000\ndata 0\n");
+  for (int n = 0; n < 1000; ++n) {
+    const std::string text = NewFileContent(0, n);
+    absl::StrAppend(&stream, "M 644 inline src/", n / 50, "/", n, "\ndata ", text.size(), "\n",
+                    text);
+  }
+  REPOTXN_RETURN_IF_ERROR(RunGit({"init", "-q", "--bare", directory}).status());
+  // Without the setting, Git gives the memory of its compressor back after every object.
+  REPOTXN_ASSIGN_OR_RETURN(const std::string line,
+                           RunGit({"-C", directory, "fast-import", "--quiet", "--depth=0"},
+                                  stream + "\nget-mark :1\n", {"MALLOC_TRIM_THRESHOLD_=67108864"}));
+  REPOTXN_RETURN_IF_ERROR(AddReverseIndexes(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip, ObjectId::FromHex(line.substr(0, 40)));
+  RealHistory history;
+  history.copy = {directory, {tip}};
+  REPOTXN_RETURN_IF_ERROR(ChooseFiles(history));
+  return history;
+}
+
 }  // namespace repotxn::bench

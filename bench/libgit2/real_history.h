@@ -29,6 +29,9 @@ struct RealHistory {
 absl::StatusOr<RealHistory> CopyRealHistory(const std::string& source, const std::string& directory,
                                             int64_t old_file_bytes);
 
+// Makes one commit of 1,000 small files, in a pack whose index has 9 MB. It has only `files`.
+absl::StatusOr<RealHistory> MakeHistoryWithLargeIndex(const std::string& directory);
+
 }  // namespace repotxn::bench
 
 #endif  // REPOTXN_BENCH_LIBGIT2_REAL_HISTORY_H_

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "bench/libgit2/real_history.h"
 #include "bench/release/turns.h"
 #include "bench/support/program.h"
 #include "storage/status_macros.h"
@@ -89,6 +90,12 @@ absl::StatusOr<std::vector<ReleaseRow>> ListRows(const Options& options, const H
         hosted, RowsOfHistory(options.operands[n], key, options.directory + "/" + key));
     AddHostRows(hosted, &rows);
   }
+  if (options.operands.empty()) return rows;
+  REPOTXN_ASSIGN_OR_RETURN(const RealHistory large,
+                           MakeHistoryWithLargeIndex(options.directory + "/large.git"));
+  const Workload reads{.call = HostCall::kReadFile, .requests = large.files};
+  AddHostRows({{"ReadFileLargeIndex", "read a file, with an index of 9 MB", large.copy, reads}},
+              &rows);
   return rows;
 }
 

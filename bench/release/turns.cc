@@ -160,9 +160,11 @@ class FirstRequestTurns final : public Turns {
           store->Run({}, [&](txn::Transaction& txn) { return txn.ListRefs(ids_[0], "").status(); })
               .status);
       const std::unique_ptr<Host> host = NewStoreHost(row_.workload, store.get(), ids_);
+      // The host's own thread spins for a moment after its start.
+      absl::SleepFor(absl::Milliseconds(1));
       const absl::Duration cpu = CpuTimeSoFar();
       const absl::Time start = absl::Now();
-      REPOTXN_RETURN_IF_ERROR(host->Answers(1).status());
+      REPOTXN_RETURN_IF_ERROR(host->ServeOne());
       cost.elapsed += absl::Now() - start;
       cost.cpu += CpuTimeSoFar() - cpu;
       REPOTXN_RETURN_IF_ERROR(store->Close());
