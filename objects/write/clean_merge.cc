@@ -21,9 +21,6 @@ namespace {
 using MergedIds = std::array<ObjectId, 3>;
 using MergedEntries = std::array<RawTreeEntry, 3>;
 
-// Nothing can interrupt the matching of lines, and what is merged waits in memory.
-constexpr int64_t kCleanMergeBytesMax = 64 << 20;
-
 // False only if these attributes cannot choose another way to merge the file `path`.
 bool MayChooseMergeDriver(absl::string_view attributes, absl::string_view path) {
   const auto names_driver = [](absl::string_view text) {
@@ -83,6 +80,10 @@ class CleanMerge {
 
   absl::StatusOr<ObjectId> MergeTrees(const MergedIds& ids, const std::string& prefix) {
     if (our_directories_.size() == kCleanMergeDepthMax) return ObjectId();
+    for (const ObjectId& id : ids) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, MustExist(source_.Info(id)));
+      if ((bytes_ += info.size) > kCleanMergeBytesMax) return ObjectId();
+    }
     our_directories_.push_back(ids[1]);
     MergedTreeBuilder tree;
     const auto visit = [&](const MergedEntries& entries) -> absl::StatusOr<bool> {
@@ -143,8 +144,6 @@ class CleanMerge {
   }
 
   absl::StatusOr<ObjectId> Keep(const MergedIds& ids, ObjectContent object) {
-    bytes_ += std::ssize(object.content);
-    if (bytes_ > kCleanMergeBytesMax) return ObjectId();
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid,
                              HashObject(source_.format(), object.type, object.content));
     if (oid != ids[1] && oid != ids[2]) made_.push_back(std::move(object));

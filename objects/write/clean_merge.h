@@ -19,6 +19,8 @@ inline constexpr int64_t kCleanMergeFileBytesMax = 1 << 20;
 // And a merge in which both sides have changed more names, or deeper ones.
 inline constexpr int kCleanMergeNamesMax = 1000;
 inline constexpr size_t kCleanMergeDepthMax = 64;
+// And one that has to read more, because all of that may be in memory at once.
+inline constexpr int64_t kCleanMergeBytesMax = 32 << 20;
 
 // Takes three trees. Returns the merged one and adds its new objects to `batch`, or returns nothing
 // and adds none. Errors: those of object_graph.h and of the batch.

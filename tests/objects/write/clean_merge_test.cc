@@ -76,6 +76,17 @@ TEST_F(CleanMergeTest, LeavesLargeBinaryDeepAndManyFilesToGit) {
   }
 }
 
+TEST_F(CleanMergeTest, CountsTheTreesThatItReads) {
+  for (const int64_t spare : {1000, 0}) {
+    // Each of the three sides has two trees with this entry.
+    const auto name_bytes = static_cast<size_t>(kCleanMergeBytesMax / 6 - spare);
+    const std::string large = File(std::string(name_bytes, 'x'), "");
+    EXPECT_EQ(spare > 0, IsClean([&](const std::string& text) {
+                return Directory("d", File("f", text) + large) + large;
+              }));
+  }
+}
+
 TEST_F(CleanMergeTest, LeavesToGitWhatAttributesMayMergeAnotherWay) {
   const std::map<std::string, bool> cases = {{"* text=auto\n*.png binary\nmerge.c diff", true},
                                              {"other.c merge=union", true},
