@@ -63,6 +63,8 @@ class HookDirectory {
   virtual const std::string& absolute_path() const = 0;
   // No value if the repository does not exist yet.
   virtual std::optional<RepositoryId> repository() const = 0;
+  // As SnapshotDirectory::GitSettings().
+  virtual std::vector<std::string> GitSettings() const = 0;
   // Whether the staged pack or the repository has the object. Only before the first Collect().
   virtual absl::StatusOr<bool> HasObject(const ObjectId& oid) = 0;
 

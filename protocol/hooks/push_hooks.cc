@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "objects/git_child.h"
 #include "protocol/hooks/proc_receive.h"
 #include "storage/base/check.h"
@@ -308,9 +309,19 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
     set("REPOTXN_REPOSITORY_ID", id->ToHex());
   }
   if (lsn_ != wal::Lsn::Zero()) set("REPOTXN_LSN", absl::StrCat(lsn_.value()));
+  // Like our own Git, that of a hook must not read an index that cannot be trusted.
+  constexpr absl::string_view kSettingsName = "GIT_CONFIG_PARAMETERS";
+  std::vector<std::string> settings = workspace_->directory().GitSettings();
+  for (std::string& setting : settings) setting = absl::StrCat("'", setting, "'");
   for (const auto& [name, value] : context_.client->hook_variables) {
-    place.variables.push_back(absl::StrCat(name, "=", value));
+    if (name == kSettingsName) {
+      settings.push_back(value);
+    } else {
+      place.variables.push_back(absl::StrCat(name, "=", value));
+    }
   }
+  if (!settings.empty())
+    place.variables.push_back(absl::StrCat(kSettingsName, "=", absl::StrJoin(settings, " ")));
   return place;
 }
 

@@ -110,6 +110,10 @@ class HookCopy final : public HookDirectory {
   }
 
   const std::string& absolute_path() const override { return absolute_path_; }
+  std::vector<std::string> GitSettings() const override {
+    if (live_ == nullptr) return {};
+    return context_.snapshots->GitSettingsFor(live_->directory() / "objects", format_);
+  }
   std::optional<RepositoryId> repository() const override {
     return live_ != nullptr ? std::optional(live_->id()) : std::nullopt;
   }

@@ -267,7 +267,9 @@ const WriteDirectories::Part& WriteDirectories::PartOf(const RepositoryId& id) c
 objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
                                               std::vector<std::string> arguments) const {
   objects::GitCommand command;
-  command.repository = PartOf(id).absolute_path;
+  const Part& part = PartOf(id);
+  command.repository = part.absolute_path;
+  if (part.live != nullptr) command.settings = snapshots_->GitSettingsFor(part.live->directory() / "objects", part.format);
   command.arguments = std::move(arguments);
   command.lock_fd = state_->root().lock_descriptor();
   command.cancellation = changes_->limit.cancellation;

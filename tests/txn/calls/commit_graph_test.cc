@@ -168,6 +168,13 @@ TEST_F(CommitGraphTest, OneWithoutASealIsUsedByNobodyAndIsReplaced) {
   PlaceWrongLayer(ReadLayer());
   ExpectRightAnswers();
   EXPECT_THAT(SettingsOfGit(), ElementsAre("core.commitGraph=false"));
+  const std::string count = absl::StrCat(history_.size(), "\n");
+  ASSERT_OK(world_.Do([&](txn::Transaction& t) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot* const snapshot, t.OpenWriteSnapshot({id_}, {}));
+    EXPECT_EQ(snapshot->Run(snapshot->Command(id_, {"rev-list", "--count", "main"}))->output,
+              count);
+    return absl::OkStatus();
+  }));
   EXPECT_TRUE(AreIndexesDue());
   WriteIndexes();
   ExpectRightAnswers();
