@@ -786,7 +786,9 @@ void Housekeeper::AddTo(StoreMetrics* metrics) const {
     bool is_waiting = false;
     for (const TaskStatus& task : record.tasks) {
       is_waiting = is_waiting || task.is_needed();
-      oldest = std::min(oldest, task.needed_since);
+      // Some filters can never be computed, and their age must not hide that of a real backlog.
+      const bool has_run = task.last && task.last->is_success() && task.last->indexes.missing_path_filters > 0;
+      if (!has_run) oldest = std::min(oldest, task.needed_since);
     }
     if (is_waiting) ++metrics->repositories_needing_housekeeping;
   }

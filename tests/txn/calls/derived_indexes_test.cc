@@ -193,6 +193,7 @@ exec git "$@"
   const TaskStatus stalled = indexes();
   ASSERT_THAT(objects::SetGitProgram("git"), IsOk());
   EXPECT_TRUE(stalled.is_needed());
+  EXPECT_EQ(store().Metrics().housekeeping_oldest_need, absl::ZeroDuration());
   EXPECT_TRUE(stalled.last->indexes.has_commit_graph);
   EXPECT_GT(stalled.last->indexes.missing_path_filters, 0);
   EXPECT_TRUE(store().PlanHousekeeping(GitStore::Path("r"))->sizes.lacks_path_filters);
