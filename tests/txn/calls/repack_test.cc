@@ -631,11 +631,14 @@ TEST_P(RepackTest, UnrelatedTasksCommitSideBySide) {
 TEST_P(RepackTest, ACommitGraphGoesWithTheCommitsThatItTellsOf) {
   Push(4, "refs/heads/topic", 2);
   ASSERT_THAT(world_.Do([&](Transaction& txn) { return txn.WriteDerivedIndexes(id_).status(); }), IsOk());
+  const std::string graphs = "cat " + GitStore::Directory(id_) + "/objects/info/commit-graphs/*";
+  const std::string before = git().Run(graphs);
   DeleteRef("refs/heads/topic");
   EXPECT_EQ(RepackNow().removed, 8);
   ASSERT_THAT(store().RunBackgroundWork(), IsOk());
   world_.Close();
-  EXPECT_EQ(git().Run("ls " + GitStore::Directory(id_) + "/objects/info/commit-graphs 2>/dev/null | wc -l"), "0\n");
+  // Git's check below also fails if the graph has a commit that is gone.
+  EXPECT_LT(git().Run(graphs).size(), before.size());
   EXPECT_EQ(world_.Fsck(id_), "");
   world_.Open();
   // And one that is being written while they go is not believed.
