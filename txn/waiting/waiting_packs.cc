@@ -257,7 +257,7 @@ absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_fil
     const storage::StorePath target = layout::PackFile(pack.id, pack.name, kWaitingFiles[file]);
     // A rename costs as much as the file, and nobody looks at a pack before its index is there.
     if (!may_have_files && kWaitingFiles[file] != objects::PathKind::kPackIndex) {
-      const absl::Status created = CreateFile(pack, file, target);
+      absl::Status created = CreateFile(pack, file, target);
       if (created.ok()) continue;
       if (!absl::IsAlreadyExists(created)) return created;
     }

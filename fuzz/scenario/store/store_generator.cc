@@ -305,7 +305,7 @@ class StepInserter {
     const std::vector<std::string> letters = {LetterNear(at), "W"};
     Scenario story = {{0, OneIn(4) ? kForkNetwork : kFork, {letters[0], "W", "w"}}};
     for (const char* object : {"c1", "c2", "c4", "c3"}) {
-      const std::string writer = letters[OneIn(4) ? 1 : 0];
+      const std::string& writer = letters[OneIn(4) ? 1 : 0];
       story.push_back(OneIn(3) ? Step{0, kWriteObject, {writer, object}}
                                : Step{0, kPush, {writer, object, Sample(Argument::kPackKind)}});
       if (!OneIn(4))

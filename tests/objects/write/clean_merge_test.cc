@@ -82,7 +82,7 @@ TEST_F(CleanMergeTest, CountsTheTreesThatItReads) {
     const auto name_bytes = static_cast<size_t>(kCleanMergeBytesMax / 6 - spare);
     const std::string large = File(std::string(name_bytes, 'x'), "");
     EXPECT_EQ(spare > 0, IsClean([&](const std::string& text) {
-                return Directory("d", File("f", text) + large) + large;
+                return Directory("d", File("f", text).append(large)).append(large);
               }));
   }
 }

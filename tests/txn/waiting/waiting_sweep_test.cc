@@ -340,7 +340,7 @@ absl::Status RunWithFault(const std::vector<std::string>& states, size_t at, con
   REPOTXN_RETURN_IF_ERROR(node.Open());
   for (size_t i = 0; i < at; ++i) REPOTXN_RETURN_IF_ERROR(steps[i].run(node));
   node.faults().AddRule(rule);
-  const absl::Status status = steps[at].run(node);
+  absl::Status status = steps[at].run(node);
   node.faults().ClearRules();
   if (node.faults().fault_count() == 0) return status;
   const auto [operation, path] = node.faults().FailedCalls().front();
