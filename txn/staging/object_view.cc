@@ -1,5 +1,6 @@
 #include "txn/staging/object_view.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -99,8 +100,19 @@ bool ObjectView::HasPruneSinceBegin() const {
 
 absl::Status ObjectView::ReadShallow() {
   if (shallow_) return absl::OkStatus();
+  // Looking for the file takes as long as a short walk. A writer has to declare the read anyway.
+  const wal::Lsn snapshot = changes_->snapshot_lsn;
+  const auto live = changes_->access == Access::kReadOnly
+                        ? state_->repositories()->Find(repository_->id)
+                        : nullptr;
+  const wal::Lsn without(live != nullptr ? live->without_shallow_at().load() : 0);
+  if (without > wal::Lsn::Zero() && live->changed_lsn() <= std::min(without, snapshot)) {
+    shallow_.emplace();
+    return absl::OkStatus();
+  }
   REPOTXN_ASSIGN_OR_RETURN(const std::string text,
                            ReadContentOrEmpty(*state_, changes_, repository_->id, "shallow"));
+  if (live != nullptr && text.empty()) live->without_shallow_at().store(snapshot.value());
   shallow_.emplace();
   for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
     if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_->insert(*oid);

@@ -188,6 +188,8 @@ class RepositoryState : public PackCounts {
   // none is known. Kept by CommittedState.
   std::atomic<uint64_t>& live_at() { return live_at_; }
   std::atomic<uint64_t>& without_alternates_at() { return without_alternates_at_; }
+  // The same for a snapshot at which it had no shallow commits. Kept by ObjectView.
+  std::atomic<uint64_t>& without_shallow_at() { return without_shallow_at_; }
 
   // Newest published entry that removed objects, since the store was opened; zero: none.
   wal::Lsn objects_removed() const { return wal::Lsn(objects_removed_.load(std::memory_order_relaxed)); }
@@ -329,7 +331,7 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> packs_changed_{0};
   std::atomic<uint64_t> objects_given_up_{0};
   std::atomic<uint64_t> live_at_{0};
-  std::atomic<uint64_t> without_alternates_at_{0};
+  std::atomic<uint64_t> without_alternates_at_{0}, without_shallow_at_{0};
   std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
 

@@ -365,6 +365,33 @@ TEST_P(RepositoryObjectsTest, StopsAtShallowCommits) {
   CommitAndFsck({id});
 }
 
+TEST_P(RepositoryObjectsTest, EachReaderSeesTheShallowCommitsOfItsSnapshot) {
+  txn::BeginOptions reading;
+  reading.access = txn::Access::kReadOnly;
+  std::vector<std::pair<std::unique_ptr<txn::Transaction>, bool>> readers;
+  for (const bool is_cut : {false, true, false, true}) {
+    if (!readers.empty()) {
+      ASSERT_OK(store()
+                    .Run({},
+                         [&](txn::Transaction& t) {
+                           return is_cut ? t.PutFile(id_, "shallow", {Oid(2).ToHex() + "\n"})
+                                         : t.RemoveFile(id_, "shallow");
+                         })
+                    .status);
+    }
+    readers.emplace_back(store().Begin(reading).value(), is_cut);
+    // Each reader comes both before and after every other.
+    for (size_t turn = 0; turn < readers.size() * readers.size(); ++turn) {
+      for (const size_t each : {turn / readers.size(), turn % readers.size()}) {
+        const auto& [reader, sees_cut] = readers[each];
+        EXPECT_THAT(reader->Objects(id_).value()->IsAncestor(Oid(1), Oid(3)),
+                    IsOkAndHolds(!sees_cut));
+      }
+    }
+    ASSERT_OK(store().Checkpoint());
+  }
+}
+
 TEST_P(RepositoryObjectsTest, OfAWriteAndAPruneOfItsBaseOneWins) {
   for (const bool prune_first : {true, false}) {
     LeaveBehind();
