@@ -229,9 +229,14 @@ std::vector<etcdserverpb::StatusResponse> EtcdClient::AskMembers() {
 }
 
 absl::StatusOr<std::optional<std::string>> EtcdClient::FirstKeyFrom(const std::string& from, absl::Duration timeout) {
+  return FirstKeyIn(from, "", timeout);
+}
+
+absl::StatusOr<std::optional<std::string>> EtcdClient::FirstKeyIn(const std::string& from, const std::string& end,
+                                                                  absl::Duration timeout) {
   etcdserverpb::RangeRequest request;
   request.set_key(from);
-  request.set_range_end(std::string(1, '\0'));  // No upper bound.
+  request.set_range_end(end.empty() ? std::string(1, '\0') : end);  // A zero byte means no upper bound.
   request.set_limit(1);
   request.set_keys_only(true);
   etcdserverpb::RangeResponse response;

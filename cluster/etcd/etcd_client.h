@@ -77,6 +77,8 @@ class EtcdClient {
 
   // The first key at or after `from` in all of etcd, whatever the prefix. Sent once.
   absl::StatusOr<std::optional<std::string>> FirstKeyFrom(const std::string& from, absl::Duration timeout);
+  // The same below `end`, unless that is empty. etcd visits every key in the range.
+  absl::StatusOr<std::optional<std::string>> FirstKeyIn(const std::string& from, const std::string& end, absl::Duration timeout);
   // Compacts up to `revision` and defragments one member after the other, each within `timeout`. A member does not answer
   // meanwhile. Members that are down are skipped. A stop request ends the wait with kUnavailable, but not the member's work.
   absl::Status CompactAndDefragment(int64_t revision, absl::Duration timeout, const storage::CancellationToken& stop);

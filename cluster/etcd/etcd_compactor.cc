@@ -49,10 +49,25 @@ absl::StatusOr<std::string> EtcdCompactor::FindStoreOf(const std::string& key) {
       absl::StartsWith(key, directory + "node/")) {
     return directory;
   }
+  REPOTXN_ASSIGN_OR_RETURN(const auto record, FindRecord(directory));
+  return record ? directory : "";
+}
+
+absl::StatusOr<std::optional<std::string>> EtcdCompactor::FindRecord(const std::string& directory) {
   const std::string record = directory + "record";
-  REPOTXN_ASSIGN_OR_RETURN(const auto found,
-                           etcd_->client()->FirstKeyFrom(record, kKeyListTimeout));
-  return found == record ? directory : "";
+  return etcd_->client()->FirstKeyIn(record, record + '\0', kKeyListTimeout);
+}
+
+absl::StatusOr<std::optional<std::string>> EtcdCompactor::NextKeyFrom(const std::string& from) {
+  // The ranges leave out the stores that are known, because etcd would visit all their entries.
+  auto known = directories_.upper_bound(from);
+  for (; known != directories_.end(); known = directories_.erase(known)) {
+    REPOTXN_ASSIGN_OR_RETURN(auto key, etcd_->client()->FirstKeyIn(from, *known, kKeyListTimeout));
+    if (key) return key;
+    REPOTXN_ASSIGN_OR_RETURN(key, FindRecord(*known));
+    if (key) return key;
+  }
+  return etcd_->client()->FirstKeyFrom(from, kKeyListTimeout);
 }
 
 absl::StatusOr<bool> EtcdCompactor::FindOtherKeys() {
@@ -61,12 +76,12 @@ absl::StatusOr<bool> EtcdCompactor::FindOtherKeys() {
   std::string from(1, '\0');
   while (true) {
     if (stop_.stop_requested()) return absl::CancelledError("the node is stopping");
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> key,
-                             etcd_->client()->FirstKeyFrom(from, kKeyListTimeout));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> key, NextKeyFrom(from));
     if (!key) break;
     REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FindStoreOf(*key));
     if (!directory.empty()) {
       ++stores;
+      directories_.insert(directory);
       from = storage::PrefixEnd(directory);
       continue;
     }

@@ -10,6 +10,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -53,6 +55,9 @@ class EtcdCompactor {
 
   // The prefix of all keys of the store that has `key`, or empty if it belongs to none.
   absl::StatusOr<std::string> FindStoreOf(const std::string& key);
+  absl::StatusOr<std::optional<std::string>> FindRecord(const std::string& directory);
+  // The first key at or after `from`, or another key of the same store.
+  absl::StatusOr<std::optional<std::string>> NextKeyFrom(const std::string& from);
   // Counts the stores. Returns whether there is any other key.
   absl::StatusOr<bool> FindOtherKeys();
   bool MayCompactNow();
@@ -65,6 +70,7 @@ class EtcdCompactor {
 
   absl::StatusOr<bool> has_other_keys_ = absl::UnavailableError("not listed yet");
   int64_t stores_ = 1;
+  std::set<std::string> directories_;  // Of the stores that surveys have found.
   absl::Duration surveyed_at_ = -absl::InfiniteDuration();
   absl::Duration survey_took_;
 

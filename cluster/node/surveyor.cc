@@ -98,7 +98,8 @@ absl::StatusOr<std::vector<PayloadRow>> Surveyor::ReadNewestPayload() {
   const uint64_t newest = replica_->View().committed.lsn.value();
   const wal::Lsn first(newest - std::min(newest, kSurveyedEntries) + 1);
   // A node that lags must not take the link to etcd from its own catching up.
-  const wal::KeyRange range{keys.log(first), keys.log(wal::Lsn::Max()), 2 * kSurveyedEntries};
+  const wal::KeyRange range{keys.log(first),
+                            keys.log(wal::Lsn(first.value() + 2 * kSurveyedEntries)), 0};
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read(range, kSurveyTimeout));
   std::vector<PayloadRow> payload;
   for (const wal::SequencerRow& row : rows) {

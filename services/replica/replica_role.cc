@@ -34,6 +34,8 @@ absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
   memory_ = std::make_unique<MemoryRows>(metadata, replication.store);
   REPOTXN_ASSIGN_OR_RETURN(options.memory, memory_->LoadMemory());
   REPOTXN_ASSIGN_OR_RETURN(options.history, memory_->LoadHistory());
+  // Without threads, the caller decides what takes time.
+  if (root.options().background_thread) options.trim_pause = absl::Milliseconds(120);
   options.on_era = [&root](uint32_t era) { root.EnterEra(era); };
   // The owner raises only members, and other nodes follow the log too.
   options.before_taking_level = [&root](wal::FormatLevel level) {

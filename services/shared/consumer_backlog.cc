@@ -183,8 +183,9 @@ absl::Status ReadBacklogFromSequencer(const Replication& replication, wal::Lsn e
   const wal::ReplicaKeys keys(replication.store);
   if (files_after < end) return absl::NotFoundError("etcd: the sequencer has no large files");
   while (writer->last() < end) {
-    const wal::KeyRange range{keys.log(writer->last().Next()), keys.log(end.Next()),
-                              kBacklogRowsAtOnce};
+    // etcd visits every key in a range, whatever the limit.
+    const wal::Lsn last = std::min(end, wal::Lsn(writer->last().value() + kBacklogRowsAtOnce));
+    const wal::KeyRange range{keys.log(writer->last().Next()), keys.log(last.Next()), 0};
     REPOTXN_ASSIGN_OR_RETURN(const auto rows, replication.sequencer->Read(range, kBacklogTimeout));
     if (rows.empty()) return absl::OutOfRangeError("entry has been trimmed from the log");
     for (const wal::SequencerRow& found : rows) {

@@ -227,6 +227,8 @@ absl::StatusOr<std::vector<wal::SequencerRow>> MemoryEngine::Read(const std::str
   const storage::MutexLock lock(&mutex_);
   const Node& node = nodes_[node_name];
   if (node.is_cut_off) return Unknown();
+  const auto [first, last] = Find(rows_, range.begin, range.end);
+  keys_visited_ += static_cast<size_t>(std::distance(first, last));
   size_t age = node.read_age;
   if (random_.Below(1000) < static_cast<uint64_t>(node.chances.stale_read)) age += random_.Below(past_.size() + 1);
   age = std::min(age, past_.size());

@@ -103,6 +103,8 @@ class MemoryEngine {
   Rows rows() ABSL_LOCKS_EXCLUDED(mutex_);
   // The most rows that one proposal has removed.
   size_t largest_deletion() const { return largest_deletion_; }
+  // The keys in the ranges of all calls of Read(). etcd visits each of them, whatever the limit.
+  size_t keys_visited() const { return keys_visited_; }
 
  private:
   class Connection;
@@ -110,6 +112,7 @@ class MemoryEngine {
   std::function<void(const std::string&)> before_proposal_;
   std::atomic<int> location_{0};
   std::atomic<size_t> largest_deletion_{0};
+  std::atomic<size_t> keys_visited_{0};
 
   struct Node {
     bool is_cut_off = false;

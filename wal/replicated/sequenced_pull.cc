@@ -65,39 +65,69 @@ absl::Status SequencedReplicator::BringPayload(const DecodedEntry& entry) {
   return transport_->Fetch(entry.transaction_id, files, AskedFor({}), options_.fetch_timeout);
 }
 
-absl::Status SequencedReplicator::CheckNotTrimmed(const LogPosition& behind) {
-  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
-  if (trim.lsn > behind.lsn) {
-    return absl::OutOfRangeError("entries that this node needs have been trimmed from the log");
-  }
-  return absl::OkStatus();
-}
-
 int SequencedReplicator::RowsToRead(int wanted) const {
   const MutexLock lock(&mutex_);
   return read_sizer_.RowsToRead(wanted);
 }
 
-absl::StatusOr<std::vector<SequencerRow>> SequencedReplicator::ReadLog(Lsn from, Lsn end, int rows_max) {
-  auto rows = sequencer_->Read({keys_.log(from), keys_.log(end), rows_max}, options_.answer_timeout);
+absl::StatusOr<SequencedReplicator::Page> SequencedReplicator::ReadPage(Lsn from, int count) {
+  REPOTXN_DCHECK(count > 0);
+  const Lsn end(from.value() + std::min(static_cast<uint64_t>(count), Lsn::Max().value() - from.value()));
+  auto reads = sequencer_->ReadMany({{keys_.log(from), keys_.log(end), 0}, {keys_.trim(), "", 0}, {keys_.head(), "", 0}},
+                                    options_.answer_timeout);
   int64_t bytes = 0;
-  for (size_t i = 0; rows.ok() && i < rows->size(); ++i) bytes += std::ssize((*rows)[i].value);
-  const MutexLock lock(&mutex_);
-  rows.ok() ? read_sizer_.NoteAnswer(std::ssize(*rows), bytes) : read_sizer_.NoteFailure();
-  return rows;
+  for (size_t i = 0; reads.ok() && i < reads->front().size(); ++i) bytes += std::ssize(reads->front()[i].value);
+  {
+    const MutexLock lock(&mutex_);
+    reads.ok() ? read_sizer_.NoteAnswer(std::ssize(reads->front()), bytes) : read_sizer_.NoteFailure();
+  }
+  REPOTXN_RETURN_IF_ERROR(reads.status());
+  Page page{std::move(reads->front()), {}, {}};
+  if (const std::vector<SequencerRow>& rows = (*reads)[1]; !rows.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, DecodeReplicaPosition(rows.front().value));
+    page.trim = trim.lsn;
+    sizes_.DropUpTo(trim.lsn);
+  }
+  if (const std::vector<SequencerRow>& rows = (*reads)[2]; !rows.empty()) {
+    // Entries are checked by their chain, so a damaged head need not keep a node from following.
+    page.head = DecodeHead(rows.front().value).value_or(LogHead()).position.lsn;
+  }
+  return page;
+}
+
+absl::StatusOr<std::optional<SequencerRow>> SequencedReplicator::FirstRowFrom(Lsn from) {
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, sequencer_->Read({keys_.log(from), "", 0}, options_.answer_timeout));
+  if (rows.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(rows, sequencer_->Read({keys_.log(from), keys_.log(Lsn::Max()), 1}, options_.answer_timeout));
+  }
+  if (rows.empty()) return std::nullopt;
+  return std::move(rows.front());
 }
 
 absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPosition behind, int entries_max,
                                                                             const Take& take) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ReadLog(behind.lsn.Next(), Lsn::Max(), RowsToRead(entries_max)));
-  const bool has_next = !rows.empty() && rows.front().key == keys_.log(behind.lsn.Next());
-  if (!has_next) {
-    REPOTXN_RETURN_IF_ERROR(CheckNotTrimmed(behind));
-    // Rows are written in order, so the missing ones were removed while the sequencer was too full to record the trim.
-    if (!rows.empty()) return absl::OutOfRangeError("entries that this node needs have been removed from the log");
-    return std::vector<DecodedEntry>();
+  const Lsn next = behind.lsn.Next();
+  REPOTXN_ASSIGN_OR_RETURN(const Page page, ReadPage(next, RowsToRead(entries_max)));
+  {
+    const MutexLock lock(&mutex_);
+    pulled_head_ = page.head;
   }
-  return BringRows(rows, behind, take);
+  if (!page.rows.empty() && page.rows.front().key == keys_.log(next)) return BringRows(page.rows, behind, take);
+  if (page.trim >= next) return absl::OutOfRangeError("entries that this node needs have been trimmed from the log");
+  bool has_gap = !page.rows.empty();
+  if (!has_gap && page.head >= next) {
+    // A sequencer that reads one range after the other may have got the entry just now.
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<SequencerRow> first, FirstRowFrom(next));
+    has_gap = first && first->key != keys_.log(next);
+  }
+  // Rows are written in order, so the missing ones were removed while the sequencer was too full to record the trim.
+  if (has_gap) return absl::OutOfRangeError("entries that this node needs have been removed from the log");
+  return std::vector<DecodedEntry>();
+}
+
+uint64_t SequencedReplicator::entries_behind() const {
+  const MutexLock lock(&mutex_);
+  return pulled_head_.value() - std::min(pulled_head_, head_.position.lsn).value();
 }
 
 absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringRows(absl::Span<const SequencerRow> rows,

@@ -259,6 +259,7 @@ absl::StatusOr<Lsn> SequencedReplicator::TrimRows(bool force) {
   if (target.lsn <= from.lsn) return from.lsn;
   LogPosition trim = from;
   while (trim.lsn < target.lsn) {
+    if (trim.lsn > from.lsn) PauseBetweenTrimSteps();
     REPOTXN_ASSIGN_OR_RETURN(const LogPosition step, NextTrimStep(trim.lsn, target));
     // Not applied: somebody else trims, or owns, or trims are held. Nothing is lost but this round.
     REPOTXN_ASSIGN_OR_RETURN(const Decision decision, AskToTrim(TrimProposal(keys_, own.first, trim, step)));

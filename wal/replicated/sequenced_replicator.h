@@ -81,6 +81,8 @@ class SequencedReplicator : public Replicator {
     std::function<void(uint32_t era)> on_era = nullptr;
     // Like `before_taking`, with the level of the entry's encoding.
     std::function<absl::Status(FormatLevel)> before_taking_level = nullptr;
+    // Between two steps of a long trim. etcd writes the changes of 100 ms as one batch, so this has to be longer.
+    absl::Duration trim_pause = absl::ZeroDuration();
   };
 
   // `payloads`: where the node's payload files are, the transport's too.
@@ -169,6 +171,8 @@ class SequencedReplicator : public Replicator {
   // What this node knows: its record (of its ownership, or as it was read last), and the newest committed entry it has.
   std::optional<ReplicaRecord> record() const ABSL_LOCKS_EXCLUDED(mutex_);
   LogHead head() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // How many entries this node lacks of the log as its last Pull() saw it. A hint.
+  uint64_t entries_behind() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // --- What outlasts the sequencer. The caller stores it, and passes it to the next constructor.
 
@@ -211,12 +215,13 @@ class SequencedReplicator : public Replicator {
   absl::StatusOr<std::unique_ptr<EntryBytesCursor>> FollowBytes(Lsn from);
   // A hint. kUnavailable.
   absl::StatusOr<DecidingRows> ReadRows();
-  // At most `limit` rows of entries from `from` on, and fewer if they are large. 0 reads all. A hint. kUnavailable.
+  // At most `limit` rows of entries from `from` on, and fewer if they are large. 0 reads all. Rows that were trimmed are
+  // skipped, so the result is empty only at the end of the log. A hint. kUnavailable.
   absl::StatusOr<std::vector<LogRow>> ReadEntries(Lsn from, int limit);
   // The rows as a log to be compared with others. Must not outlive this object.
   ComparedLog RowsAsLog(const DecidingRows& rows);
   // Replaces the rows `seen` by those of the plan, and puts all entries that they lack and this node has. No append is under way.
-  // kAborted: others have changed the rows. kUnavailable: perhaps done in part. In both cases make a new plan.
+  // kAborted: others have changed the rows. kUnavailable. In both cases it may be done in part: make a new plan.
   absl::Status Restore(const DecidingRows& seen, const RestorePlan& plan);
 
   // A position that includes every entry that was committed before the call. Works on any node. kUnavailable.
@@ -255,8 +260,15 @@ class SequencedReplicator : public Replicator {
   };
 
   // Pulling (wal/replicated/sequenced_pull.cc).
-  // Reads rows of the log in [from, end), and learns from that how many the link carries in time.
-  absl::StatusOr<std::vector<SequencerRow>> ReadLog(Lsn from, Lsn end, int rows_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  struct Page {
+    std::vector<SequencerRow> rows;
+    Lsn trim, head;  // As the same request has shown them.
+  };
+  // Reads the rows that the log has of the `count` LSNs from `from` on, and learns from that how many the link carries in time.
+  // The range is no longer than the answer, because etcd visits every key in a range, whatever the limit.
+  absl::StatusOr<Page> ReadPage(Lsn from, int count) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The first row at or above `from`. If it is not at `from`, this costs etcd a visit to all later rows.
+  absl::StatusOr<std::optional<SequencerRow>> FirstRowFrom(Lsn from);
   int RowsToRead(int wanted) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Completes the stored history from this node's log, which ends at `end`.
   LogHistory RecoverHistory(const LogPosition& end);
@@ -268,10 +280,12 @@ class SequencedReplicator : public Replicator {
   absl::StatusOr<std::vector<DecodedEntry>> BringBehind(LogPosition behind, int entries_max, const Take& take);
   absl::StatusOr<std::vector<DecodedEntry>> BringRows(absl::Span<const SequencerRow> rows, LogPosition behind, const Take& take);
   void TakePulled(SealedEntry entry) ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::Status CheckNotTrimmed(const LogPosition& behind);
   absl::StatusOr<std::optional<LogPosition>> FirstRowAbove(Lsn lsn);
   // Where a trim to `to` goes next, once it has removed the rows up to `reached`.
   absl::StatusOr<LogPosition> NextTrimStep(Lsn reached, const LogPosition& to);
+  void PauseBetweenTrimSteps() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Removes all but the last step of the rows that a restore trims, and updates `rows`.
+  absl::Status TrimBeforeRestore(const RestorePlan& plan, DecidingRows* rows);
   // Like Ask(), but the proposal is neither sent nor applied while trims are held.
   absl::StatusOr<Decision> AskToTrim(const Proposal& proposal) ABSL_LOCKS_EXCLUDED(mutex_);
   // The replicas as they are now, not as they were known last.
@@ -313,6 +327,7 @@ class SequencedReplicator : public Replicator {
   LogHistory history_ ABSL_GUARDED_BY(mutex_);                 // ends at head_
   ReadSizer read_sizer_ ABSL_GUARDED_BY(mutex_);
   LogHead head_ ABSL_GUARDED_BY(mutex_);                       // newest committed entry that is here
+  Lsn pulled_head_ ABSL_GUARDED_BY(mutex_);                    // The sequencer's head at the last pull.
   std::optional<ShownRows> claimed_ ABSL_GUARDED_BY(mutex_);   // what Claim() made, until Own()
   bool is_owner_ ABSL_GUARDED_BY(mutex_) = false;              // S2
   bool is_turn_taken_ ABSL_GUARDED_BY(mutex_) = false;

@@ -1,6 +1,8 @@
 // SequencedReplicator: puts the rows again that a sequencer lacks which was restored from a backup.
 //
 // Steps
+//   0  If the plan trims many rows, most of them go first, in the steps of an ordinary trim.
+//        Die here: the rows are those of the backup, trimmed further.
 //   1  One proposal reopens the rows (wal/replicated/restore_plan.h): this node owns them under an epoch that nobody has heard of.
 //        Die here: the head is that of the backup, or newer, and all before it is there or trimmed.
 //   2  The entries behind it come from this node's log, group by group, as if they were appended for the first time.
@@ -71,10 +73,15 @@ absl::StatusOr<DecidingRows> SequencedReplicator::ReadRows() {
 }
 
 absl::StatusOr<std::vector<LogRow>> SequencedReplicator::ReadEntries(Lsn from, int limit) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto found, ReadLog(from, Lsn::Max(), limit > 0 ? RowsToRead(limit) : 0));
   std::vector<LogRow> rows;
-  for (const SequencerRow& row : found) {
-    REPOTXN_ASSIGN_OR_RETURN(rows.emplace_back(), DecodeLogRow(row.value));
+  while (true) {
+    const int count = RowsToRead(limit);
+    REPOTXN_ASSIGN_OR_RETURN(const Page page, ReadPage(from, count));
+    for (const SequencerRow& row : page.rows) {
+      REPOTXN_ASSIGN_OR_RETURN(rows.emplace_back(), DecodeLogRow(row.value));
+    }
+    from = std::max(Lsn(from.value() + static_cast<uint64_t>(count)), page.trim.Next());
+    if ((limit > 0 && !rows.empty()) || from > page.head) break;
   }
   return rows;
 }
@@ -116,7 +123,9 @@ absl::StatusOr<ChainChecksum> SequencedReplicator::ChainAt(Lsn lsn) {
 
 absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const RestorePlan& plan) {
   REPOTXN_RETURN_IF_ERROR(WriteWaiting());
-  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ReopenProposal(keys_, seen, plan)));
+  DecidingRows trimmed = seen;
+  REPOTXN_RETURN_IF_ERROR(TrimBeforeRestore(plan, &trimmed));
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ReopenProposal(keys_, trimmed, plan)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows reopened, RowsShownBy(decision));
   // Sent twice, it was applied by the first sending.
   if (reopened.record != plan.record) return absl::AbortedError("the etcd sequencer rows changed concurrently");

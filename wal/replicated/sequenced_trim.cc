@@ -12,13 +12,15 @@
 // tells it to copy the store.
 //
 // A long trim is a series of short ones. etcd 3.4 keeps a buffer as large as its largest batch of
-// changes and copies it for each request, so one large deletion would slow every later commit.
+// changes and copies it for each request, so one large deletion would slow every later commit. A
+// pause keeps two steps out of the same batch.
 #include <algorithm>
 #include <climits>
 #include <utility>
 #include <vector>
 
 #include "storage/base/check.h"
+#include "storage/clock.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/sequenced_replicator.h"
@@ -65,16 +67,9 @@ absl::StatusOr<std::vector<ReplicaPosition>> SequencedReplicator::WithoutDiverge
 }
 
 absl::StatusOr<std::optional<LogPosition>> SequencedReplicator::FirstRowAbove(Lsn lsn) {
-  // The sequencer's cost for a range grows with its length, whatever the limit.
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto rows, sequencer_->Read({keys_.log(lsn.Next()), "", 0}, options_.answer_timeout));
-  if (rows.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(rows,
-                             sequencer_->Read({keys_.log(lsn.Next()), keys_.log(Lsn::Max()), 1},
-                                              options_.answer_timeout));
-  }
-  if (rows.empty()) return std::nullopt;
-  REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(rows.front().value));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<SequencerRow> first, FirstRowFrom(lsn.Next()));
+  if (!first) return std::nullopt;
+  REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(first->value));
   REPOTXN_ASSIGN_OR_RETURN(const LogPosition position, PositionOfRow(row));
   return position;
 }
@@ -97,9 +92,10 @@ absl::StatusOr<bool> SequencedReplicator::MeasureRowsAbove(Lsn trimmed, uint64_t
   const Lsn last = sizes_.measured_above();
   if (last <= trimmed) return true;
   const uint64_t wanted = std::min({last.value() - trimmed.value(), rows_max, uint64_t{INT_MAX}});
-  const Lsn first(last.value() - static_cast<uint64_t>(RowsToRead(static_cast<int>(wanted))) + 1);
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ReadLog(first, last.Next(), 0));
-  for (auto found = rows.rbegin(); found != rows.rend(); ++found) {
+  const int count = RowsToRead(static_cast<int>(wanted));
+  const Lsn first(last.value() - static_cast<uint64_t>(count) + 1);
+  REPOTXN_ASSIGN_OR_RETURN(const Page page, ReadPage(first, count));
+  for (auto found = page.rows.rbegin(); found != page.rows.rend(); ++found) {
     REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found->value));
     REPOTXN_ASSIGN_OR_RETURN(const LogPosition position, PositionOfRow(row));
     sizes_.Prepend(position, static_cast<int64_t>(row.entry.size()));
@@ -117,6 +113,7 @@ absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogP
     return absl::AbortedError("etcd: the sequencer does not have the entry to trim to");
   LogPosition trim = from;
   for (Lsn reached = from.lsn; reached < to.lsn;) {
+    if (reached > from.lsn) PauseBetweenTrimSteps();
     REPOTXN_ASSIGN_OR_RETURN(const LogPosition step, NextTrimStep(reached, to));
     absl::StatusOr<Decision> decision = AskToTrim(TrimProposal(keys_, record, trim, step));
     if (absl::IsResourceExhausted(decision.status())) {
@@ -152,6 +149,36 @@ absl::StatusOr<LogPosition> SequencedReplicator::NextTrimStep(Lsn reached, const
     if (step && step->lsn > reached && step->lsn < to.lsn) return *step;
   }
   return to;
+}
+
+void SequencedReplicator::PauseBetweenTrimSteps() {
+  constexpr absl::Duration kLookPeriod = absl::Milliseconds(10);
+  const absl::Duration until = storage::MonotonicNow() + options_.trim_pause;
+  const storage::MutexLock lock(&mutex_);
+  // The trim has to gain on the log, however fast that grows.
+  const Lsn grown(head_.position.lsn.value() + kTrimStepRows / 2);
+  while (trim_holds_ == 0 && head_.position.lsn < grown && storage::MonotonicNow() < until)
+    trim_answered_.WaitFor(&mutex_, kLookPeriod);
+}
+
+absl::Status SequencedReplicator::TrimBeforeRestore(const RestorePlan& plan, DecidingRows* rows) {
+  if (!rows->record || !rows->head || !rows->trim) return absl::OkStatus();
+  const LogPosition& end =
+      plan.trim.lsn < rows->head->position.lsn ? plan.trim : rows->head->position;
+  if (end.lsn <= rows->trim->lsn) return absl::OkStatus();
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const LogPosition step, NextTrimStep(rows->trim->lsn, end));
+    if (step == end) return absl::OkStatus();
+    Proposal proposal = TrimProposal(keys_, *rows->record, *rows->trim, step);
+    proposal.reads = {{keys_.trim(), "", 0}};
+    REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
+    // The first of two sendings may have been applied.
+    const std::vector<SequencerRow> trimmed = {{keys_.trim(), EncodeReplicaPosition(step)}};
+    if (decision.reads.empty() || decision.reads.front() != trimmed)
+      return absl::AbortedError("the etcd sequencer rows changed concurrently");
+    rows->trim = step;
+    PauseBetweenTrimSteps();
+  }
 }
 
 absl::StatusOr<Decision> SequencedReplicator::AskToTrim(const Proposal& proposal) {

@@ -110,6 +110,45 @@ TEST(EtcdCompactorTest, CompactsOnlyWhatTheSettingAndTheKeysAllow) {
   }
 }
 
+TEST(EtcdCompactorTest, FollowsTheStoresAndOtherKeysFromSurveyToSurvey) {
+  auto cluster = testing::EtcdCluster::Start({});
+  if (absl::IsNotFound(cluster.status())) GTEST_SKIP() << "there is no etcd on this machine";
+  ASSERT_OK(cluster);
+  ASSERT_OK_AND_ASSIGN(const auto etcd,
+                       EtcdSequencer::Create({.endpoints = (*cluster)->endpoints()}));
+  const auto key = [](char digit, const char* name) {
+    return absl::StrCat("/repotxn/", std::string(32, digit), name);
+  };
+  const struct {
+    wal::SequencerChange change;
+    int64_t stores;
+    bool has_other_keys;
+  } steps[] = {
+      {{key('5', "/record"), "1", ""}, 1, false},
+      {{key('9', "/record"), "1", ""}, 2, false},
+      {{key('1', "/record"), "1", ""}, 3, false},
+      {{key('7', "/node/a"), "1", ""}, 4, false},
+      {{key('5', "/head"), "1", ""}, 4, false},
+      {{key('5', "/record"), std::nullopt, ""}, 4, false},
+      {{key('5', "/head"), std::nullopt, ""}, 3, false},
+      {{"/other", "1", ""}, 3, true},
+      {{"/other", std::nullopt, ""}, 3, false},
+      {{key('8', "x"), "1", ""}, 2, true},  // The survey ends at such a key.
+      {{key('8', "x"), std::nullopt, ""}, 3, false},
+      {{"zzz", "1", ""}, 3, true},
+  };
+  EtcdCompactor compactor(etcd.get(), EtcdCompaction::kAuto, storage::Clock::System());
+  for (const auto& [change, stores, has_other_keys] : steps) {
+    SCOPED_TRACE(change.key);
+    ASSERT_OK(etcd->Propose({{}, {change}, {}}, absl::Seconds(10)));
+
+    compactor.Survey(absl::ZeroDuration());
+
+    EXPECT_EQ(compactor.stores(), stores);
+    EXPECT_EQ(compactor.obstacle().empty(), !has_other_keys);
+  }
+}
+
 TEST(EtcdCompactorTest, DoesNotDefragmentAfterAStopRequest) {
   auto cluster = testing::EtcdCluster::Start({});
   if (absl::IsNotFound(cluster.status())) GTEST_SKIP() << "there is no etcd on this machine";
