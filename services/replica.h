@@ -101,7 +101,7 @@ class Replica {
   void AwaitNews(absl::Duration timeout) { log_->AwaitNews(timeout); }
 
   // Makes this node the owner. With `judged`, only while the record is that one: the caller has looked whether its owner is gone.
-  // Without, whoever owns it: this node was asked to. Returns when commits go on here.
+  // Without, whoever owns it: this node was asked to. It follows to the head before it claims the log. Returns when commits go on here.
   //
   // Errors: those of Follow(); kAborted another node was faster; kFailedPrecondition this node is no replica. This node then
   // commits nothing, whatever it did before.
@@ -167,6 +167,8 @@ class Replica {
   absl::Status ConfirmMemberChange(const absl::Status& changed);
   // After ownership was lost: what was under way has its outcome, and the place behind the committed LSN is free.
   void StepAside() ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
+  // Nobody can write from the claim until this node has every entry. Until the claim, a node that is not behind can take over.
+  absl::Status FollowBeforeClaim(const std::optional<wal::ReplicaRecord>& judged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   // The head as it stands still under a new epoch of this node.
   absl::StatusOr<wal::LogHead> Claim(const std::optional<wal::ReplicaRecord>& judged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::StatusOr<int> FollowOnce(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);

@@ -17,7 +17,15 @@ constexpr absl::Duration kLastLook = absl::Milliseconds(150);
 // Who is to own the log next is waited for until it has all but so many entries: writes are held
 // back while it gets the rest.
 constexpr uint64_t kBehindMax = 100;
+// A successor may fall behind again while writes drain. Beyond this, it would stop them for
+// seconds.
+constexpr uint64_t kBehindAtTransferMax = 2000;
 constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
+
+absl::Status IsBehind(absl::string_view who, uint64_t entries) {
+  return absl::UnavailableError(
+      absl::StrCat(who, " is at least ", entries, " entries behind: try again later"));
+}
 
 }  // namespace
 
@@ -72,6 +80,11 @@ bool Ownership::has_majority() const {
 
 absl::Status Ownership::Transfer(const wal::NodeName& to) {
   if (to == self_ && is_owner()) return store_->ReadBarrier().status();
+  // The others wait for the node that the record names.
+  if (const uint64_t behind = is_owner() ? EntriesBehind(to).value_or(0) : 0;
+      behind > kBehindAtTransferMax) {
+    return IsBehind(absl::StrCat("node ", to.plain().text()), behind);
+  }
   const absl::Status released = store_->replica()->HandOver(to);
   if (absl::IsUnavailable(released)) return storage::WithUnknownOutcome(released);
   REPOTXN_RETURN_IF_ERROR(released);
@@ -107,22 +120,24 @@ absl::StatusOr<wal::NodeName> Ownership::AwaitCaughtUp(const wal::NodeName& want
   while (true) {
     std::optional<uint64_t> least_behind;
     for (const wal::NodeName& name : others) {
-      const auto view = AskForView(link_, name);
-      if (!view) continue;
-      const uint64_t newest = store_->committed_lsn().value();
-      const uint64_t behind = newest - std::min(newest, view->committed.lsn.value());
-      if (behind <= kBehindMax) return name;
-      least_behind = std::min(behind, least_behind.value_or(behind));
+      const std::optional<uint64_t> behind = EntriesBehind(name);
+      if (!behind) continue;
+      if (*behind <= kBehindMax) return name;
+      least_behind = std::min(*behind, least_behind.value_or(*behind));
     }
     const std::string who = wanted.IsNone() ? "every other eligible node"
                                             : absl::StrCat("node ", wanted.plain().text());
     if (!least_behind) return absl::UnavailableError(absl::StrCat(who, " is unreachable"));
-    if (clock->Monotonic() >= until) {
-      return absl::UnavailableError(
-          absl::StrCat(who, " is at least ", *least_behind, " entries behind: try again later"));
-    }
+    if (clock->Monotonic() >= until) return IsBehind(who, *least_behind);
     signal_->Wait(kLookPeriod);
   }
+}
+
+std::optional<uint64_t> Ownership::EntriesBehind(const wal::NodeName& node) {
+  const auto view = AskForView(link_, node);
+  if (!view) return std::nullopt;
+  const uint64_t newest = store_->committed_lsn().value();
+  return newest - std::min(newest, view->committed.lsn.value());
 }
 
 absl::Status Ownership::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {

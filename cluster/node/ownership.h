@@ -77,6 +77,8 @@ class Ownership {
   absl::Status KeepOnlyWithMajority(bool has_etcd = true);
 
  private:
+  // Nothing if the node does not answer.
+  std::optional<uint64_t> EntriesBehind(const wal::NodeName& node);
   absl::Status StandBackForOthers(const wal::ReplicaRecord& record);
   std::optional<std::vector<wal::NodeName>> ReachMajority(const wal::ReplicaRecord& record,
                                                           absl::Duration timeout);

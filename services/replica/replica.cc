@@ -221,14 +221,34 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
   return absl::AbortedError("cannot take over: ownership keeps changing");
 }
 
+absl::Status Replica::FollowBeforeClaim(const std::optional<wal::ReplicaRecord>& judged) {
+  // What was pulled before says nothing about the present head.
+  REPOTXN_RETURN_IF_ERROR(ApplyPulled(static_cast<int>(pulled_.size())).status());
+  REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
+  // An owner that is still alive may write faster than this node follows, so each pass has to be shorter than the last.
+  for (uint64_t last_pass = UINT64_MAX; log_->entries_behind() > 0 && log_->entries_behind() < last_pass;) {
+    last_pass = log_->entries_behind();
+    for (const wal::Lsn end(state_->committed_lsn().value() + last_pass); state_->committed_lsn() < end;) {
+      if (judged && log_->entries_behind() > kFollowedMax) {
+        REPOTXN_ASSIGN_OR_RETURN(const auto record, log_->ReadRecord());
+        if (record && record->epoch > judged->epoch && record->owner != log_->self()) {
+          return absl::AbortedError("another node took ownership first");
+        }
+      }
+      REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
+      if (applied == 0) return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
   if (log_->is_owner() && pipeline_->refusal().ok()) return absl::OkStatus();
   pipeline_->Suspend(absl::UnavailableError("this node is still taking ownership of the store"));
   StepAside();
-  // A node that cannot catch up must not fence the others.
-  if (is_stalled()) REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
+  REPOTXN_RETURN_IF_ERROR(FollowBeforeClaim(judged));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogHead head, Claim(judged));
   while (state_->committed_lsn() < head.position.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
