@@ -41,6 +41,8 @@ struct MemberStatus {
   bool is_drained = false;
   std::optional<wal::Lsn> applied_lsn;  // durable there without the log, as it told last
   bool is_reader = false;               // See NodeOptions::is_reader.
+  // The newest entry that it shows, or last showed if it does not answer. Set by Node::Status() and Node::TakeSurvey().
+  std::optional<wal::Lsn> committed_lsn = std::nullopt;
 };
 
 // The names that an operator uses, sorted and without duplicates: "a, b, c".

@@ -91,7 +91,8 @@ class Node {
   wal::NodeName owner() const;
   // Waits until some node owns the log; returns it, or none after `timeout`.
   wal::NodeName AwaitOwner(absl::Duration timeout);
-  // How long it may take to replace a silent owner: the lease and two seconds, and more while etcd is slow.
+  // How long it may take to replace a silent owner, even together with the leader of etcd: the lease and six seconds, and more
+  // while etcd is slow.
   absl::Duration FailOverTime() const;
   // Waits until another node than `known` is believed to own it, or nobody, or `timeout` has passed.
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout);
@@ -118,7 +119,8 @@ class Node {
   absl::StatusOr<wal::NodeName> AwaitSuccessor(const wal::NodeName& wanted);
   // Planned: `to` owns the log when this returns OK. The caller holds back new commits meanwhile, or they are refused.
   // WriteRouter::HandOver() does both.
-  // kFailedPrecondition: this node does not own it. kUnavailable: `to` did not take it; some node will, within a lease.
+  // kFailedPrecondition: this node does not own it. kUnavailable: `to` is far behind, and this node keeps the log; or
+  // it did not take it, and some node will within a lease.
   absl::Status Transfer(const wal::NodeName& to);
 
   // When something was lost.

@@ -55,7 +55,7 @@ class WriteRouter {
   explicit WriteRouter(Node* node) : node_(node) {}
 
   // Calls `serve` if this node owns the log, and `forward` otherwise. Waits for a handover in
-  // progress, then up to the lease plus two seconds for a reachable owner. OK means that the
+  // progress, then up to Node::FailOverTime() for a reachable owner. OK means that the
   // request was served or sent; the callback learns whether it committed.
   //
   // Errors, after which the request was neither served nor sent:

@@ -37,6 +37,11 @@ class Timeouts {
     return absl::Seconds(2) + kTakeOverRoundTrips * std::min(etcd_latency, latency_max());
   }
 
+  // How long it may take to replace a silent owner. Its machine may have had etcd's leader too.
+  absl::Duration FailOver(absl::Duration etcd_latency) const {
+    return kEtcdElection + lease_ + TakeOver(etcd_latency);
+  }
+
   // Extends a timeout for a lease above the default. Each whole second, up to five, stands for one
   // round trip, so a timeout below a second is never extended.
   absl::Duration Stretch(absl::Duration timeout) const {
@@ -46,8 +51,12 @@ class Timeouts {
 
  private:
   static constexpr absl::Duration kMargin = absl::Milliseconds(250);
-  // Noticing (4), checking the rows (1), finishing a pull (2), claiming (1), the members checking
-  // the claim (1), catching up (1), and the other nodes reading the new record (1).
+  // With its default timings, etcd notices a silent leader within 2 s. The next one starts every
+  // lease afresh with 1 s more, and looks for expired ones twice a second.
+  static constexpr absl::Duration kEtcdElection = absl::Seconds(4);
+  // Noticing (4), checking the rows (1), finishing a pull (1), following to the head (1), claiming
+  // (1), the members checking the claim (1), catching up (1), and the other nodes reading the new
+  // record (1).
   static constexpr int kTakeOverRoundTrips = 11;
 
   absl::Duration lease_;

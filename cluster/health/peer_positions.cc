@@ -1,10 +1,13 @@
 #include "cluster/health/peer_positions.h"
 
 #include <algorithm>
+#include <future>
+#include <optional>
 
 #include "cluster/base/timeouts.h"
 #include "cluster/health/recovery.h"
 #include "services/shared/peer_methods.h"
+#include "storage/base/thread.h"
 #include "storage/status_macros.h"
 #include "wal/format/era.h"
 
@@ -12,6 +15,8 @@ namespace repotxn::cluster {
 namespace {
 
 constexpr absl::Duration kPositionPeriod = absl::Seconds(1);
+// A listing must not wait for a paused node. One that is merely far away is asked every second.
+constexpr absl::Duration kListingTimeout = absl::Milliseconds(250);
 
 }  // namespace
 
@@ -70,6 +75,35 @@ void PeerPositions::Ask(const wal::NodeName& node) {
   if (view->committed.lsn > log_->head().position.lsn) entry = NewestEntry::Ask(link_, node, *view);
   const storage::MutexLock lock(&mutex_);
   if (entry.ok()) heard_[node] = *entry;
+  shown_[node] = view->committed.lsn;
+}
+
+void PeerPositions::AskNow(const std::vector<MemberStatus>& members) {
+  std::map<wal::NodeName, std::future<std::optional<wal::ReplicaView>>> views;
+  for (const MemberStatus& member : members) {
+    if (!member.is_alive || member.name == log_->self()) continue;
+    views[member.name] = storage::StartOrDefer(
+        [this, node = member.name] { return AskForView(link_, node, kListingTimeout); });
+  }
+  for (auto& [node, answer] : views) {
+    const std::optional<wal::ReplicaView> view = answer.get();
+    const storage::MutexLock lock(&mutex_);
+    if (view) shown_[node] = view->committed.lsn;
+  }
+}
+
+void PeerPositions::Describe(std::vector<MemberStatus>* members) {
+  const wal::Lsn own = log_->head().position.lsn;
+  const storage::MutexLock lock(&mutex_);
+  // Readers come and go.
+  std::erase_if(shown_, [&](const auto& shown) {
+    return std::ranges::count(*members, shown.first, &MemberStatus::name) == 0;
+  });
+  for (MemberStatus& member : *members) {
+    const auto shown = shown_.find(member.name);
+    if (shown != shown_.end()) member.committed_lsn = shown->second;
+    if (member.name == log_->self()) member.committed_lsn = own;
+  }
 }
 
 wal::Lsn PeerPositions::Newest() {

@@ -7,8 +7,10 @@
 
 #include <cstdint>
 #include <map>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "cluster/members.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "wal/peer_link.h"
@@ -42,6 +44,10 @@ class PeerPositions {
   // read afterwards and is lower comes from an etcd that has lost entries. After a start it waits
   // until a majority has answered, or every first call has ended.
   wal::Lsn Newest() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Asks the members that are alive how far they are, and waits only for a moment.
+  void AskNow(const std::vector<MemberStatus>& members) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Sets their `committed_lsn` from what each has said last.
+  void Describe(std::vector<MemberStatus>* members) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   void AskAll(bool is_first) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -54,6 +60,7 @@ class PeerPositions {
   int first_calls_ ABSL_GUARDED_BY(mutex_) = 0;  // Those that have not ended.
   // A node that falls silent keeps its last answer.
   std::map<wal::NodeName, NewestEntry> heard_ ABSL_GUARDED_BY(mutex_);
+  std::map<wal::NodeName, wal::Lsn> shown_ ABSL_GUARDED_BY(mutex_);
   wal::PeerCalls calls_;
   storage::Worker worker_;
 };

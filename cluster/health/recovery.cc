@@ -36,7 +36,11 @@ absl::Status AskToRepair(wal::PeerLink* link, const wal::NodeName& node, absl::s
 }  // namespace
 
 std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node) {
-  const auto told = link->Call(node, txn::kLogViewMethod, "", {}, {}, kRoundTripTimeout);
+  return AskForView(link, node, kRoundTripTimeout);
+}
+
+std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node, absl::Duration timeout) {
+  const auto told = link->Call(node, txn::kLogViewMethod, "", {}, {}, timeout);
   if (!told.ok()) return std::nullopt;
   auto view = wal::DecodeReplicaView(*told);
   return view.ok() ? std::optional(*std::move(view)) : std::nullopt;
@@ -165,12 +169,16 @@ absl::StatusOr<Survey> Recovery::Look() {
   REPOTXN_ASSIGN_OR_RETURN(survey.rows, replica_->log()->ReadRows());
   if (!survey.rows.record) return survey;
   const uint64_t newest = replica_->View().committed.lsn.value();
-  const wal::Lsn first(newest - std::min(newest, kShownEntries) + 1);
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> entries, replica_->log()->ReadEntries(first, 0));
   std::vector<PayloadRow> rows;
-  for (const wal::LogRow& entry : entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(entry));
-    if (!entry.holders.empty()) rows.push_back({header.lsn, entry.holders});
+  // The rest of the log may be long if this node lags.
+  for (wal::Lsn last(newest - std::min(newest, kShownEntries)); last.value() < newest + kShownEntries;) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> entries, replica_->log()->ReadEntries(last.Next(), 2 * kShownEntries));
+    if (entries.empty()) break;
+    for (const wal::LogRow& entry : entries) {
+      REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(entry));
+      if (!entry.holders.empty()) rows.push_back({header.lsn, entry.holders});
+      last = std::max(last.Next(), header.lsn);
+    }
   }
   survey.payload_copies_min = LeastPayloadCopies(*survey.rows.record, survey.views, rows);
   return survey;

@@ -30,6 +30,7 @@ namespace repotxn::cluster {
 
 // What `node` says of its log, when it answers. Not of this node.
 std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node);
+std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node, absl::Duration timeout);
 
 // The name of `node` with the disk that it has now, or `node` itself if it does not tell.
 wal::NodeName AskForDisk(wal::PeerLink* link, const wal::NodeName& node);

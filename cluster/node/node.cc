@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "cluster/base/timeouts.h"
 #include "cluster/etcd/disk_name.h"
 #include "cluster/etcd/etcd_sequencer.h"
 #include "cluster/health/epoch_promises.h"
@@ -175,7 +176,6 @@ class Node::Impl {
   FaultWatch* faults() { return faults_.get(); }
   LocalCondition* condition() { return condition_.get(); }
   Ownership* ownership() { return ownership_.get(); }
-  Surveyor* surveyor() { return surveyor_.get(); }
   Members* members() { return members_.get(); }
   const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
   ReadIndex* reads() { return reads_.get(); }
@@ -191,6 +191,24 @@ class Node::Impl {
   }
   bool is_reader() const { return options_.is_reader && !is_member(); }
   bool may_serve_stale_reads() const { return !is_reader() || listing_->Covers(store_->committed_lsn()); }
+
+  absl::StatusOr<ClusterStatus> Status() {
+    REPOTXN_ASSIGN_OR_RETURN(ClusterStatus status, surveyor_->ReadStatus());
+    // After the head was read, so that a node which keeps up shows no lag.
+    positions_->AskNow(status.members);
+    positions_->Describe(&status.members);
+    return status;
+  }
+
+  Survey TakeSurvey() {
+    Survey survey = surveyor_->Run();
+    positions_->Describe(&survey.members);
+    for (MemberStatus& member : survey.members) {
+      const auto view = survey.views.find(member.name);
+      if (view != survey.views.end()) member.committed_lsn = view->second.committed.lsn;
+    }
+    return survey;
+  }
 
   wal::NodeName owner() const {
     if (ownership_->is_owner()) return self_;
@@ -210,7 +228,7 @@ class Node::Impl {
     }
   }
 
-  absl::Duration FailOverTime() const { return options_.lease + ownership_->TakeOverTime(); }
+  absl::Duration FailOverTime() const { return Timeouts(options_.lease).FailOver(sequencer_->latency()); }
 
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) {
     storage::Clock* const clock = storage::Clock::System();
@@ -429,8 +447,8 @@ absl::Status Node::ReloadCertificates() { return impl_->ReloadCertificates(); }
 absl::Time Node::certificate_expiry() const { return impl_->profile()->certificate_expiry(); }
 void Node::DeclareSetting(const std::string& name, const std::string& value) { impl_->profile()->SetSetting(name, value); }
 absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl_->ReadBarrier(timeout); }
-absl::StatusOr<ClusterStatus> Node::Status() { return impl_->surveyor()->ReadStatus(); }
-Survey Node::TakeSurvey() { return impl_->surveyor()->Run(); }
+absl::StatusOr<ClusterStatus> Node::Status() { return impl_->Status(); }
+Survey Node::TakeSurvey() { return impl_->TakeSurvey(); }
 absl::Status Node::Transfer(const wal::NodeName& to) { return impl_->ownership()->Transfer(to); }
 Recovery* Node::recovery() { return impl_->recovery(); }
 std::vector<NodeDamage> Node::CollectDamage(DamageReports::Depth depth) { return impl_->CollectDamage(depth); }

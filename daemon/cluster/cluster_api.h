@@ -45,7 +45,7 @@ class ClusterApi {
   static const std::vector<ClusterRoute>& Routes();
 
   // Runs `serve` when this node owns the log, else forwards the request to the node that does. While nobody does, or the one that
-  // did cannot be reached, it waits for the next owner, for a lease and two seconds; then the client gets 503.
+  // did cannot be reached, it waits for the next owner, for Node::FailOverTime(); then the client gets 503.
   void Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
              const std::function<void()>& serve);
 

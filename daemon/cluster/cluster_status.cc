@@ -1,7 +1,9 @@
 #include "daemon/cluster/cluster_status.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <future>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -32,8 +34,10 @@ Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
                {"replica", member.is_replica},
                {"owner", member.is_owner},
                {"role", role}};
-  if (member.applied_lsn) {
-    const uint64_t applied = member.applied_lsn->value();
+  if (member.applied_lsn) json["checkpoint_lsn"] = member.applied_lsn->value();
+  // For a node that is silent, either may be the newer.
+  if (const std::optional<wal::Lsn> known = std::max(member.committed_lsn, member.applied_lsn)) {
+    const uint64_t applied = known->value();
     json["applied_lsn"] = applied;
     json["lag"] = head > applied ? head - applied : 0;
   }

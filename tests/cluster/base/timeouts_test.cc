@@ -16,6 +16,8 @@ TEST(TimeoutsTest, CoverTheirRoundTripsAtEveryLease) {
     EXPECT_GE(timeouts.Stretch(absl::Seconds(5)), timeouts.connect()) << seconds;
     EXPECT_EQ(timeouts.Stretch(absl::Milliseconds(300)), absl::Milliseconds(300)) << seconds;
     EXPECT_EQ(timeouts.TakeOver(absl::ZeroDuration()), absl::Seconds(2)) << seconds;
+    // etcd's election takes up to 2 s, and its new leader adds a second to the lease.
+    EXPECT_GE(timeouts.FailOver(latency), absl::Seconds(3 + seconds) + timeouts.TakeOver(latency));
   }
   EXPECT_EQ(Timeouts(kDefaultLease).Stretch(absl::Seconds(2)), absl::Seconds(2));
   EXPECT_EQ(Timeouts(absl::Seconds(30)).Stretch(absl::Seconds(2)), absl::Seconds(20));

@@ -13,6 +13,7 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/shared/peer_methods.h"
 #include "storage/base/errno_status.h"
 #include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
@@ -165,6 +166,44 @@ TEST_F(WriteRouterTest, TellsAFailedTransferFromALostOwnership) {
   b->link()->Serve("node.take_over", nullptr);
   const absl::Status failed = WriteRouter(a.get()).HandOver(b_).status();
   EXPECT_TRUE(absl::IsUnavailable(failed) && WriteRouter::IsFailedTransfer(failed)) << failed;
+}
+
+TEST_F(WriteRouterTest, ShowsTheLagOfANodeAndKeepsTheLogFromOneThatIsFarBehind) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  // No real node stays at a chosen distance.
+  const auto lag_by = [&](uint64_t entries) {
+    wal::ReplicaView view = b->store()->replica()->View();
+    view.committed.lsn = wal::Lsn(a->store()->committed_lsn().value() - entries);
+    view.behind = view.applied = {};
+    b->link()->Serve(txn::kLogViewMethod, [view](const auto&, const auto&, const auto&) {
+      return absl::StatusOr<std::string>(wal::EncodeReplicaView(view));
+    });
+    return view.committed.lsn;
+  };
+  std::vector<std::future<void>> writers;
+  writers.reserve(32);
+  for (int writer = 0; writer < 32; ++writer) {
+    writers.push_back(std::async(std::launch::async, [&, key = absl::StrCat(writer)] {
+      const auto put = [&](txn::Transaction& t) {
+        return t.PutKey(txn::KeySpace::OfStore(), key, absl::StrCat(t.snapshot_lsn().value()));
+      };
+      for (int i = 0; i < 64; ++i) EXPECT_OK(a->store()->Run({}, put).status);
+    }));
+  }
+  writers.clear();
+
+  const wal::Lsn shown = lag_by(2001);
+  EXPECT_THAT(a->Transfer(b->members()->self()), testing::StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_TRUE(a->is_owner());
+  const Survey survey = a->TakeSurvey();
+  ASSERT_EQ(survey.members.size(), 2U);
+  EXPECT_EQ(survey.members[0].committed_lsn, a->store()->committed_lsn());
+  EXPECT_EQ(survey.members[1].committed_lsn, shown);
+
+  lag_by(2000);
+  EXPECT_OK(a->Transfer(b->members()->self()));
 }
 
 TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {
