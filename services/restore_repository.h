@@ -66,6 +66,7 @@ struct RestoreRepositoryReport {
 };
 
 // Creates the repository at `path`. The store must take commits, so in a cluster it is the owner's.
+// A dry run works on any node, and with a warning also without etcd.
 //
 // Errors: kAlreadyExists if `path` is taken, and nothing has changed; kFailedPrecondition if the
 // import refuses the repository; those of RestoreBackup() and Imports::Import().

@@ -20,8 +20,20 @@ class RequestFreshness;
 absl::Status CatchUpWithCluster(Store& store, absl::Time deadline = absl::InfiniteFuture(),
                                 const storage::CancellationToken& cancellation = {});
 
-// The same guarantee, at no cost to a request that goes on to commit. Construct it before the
-// request's first snapshot. Thread-compatible. The store must outlive it.
+// The same for a request that writes nothing, and so has to be answered without etcd too. Returns
+// whether the node is current.
+bool TryToCatchUpWithCluster(Store& store, absl::Time deadline = absl::InfiniteFuture(),
+                             const storage::CancellationToken& cancellation = {});
+// The warning for its answer if not.
+inline constexpr const char* kMayLackCommits =
+    "this node may lack the newest commits of its cluster";
+
+// Begins a transaction that stages writes only to show them, and must not be committed. Like a
+// read-only one, it answers from this node's state. Errors: those of Store::Begin().
+absl::StatusOr<std::unique_ptr<Transaction>> BeginDryRun(Store& store, absl::Time deadline);
+
+// The guarantee of CatchUpWithCluster(), at no cost to a request that goes on to commit. Construct
+// it before the request's first snapshot. Thread-compatible. The store must outlive it.
 class RefusalCheck {
  public:
   RefusalCheck(Store& store, absl::Time deadline, const storage::CancellationToken& cancellation);

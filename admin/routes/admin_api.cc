@@ -96,6 +96,12 @@ void LimitReplyToPrefix(Json& reply) {
 // Store::Run() confirms what a transaction decides. This covers what a write's handler decides outside one.
 Reply HandleOnCurrentState(txn::Store& store, const RouteRule& rule, const Call& call, absl::FunctionRef<Reply()> handle) {
   if (store.replica() == nullptr || absl::string_view(rule.method) == "GET" || rule.traits.is_local) return handle();
+  if (IsDryRunRead(rule, call.body)) {
+    const bool is_current = txn::TryToCatchUpWithCluster(store, call.deadline, call.cancellation);
+    Reply reply = handle();
+    if (!is_current && reply.ok()) reply.body["warnings"].push_back(txn::kMayLackCommits);
+    return reply;
+  }
   const auto unconfirmed = [&call](const absl::Status& why) {
     Reply reply = ErrorReply(why);
     // Another owner may have committed an earlier call with this id.
@@ -117,6 +123,12 @@ Reply HandleOnCurrentState(txn::Store& store, const RouteRule& rule, const Call&
 }
 
 }  // namespace
+
+bool IsDryRunRead(const RouteRule& rule, absl::string_view body) {
+  if (!rule.traits.dry_run_is_read) return false;
+  absl::StatusOr<JsonFields> fields = JsonFields::Parse(body);
+  return fields.ok() && fields->BoolOr("dry_run", false).value_or(false);
+}
 
 std::string QueryOr(const Call& call, const std::string& name, const std::string& fallback) {
   const auto found = call.query.find(name);

@@ -21,6 +21,7 @@
 #include "storage/bucket.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::admin {
 namespace {
@@ -75,7 +76,7 @@ absl::StatusOr<txn::RestoreOptions> RestorePointOf(JsonFields& fields, const Cal
 // A node that lags, or whose cluster is down, is still worth backing up.
 Json CatchUpWithCluster(const BackupHost& host) {
   if (!host.catch_up || host.catch_up()) return Json::array();
-  return Json::array({"this node may lack the newest commits of its cluster"});
+  return Json::array({txn::kMayLackCommits});
 }
 
 // Makes the last few seconds restorable. A failure is a warning, since the older entries may be all
@@ -215,9 +216,14 @@ absl::StatusOr<Reply> RestoreOneRepository(txn::Store* store, const BackupHost& 
   const txn::RestoreRepositoryOptions options = {point, host.scratch_directory, call.actor,
                                                  call.origin};
   if (point.dry_run) {
-    if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
-    REPOTXN_ASSIGN_OR_RETURN(const auto planned, txn::BackedUpRepository::Open(directory, options));
-    return WithRestoreSource({200, {{"path", path.text()}, {"dry_run", true}}}, planned->report());
+    const Reply reply = {200, {{"path", path.text()}, {"dry_run", true}}};
+    if (store == nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto found, txn::BackedUpRepository::Open(directory, options));
+      return WithRestoreSource(reply, found->report());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RestoreRepositoryReport planned,
+                             txn::RestoreRepository(*store, directory, path, options));
+    return WithRestoreSource(reply, planned.source);
   }
   if (host.send_to_owner) {
     if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
@@ -404,7 +410,10 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
   absl::StatusOr<Reply> reply = RestoreOneRepository(store, host, call, directory, path, point);
   if (!reply.ok()) return WithRestoreRemedy(reply.status());
   if (!reply->ok()) return reply;
-  for (const Json& warning : warnings) reply->body["source"]["warnings"].push_back(warning);
+  for (const Json& warning : warnings) {
+    Json& shown = reply->body["source"]["warnings"];
+    if (std::find(shown.begin(), shown.end(), warning) == shown.end()) shown.push_back(warning);
+  }
   return reply;
 }
 

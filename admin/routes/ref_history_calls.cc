@@ -142,10 +142,8 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
     return absl::OkStatus();
   };
   if (is_dry_run) {
-    REPOTXN_RETURN_IF_ERROR(txn::CatchUpWithCluster(matched.store, matched.call.deadline));
-    txn::BeginOptions begin;
-    begin.deadline = matched.call.deadline;
-    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
+    REPOTXN_ASSIGN_OR_RETURN(const auto transaction,
+                             txn::BeginDryRun(matched.store, matched.call.deadline));
     REPOTXN_RETURN_IF_ERROR(stage(*transaction));
     // Only a commit checks the switch.
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
@@ -180,7 +178,12 @@ std::vector<RouteRule> RefHistoryRoutes() {
        kRead,
        kOwner,
        {.query = {"ref", "after", "limit"}}},
-      {"POST", "repositories/-/restore-refs", RestoreRefs, kAdmin, kOwner, {.takes_body = true}},
+      {"POST",
+       "repositories/-/restore-refs",
+       RestoreRefs,
+       kAdmin,
+       kOwner,
+       {.takes_body = true, .dry_run_is_read = true}},
   };
 }
 

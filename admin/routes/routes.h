@@ -76,6 +76,8 @@ struct RouteTraits {
   bool is_content = false;
   // It can be part of a batch. Its handler has no effect but one call of Commit(), and may run again.
   bool joins_batch = false;
+  // With `"dry_run": true` in the body it is a read, which needs neither the owner nor etcd.
+  bool dry_run_is_read = false;
 };
 
 inline RouteTraits InBatch(RouteTraits traits = {}) {
@@ -93,6 +95,9 @@ struct RouteRule {
   PrefixRule prefix_rule;
   RouteTraits traits = {};
 };
+
+// Whether a call of `rule` with this body is a read, although the route can write.
+bool IsDryRunRead(const RouteRule& rule, absl::string_view body);
 
 // The rows of each *_calls.cc. AdminRoutes() joins them.
 std::vector<RouteRule> RepositoryRoutes();

@@ -158,6 +158,8 @@ Outcome RunRefsRestore(VerbContext& context) {
   }
   const size_t count = body["changes"].size();
   const std::string refs = absl::StrCat(count, count == 1 ? " ref" : " refs");
+  for (const admin::Json& warning : body.value("warnings", admin::Json::array()))
+    context.out() << "warning: " << PrintableValue(warning) << "\n";
   const bool skips_head = body.contains("skipped");
   if (skips_head) context.out() << "HEAD is not restored, because its old value is not a commit.\n";
   if (count == 0) {

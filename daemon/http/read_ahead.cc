@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "storage/base/check.h"
 #include "storage/os/temporary_file.h"
 #include "storage/status_macros.h"
 
@@ -23,6 +24,7 @@ class EarlyBody {
   explicit EarlyBody(const BodyReader* source) : source_(source) {}
 
   bool has_ended() const { return end_.has_value(); }
+  const std::string& memory() const { return memory_; }
 
   // Reads one more piece. Returns false if there is no room for it.
   bool Fill(const std::string& directory) {
@@ -87,6 +89,14 @@ BodyReader ReadAhead(const BodyReader& body, const std::string& directory,
   while (!early->has_ended() && is_wanted()) {
     if (!early->Fill(directory)) absl::SleepFor(kReadAheadPause);
   }
+  return [early](absl::Span<char> out) { return early->Read(out); };
+}
+
+BodyReader PeekAtBody(const BodyReader& body, size_t bytes_max, std::string* start) {
+  REPOTXN_DCHECK(bytes_max <= kReadAheadMemoryBytes);
+  const auto early = std::make_shared<EarlyBody>(&body);
+  while (!early->has_ended() && early->memory().size() < bytes_max) early->Fill(/*directory=*/"");
+  *start = early->memory().substr(0, bytes_max);
   return [early](absl::Span<char> out) { return early->Read(out); };
 }
 

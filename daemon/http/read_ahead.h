@@ -1,5 +1,5 @@
 // Receives a request's body before its handler starts, so that a slow upload does not count as a
-// write in progress.
+// write in progress, or to find out whether it is a write.
 #ifndef REPOTXN_DAEMON_READ_AHEAD_H_
 #define REPOTXN_DAEMON_READ_AHEAD_H_
 
@@ -16,6 +16,9 @@ namespace repotxn::daemon {
 // it.
 BodyReader ReadAhead(const BodyReader& body, const std::string& directory,
                      absl::FunctionRef<bool()> is_wanted);
+
+// Reads up to `bytes_max` bytes of `body` into `*start`. The result is as above.
+BodyReader PeekAtBody(const BodyReader& body, size_t bytes_max, std::string* start);
 
 }  // namespace repotxn::daemon
 

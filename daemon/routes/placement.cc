@@ -1,5 +1,8 @@
 #include "daemon/routes/placement.h"
 
+#include <string>
+
+#include "admin/routes/routes.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/http/read_ahead.h"
 #include "storage/base/check.h"
@@ -42,6 +45,27 @@ void ServeArrived(const Placement& place, const HttpRequest& request, const Body
   }
 }
 
+void ServeWrite(const Placement& place, const HttpRequest& request, const BodyReader& body,
+                ResponseWriter& out, ClusterRole::LocalRead local) {
+  // New slow uploads would keep a planned hand-over waiting for ever.
+  const BodyReader whole =
+      ReadAhead(body, place.store_directory, [&] { return place.cluster->is_handing_over(); });
+  place.cluster->Write(request, whole, out,
+                       [&] { ServeArrived(place, request, whole, out, local); });
+}
+
+void ServeWriteOrDryRun(const Placement& place, const HttpRequest& request, const BodyReader& body,
+                        ResponseWriter& out, ClusterRole::LocalRead local) {
+  // The fields of such a call are short. What is longer is treated as a write, and checked there.
+  constexpr size_t kPeekedBytesMax = 64 << 10;
+  std::string start;
+  const BodyReader whole = PeekAtBody(body, kPeekedBytesMax, &start);
+  if (!admin::IsDryRunRead(*request.route->match.rule, start))
+    return ServeWrite(place, request, whole, out, local);
+  if (const absl::Status read = PlaceRead(place, request, whole, out, local); !read.ok())
+    ReplyJsonError(read, out);
+}
+
 }  // namespace
 
 void Placement::Serve(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
@@ -52,10 +76,9 @@ void Placement::Serve(const HttpRequest& request, const BodyReader& body, Respon
     return cluster->Handle(*route.cluster, request, body, out);
   if (cluster == nullptr || !route.runs_on_owner)
     return ServeArrived(*this, request, body, out, local);
-  // New slow uploads would keep a planned hand-over waiting for ever.
-  const BodyReader whole =
-      ReadAhead(body, store_directory, [this] { return cluster->is_handing_over(); });
-  cluster->Write(request, whole, out, [&] { ServeArrived(*this, request, whole, out, local); });
+  if (route.match.rule != nullptr && route.match.rule->traits.dry_run_is_read)
+    return ServeWriteOrDryRun(*this, request, body, out, local);
+  ServeWrite(*this, request, body, out, local);
 }
 
 std::string RepositoryPathOf(const Route& route) {

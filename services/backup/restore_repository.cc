@@ -115,6 +115,26 @@ class ScratchStoreRepository final : public BackedUpRepository {
   size_t keys_sent_ = 0;
 };
 
+absl::Status CheckPathIsFreeHere(Store& store, const RepositoryPath& path) {
+  BeginOptions begin;
+  begin.access = Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));
+  const absl::Status found = transaction->OpenRepository(path).status();
+  if (found.ok()) return RestorePathTaken(path);
+  return absl::IsNotFound(found) ? absl::OkStatus() : found;
+}
+
+absl::StatusOr<RestoreRepositoryReport> PlanRepositoryRestore(
+    Store& store, const std::string& directory, const RepositoryPath& path,
+    const RestoreRepositoryOptions& options) {
+  const bool is_current = TryToCatchUpWithCluster(store);
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsFreeHere(store, path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository, BackedUpRepository::Open(directory, options));
+  RestoreRepositoryReport report{repository->report(), {}};
+  if (!is_current) report.source.warnings.emplace_back(kMayLackCommits);
+  return report;
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<BackedUpRepository>> BackedUpRepository::Open(
@@ -126,12 +146,7 @@ absl::StatusOr<std::unique_ptr<BackedUpRepository>> BackedUpRepository::Open(
 
 absl::Status CheckRestorePathIsFree(Store& store, const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(CatchUpWithCluster(store));
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));
-  const absl::Status found = transaction->OpenRepository(path).status();
-  if (found.ok()) return RestorePathTaken(path);
-  return absl::IsNotFound(found) ? absl::OkStatus() : found;
+  return CheckPathIsFreeHere(store, path);
 }
 
 absl::StatusOr<ImportReport> ImportBackedUpRepository(Store& store, const RepositoryPath& path,
@@ -157,9 +172,9 @@ absl::StatusOr<RestoreRepositoryReport> RestoreRepository(Store& store,
                                                           const std::string& directory,
                                                           const RepositoryPath& path,
                                                           const RestoreRepositoryOptions& options) {
+  if (options.source.dry_run) return PlanRepositoryRestore(store, directory, path, options);
   REPOTXN_RETURN_IF_ERROR(CheckRestorePathIsFree(store, path));
   REPOTXN_ASSIGN_OR_RETURN(const auto repository, BackedUpRepository::Open(directory, options));
-  if (options.source.dry_run) return RestoreRepositoryReport{repository->report(), {}};
   const ImportOptions import_options = {.actor = options.actor,
                                         .origin = options.origin,
                                         .progress = options.source.control.progress,

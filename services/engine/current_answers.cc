@@ -2,6 +2,7 @@
 
 #include "services/replica.h"
 #include "storage/status_macros.h"
+#include "txn/calls/transaction_manager.h"
 #include "txn/commit/freshness.h"
 
 namespace repotxn::txn {
@@ -13,6 +14,21 @@ absl::Status CatchUpWithCluster(Store& store, absl::Time deadline,
       ->freshness()
       ->CatchUp({storage::Clock::System(), deadline, cancellation})
       .status();
+}
+
+bool TryToCatchUpWithCluster(Store& store, absl::Time deadline,
+                             const storage::CancellationToken& cancellation) {
+  if (store.replica() == nullptr) return true;
+  const storage::WaitLimit limit{storage::Clock::System(), deadline, cancellation};
+  return store.replica()->freshness()->CatchUp(limit, /*is_patient=*/false).ok();
+}
+
+absl::StatusOr<std::unique_ptr<Transaction>> BeginDryRun(Store& store, absl::Time deadline) {
+  BeginOptions begin;
+  begin.deadline = deadline;
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<Transaction> transaction, store.Begin(begin));
+  TransactionManager::ChangesOf(*transaction)->freshness = nullptr;
+  return transaction;
 }
 
 RefusalCheck::RefusalCheck(Store& store, absl::Time deadline,
