@@ -28,6 +28,8 @@
 #include <sstream>
 #include <thread>
 
+#include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -46,10 +48,10 @@ namespace txn = repotxn::txn;
 namespace wal = repotxn::wal;
 
 constexpr absl::Duration kTimeout = absl::Seconds(10);
-// A paused owner never replies, so a silent connection has to end.
 constexpr absl::Duration kIdleTimeout = absl::Seconds(30);
 // Each node that forwards a request puts a '+' before it, which ends a loop during a failover.
 constexpr size_t kHopsMax = 3;
+constexpr int kPollMilliseconds = 500;
 
 // Returns a socket after `attach`, which is bind() or connect(), or -1.
 int OpenSocket(const std::string& url, int (*attach)(int, const sockaddr*, socklen_t)) {
@@ -69,8 +71,23 @@ int OpenSocket(const std::string& url, int (*attach)(int, const sockaddr*, sockl
   return -1;
 }
 
-// Sends `start` to the owner, and copies both ways until it hangs up. Returns whether it replied.
-bool Relay(int client, int owner, const std::string& start) {
+// The system accepts connections for a paused process too. So a node answers each '+' with a '+',
+// and the request is sent only after that.
+bool Greet(int owner, size_t hops) {
+  char plus = '+';
+  pollfd answer = {owner, POLLIN, 0};
+  for (size_t hop = 0; hop <= hops; ++hop) {
+    if (send(owner, &plus, 1, MSG_NOSIGNAL) != 1 || poll(&answer, 1, kPollMilliseconds) != 1 ||
+        read(owner, &plus, 1) != 1) {
+      return false;
+    }
+  }
+  return true;
+}
+
+// Sends `start` to the owner, and copies both ways until it hangs up. It also ends if the owner is
+// silent and `is_replaced`. Returns whether the owner replied.
+bool Relay(int client, int owner, const std::string& start, absl::FunctionRef<bool()> is_replaced) {
   std::array<char, 16 << 10> buffer{};
   const auto copy = [&buffer](int from, int to) {
     protocol::DescriptorStream stream(from, to, kIdleTimeout);
@@ -80,7 +97,12 @@ bool Relay(int client, int owner, const std::string& start) {
   if (!protocol::DescriptorStream(owner, owner, kIdleTimeout).Write(start).ok()) return false;
   std::array<pollfd, 2> ends = {{{client, POLLIN, 0}, {owner, POLLIN, 0}}};
   bool has_replied = false;
-  while (poll(ends.data(), 2, static_cast<int>(absl::ToInt64Milliseconds(kIdleTimeout))) > 0) {
+  for (absl::Time active = absl::Now(); absl::Now() - active < kIdleTimeout;) {
+    if (poll(ends.data(), 2, kPollMilliseconds) <= 0) {
+      if (is_replaced()) break;
+      continue;
+    }
+    active = absl::Now();
     if (ends[1].revents != 0) {
       if (!copy(owner, client)) break;
       has_replied = true;
@@ -93,8 +115,9 @@ bool Relay(int client, int owner, const std::string& start) {
 }
 
 // Afterwards, reads on this node see every write that any node acknowledged before the call.
+// Without etcd they see what the reachable nodes have.
 absl::Status CatchUp(cluster::Node& node) {
-  REPOTXN_ASSIGN_OR_RETURN(const cluster::ReadPoint point, node.reads()->Confirm(kTimeout));
+  REPOTXN_ASSIGN_OR_RETURN(const cluster::ReadPoint point, node.reads()->Locate(kTimeout));
   if (node.reads()->AwaitApplied(point.lsn, kTimeout)) return absl::OkStatus();
   return absl::UnavailableError("this node lags behind; ask another one");
 }
@@ -137,8 +160,10 @@ class Session {
 
   void Run() {
     char next = 0;
-    while (recv(client_, &next, 1, MSG_PEEK) == 1 && next == '+' && read(client_, &next, 1) == 1)
+    while (recv(client_, &next, 1, MSG_PEEK) == 1 && next == '+' && read(client_, &next, 1) == 1) {
       ++hops_;
+      stream_.Write("+").IgnoreError();
+    }
     // Git's first packet begins with its length.
     is_git_ = next == '0';
     if (const absl::Status status = is_git_ ? ServeGit() : ServeLine(); !status.ok())
@@ -205,10 +230,11 @@ class Session {
     if (hops_ >= kHopsMax) return cluster::ForwardResult::kGiveUp;
     const int connection = OpenSocket(owner.url, connect);
     if (connection < 0) return cluster::ForwardResult::kUnreachable;
-    if (!Relay(client_, connection, std::string(hops_ + 1, '+') + start)) {
+    const absl::Cleanup hang_up = [connection] { close(connection); };
+    if (!Greet(connection, hops_)) return cluster::ForwardResult::kUnreachable;
+    if (!Relay(client_, connection, start, [&] { return node_.owner() != owner.node; })) {
       Refuse(absl::UnavailableError("the owner did not reply, so the outcome is unknown"));
     }
-    close(connection);
     return cluster::ForwardResult::kSent;
   }
 
@@ -255,14 +281,20 @@ void AcceptConnections(int listener, cluster::Node& node, cluster::WriteRouter& 
   }
 }
 
+// Without etcd no claim can be confirmed, and the node that had it goes on.
+absl::Status Claim(txn::Store& store, bool* has_claim) {
+  absl::Status claimed = store.ClaimConsumer("printer", /*lease=*/absl::Seconds(3));
+  if (!absl::IsUnavailable(claimed)) *has_claim = claimed.ok();
+  return *has_claim ? absl::OkStatus() : claimed;
+}
+
 // Every node tries this, and the one that has the claim prints. A failover may repeat a line.
-absl::Status PrintRefChanges(txn::Store& store) {
-  const absl::Duration lease = absl::Seconds(3);
-  REPOTXN_RETURN_IF_ERROR(store.ClaimConsumer("printer", lease));
+absl::Status PrintRefChanges(txn::Store& store, bool* has_claim) {
+  REPOTXN_RETURN_IF_ERROR(Claim(store, has_claim));
   REPOTXN_ASSIGN_OR_RETURN(const auto entries,
                            store.NextEntries("printer", {.wait = absl::Milliseconds(500)}));
   for (const txn::ConsumedEntry& entry : entries) {
-    REPOTXN_RETURN_IF_ERROR(store.ClaimConsumer("printer", lease));
+    REPOTXN_RETURN_IF_ERROR(Claim(store, has_claim));
     for (const txn::ConsumedRefChange& change : entry.ref_changes) {
       std::cout << "ref " << change.ref << " " << change.new_value.ToString() << "\n";
     }
@@ -274,8 +306,9 @@ absl::Status PrintRefChanges(txn::Store& store) {
 
 void Consume(const std::stop_token& stop, txn::Store* store) {
   absl::StatusCode last = absl::StatusCode::kOk;
+  bool has_claim = false;
   while (!stop.stop_requested()) {
-    const absl::Status status = PrintRefChanges(*store);
+    const absl::Status status = PrintRefChanges(*store, &has_claim);
     const bool is_news = std::exchange(last, status.code()) != status.code();
     if (status.ok()) continue;
     if (is_news) std::cerr << "not printing changes: " << status.message() << "\n";
