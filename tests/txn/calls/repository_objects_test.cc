@@ -374,7 +374,7 @@ TEST_P(RepositoryObjectsTest, EachReaderSeesTheShallowCommitsOfItsSnapshot) {
       ASSERT_OK(store()
                     .Run({},
                          [&](txn::Transaction& t) {
-                           return is_cut ? t.PutFile(id_, "shallow", {Oid(2).ToHex() + "\n"})
+                           return is_cut ? t.PutFile(id_, "shallow", {Oid(1).ToHex() + "\n"})
                                          : t.RemoveFile(id_, "shallow");
                          })
                     .status);
@@ -384,7 +384,7 @@ TEST_P(RepositoryObjectsTest, EachReaderSeesTheShallowCommitsOfItsSnapshot) {
     for (size_t turn = 0; turn < readers.size() * readers.size(); ++turn) {
       for (const size_t each : {turn / readers.size(), turn % readers.size()}) {
         const auto& [reader, sees_cut] = readers[each];
-        EXPECT_THAT(reader->Objects(id_).value()->IsAncestor(Oid(1), Oid(3)),
+        EXPECT_THAT(reader->Objects(id_).value()->IsAncestor(Oid(0), Oid(2)),
                     IsOkAndHolds(!sees_cut));
       }
     }
