@@ -172,7 +172,7 @@ class LocalCluster:
                        "--advertise-client-urls", client, "--listen-peer-urls", peers[i],
                        "--initial-advertise-peer-urls", peers[i], "--initial-cluster", members,
                        "--initial-cluster-token", "repotxn", "--heartbeat-interval", "50", "--election-timeout", "500",
-                       "--pre-vote", "--logger", "zap", "--log-level", "error"]
+                       "--pre-vote", "--snapshot-count", "1000", "--logger", "zap", "--log-level", "error"]
             if count == 1 and os.path.isdir(data):
                 command.append("--force-new-cluster")  # its own address has changed since
             processes.append(Process(f"etcd-{i}", command, os.path.join(self.directory, f"etcd-{i}.log")))
