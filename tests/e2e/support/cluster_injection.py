@@ -3,6 +3,8 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import errno
+import http.client
+import json
 import os
 import pathlib
 import shutil
@@ -13,10 +15,13 @@ import time
 
 import cluster_recovery_faults
 import e2e
+from cluster_scene import etcd_leader
 from cluster_workload import MAIN
 from local_cluster import wait_for
 
 DISK_BYTES = 2 << 30
+# An election takes up to 2 s, and the next leader adds a second to each lease.
+ETCD_ELECTION_SECONDS = 3
 CLONE_NEWNS = 0x20000
 
 
@@ -66,6 +71,25 @@ def take_free_space(file):
     except OSError as error:
         if error.errno != errno.ENOSPC:
             raise
+
+
+def fill_log(node, seconds, lanes=32):
+    """Commits as many entries as the cluster takes. One thread leaves more of the interpreter to the link proxies."""
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(contextlib.closing(
+            http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=60))) for _ in range(lanes)]
+        deadline = time.monotonic() + seconds
+        while (now := time.monotonic()) < deadline:
+            for lane, connection in enumerate(connections):
+                connection.request("PUT", f"/api/keys?key=filler{lane}", json.dumps({"value": str(now)}).encode())
+            for connection in connections:
+                connection.getresponse().read()
+
+
+def write_when_silent(node):
+    """The status of a write that comes too late to be sent to the lost node, whose outcome would be unknown."""
+    time.sleep(0.5)
+    return e2e.request(node.url, "PUT", "keys?key=waiting", {"value": str(time.time())})[0]
 
 
 class Faults:
@@ -134,6 +158,38 @@ class Faults:
     def pause(self, node):
         with self.paused([node]):
             yield Effect()
+
+    @contextlib.contextmanager
+    def machine_lost(self, node):
+        """The node falls silent together with a member of etcd, mostly its leader. A write must wait that out."""
+        leader = etcd_leader(self.cluster)
+        member = leader if self.random.random() < 0.75 else self.random.choice(self.cluster.etcd)
+        other = self.random.choice([one for one in self.cluster.nodes if one is not node])
+        # The link proxies hide that the node is gone. The member is paused, because its peers have no proxies.
+        with self.paused([member]), self.killed([node]), concurrent.futures.ThreadPoolExecutor(1) as pool:
+            write = pool.submit(write_when_silent, other)
+            yield Effect("with etcd's leader" if member is leader else "with a member of etcd",
+                         allowance=ETCD_ELECTION_SECONDS, allows_local_reads=True)
+            assert write.result() == 200, f"a write that waited for the failover got {write.result()}"
+
+    @contextlib.contextmanager
+    def exit_with_laggard(self, owner):
+        """The owner's process exits while the follower whose turn comes first is far behind, and nearer to etcd."""
+        place = self.cluster.nodes.index(owner)
+        laggard, other = (self.cluster.nodes[(place + turn) % len(self.cluster.nodes)] for turn in (1, 2))
+        with self.cut(laggard, ["etcd"], None):
+            fill_log(owner, 2 * self.lease)
+        with self.slow_links([(laggard.name, "etcd")], 0.1), self.slow_links([(other.name, "etcd")], 0.2):
+            time.sleep(self.random.uniform(1, 2))
+            behind = next(member["lag"] for member in owner.status(30)["members"] if member["name"] == laggard.name)
+            with self.exit(owner):
+                yield Effect(f"{laggard.name} lacks {behind} entries")
+
+    @contextlib.contextmanager
+    def exit(self, node):
+        """Unlike with kill(), the machine lives on and refuses connections."""
+        with self.links_changed(self.links.refuse, [(node.name,)], Effect()) as effect, self.killed([node]):
+            yield effect
 
     def cut_from_peers(self, node):
         return self.cut(node, self.peers(node), Effect())

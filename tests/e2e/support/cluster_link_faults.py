@@ -3,7 +3,7 @@ import time
 
 import cluster_checks
 import e2e
-from cluster_scene import ANSWER_SECONDS, PATIENCE_SECONDS
+from cluster_scene import ANSWER_SECONDS, PATIENCE_SECONDS, etcd_leader
 from local_cluster import wait_for
 
 AWAY_SECONDS = 30        # of what is stopped: beyond any lease and patience
@@ -12,7 +12,7 @@ FOLLOW_SECONDS = 10      # until a node has what was acknowledged before
 
 def kill_etcd_leader(scene):
     """SIGKILL of etcd's leader, of three members."""
-    leader = scene.etcd_leader()
+    leader = etcd_leader(scene.cluster)
     began = time.monotonic()
     leader.kill()
     gap = scene.until_pushed(scene.nodes, began)

@@ -5,6 +5,7 @@
     links.cut("a", "b")        # nothing that a sends reaches b
     links.block("a", "b")      # a cannot call b, as behind a firewall, but b can call a
     links.delay("a", "etcd", 0.3)   # seconds added to each round trip
+    links.refuse("a")          # connections to a are refused, as when its process is gone
     links.heal()
 
 A cut link is silent, as a cable that was pulled: what is sent waits and arrives after heal(), new connections get no answer.
@@ -16,6 +17,9 @@ import select
 import socket
 import threading
 import time
+
+import cluster_clients  # noqa: F401  (puts scripts/ on the module path)
+from local_cluster import free_ports
 
 QUEUE = 64
 PIECE = 1 << 16
@@ -43,6 +47,7 @@ class Links:
         host, port = address.rsplit(":", 1)
         door = Door((host, int(port)), self.way(caller, callee), self.way(callee, caller), self.calls[caller, callee])
         self.doors.append(door)
+        door.callee = callee
         return f"{host}:{door.port}"
 
     def cut(self, sender, receiver):
@@ -53,6 +58,11 @@ class Links:
     def block(self, caller, callee):
         self.calls[caller, callee].is_open.clear()
         for door in self.doors:
+            door.look()
+
+    def refuse(self, callee):
+        for door in self.doors:
+            door.refuses |= door.callee == callee
             door.look()
 
     def cut_both(self, one, other):
@@ -67,6 +77,7 @@ class Links:
             way.delay = 0.0
             way.is_open.set()
         for door in self.doors:
+            door.refuses = False
             door.look()
 
 
@@ -76,7 +87,9 @@ class Door:
     def __init__(self, target, there, back, calls):
         self.target, self.there, self.back, self.calls = target, there, back, calls
         self.lock, self.stuffing = threading.Lock(), None
-        self.listener = socket.create_server(("127.0.0.1", 0), backlog=QUEUE)
+        self.callee, self.refuses, self.listens = None, False, True
+        # A socket that stops listening keeps its port only if it has asked for that one.
+        self.listener = socket.create_server(("127.0.0.1", free_ports(1)[0]), backlog=QUEUE)
         self.listener.setblocking(False)
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -84,7 +97,10 @@ class Door:
     def look(self):
         """While a way is cut the queue of new connections is full: the system leaves further ones without an answer."""
         with self.lock:
-            is_open = all(way.is_open.is_set() for way in (self.there, self.back, self.calls))
+            if self.refuses == self.listens:
+                self.listener.shutdown(socket.SHUT_RD) if self.refuses else self.listener.listen(QUEUE)
+                self.listens = not self.refuses
+            is_open = self.refuses or all(way.is_open.is_set() for way in (self.there, self.back, self.calls))
             if is_open and self.stuffing:
                 self.stuffing.close()
                 self.stuffing = None
@@ -97,9 +113,9 @@ class Door:
 
     def accept(self):
         while True:
-            select.select([self.listener], [], [], LOOK_SECONDS)
+            select.select([self.listener] if self.listens else [], [], [], LOOK_SECONDS)
             with self.lock:
-                if self.stuffing:
+                if self.stuffing or not self.listens:
                     caller = None
                 else:
                     try:

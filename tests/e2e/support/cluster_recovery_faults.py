@@ -1,6 +1,6 @@
 """What an operator's commands mend in a replicated store: an etcd from a backup, a node that differs; played by cluster_faults.
 
-All need one member of etcd alone."""
+The scenes need one member of etcd alone."""
 import json
 import os
 import shutil
@@ -32,24 +32,21 @@ def save_etcd(cluster, env):
 
 
 def put_back(cluster, env, backup, token=None):
-    """Etcd's member begins with a backup. A new `token` gives it another cluster id."""
-    member = cluster.etcd[0]
-    member.kill()
-
-    def argument(name):
-        return member.command[member.command.index(name) + 1]
-
-    if token:
-        member.command[member.command.index("--initial-cluster-token") + 1] = token
-    directory = argument("--data-dir")
-    shutil.rmtree(directory)
-    e2e.run(["etcdctl", "snapshot", "restore", backup, "--data-dir", directory, "--name", argument("--name"),
-             "--initial-cluster", argument("--initial-cluster"), "--initial-cluster-token", argument("--initial-cluster-token"),
-             "--initial-advertise-peer-urls", argument("--initial-advertise-peer-urls")],
-            {**env, "ETCDCTL_API": "3"})
+    """Each member of etcd begins with a backup. A new `token` gives them another cluster id."""
+    for member in cluster.etcd:
+        member.kill()
+    for member in cluster.etcd:
+        if token:
+            member.command[member.command.index("--initial-cluster-token") + 1] = token
+        options = {name: member.command[member.command.index(name) + 1] for name in (
+            "--data-dir", "--name", "--initial-cluster", "--initial-cluster-token", "--initial-advertise-peer-urls")}
+        shutil.rmtree(options["--data-dir"])
+        e2e.run(["etcdctl", "snapshot", "restore", backup, *(word for option in options.items() for word in option)],
+                {**env, "ETCDCTL_API": "3"})
     os.remove(backup)
-    member.start()
-    wait_for("etcd", lambda: ask(f"http://{cluster.endpoints[0]}", "/health")[0] == 200, PATIENCE_SECONDS)
+    for member in cluster.etcd:
+        member.start()
+    wait_for("etcd", lambda: all(ask(f"http://{one}", "/health")[0] == 200 for one in cluster.endpoints), PATIENCE_SECONDS)
 
 
 def restore_etcd(scene):

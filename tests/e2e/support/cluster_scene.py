@@ -25,6 +25,14 @@ LARGE_REPOSITORY = "team/large"
 LARGE_BYTES = 6 << 20
 
 
+def etcd_leader(cluster):
+    for process, endpoint in zip(cluster.etcd, cluster.endpoints):
+        status = json.loads(ask(f"http://{endpoint}", "/v3/maintenance/status", PATIENCE_SECONDS, "POST", "{}")[1])
+        if status["header"]["member_id"] == status.get("leader"):
+            return process
+    return e2e.fail("no member of etcd leads")
+
+
 class Skipped(Exception):
     """The scenario needs something that this machine does not give; nothing was changed."""
 
@@ -167,13 +175,6 @@ class Scene:
         if status != 200:
             e2e.fail(f"etcd answers {status} to {path}: {text}")
         return json.loads(text)
-
-    def etcd_leader(self):
-        for process, endpoint in zip(self.cluster.etcd, self.cluster.endpoints):
-            status = self.etcd_call("/v3/maintenance/status", {}, endpoint)
-            if status["header"]["member_id"] == status["leader"]:
-                return process
-        return e2e.fail("no member of etcd leads")
 
     def copy_position(self, node, other):
         """Has the log trimmed as if `node` could do without as much of it as `other`."""
