@@ -147,26 +147,30 @@ absl::Status ActivityMonitor::Abort(const TransactionId& id, absl::string_view b
   const std::string who =
       by.empty() ? "an administrator" : absl::StrCat("the administrator ", ShortName(by).text());
   const std::string why = absl::StrCat("transaction ", id.ToHex(), " was aborted by ", who);
-  REPOTXN_RETURN_IF_ERROR(Interrupt(id, absl::CancelledError(why)));
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(const auto record,
+                           outcomes_->live()->Abort(id, absl::CancelledError(why)));
+  Interrupt(id, *record);
   storage::LogWarning(why);
   return absl::OkStatus();
 }
 
 absl::Status ActivityMonitor::Cancel(const TransactionId& id) {
-  return Interrupt(id, absl::CancelledError("the request was cancelled"));
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto record,
+      outcomes_->live()->Cancel(id, absl::CancelledError("the request was cancelled")));
+  Interrupt(id, *record);
+  return absl::OkStatus();
 }
 
-absl::Status ActivityMonitor::Interrupt(const TransactionId& id, const absl::Status& why) {
-  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<TransactionRecord> record,
-                           outcomes_->live()->Abort(id, why));
+void ActivityMonitor::Interrupt(const TransactionId& id, TransactionRecord& record) {
   // An attempt that opens its snapshot after this looks at the record itself.
   for (const SnapshotRegistry::Ended& ended :
-       state_->registry()->Interrupt(id, record->CheckNotAborted())) {
+       state_->registry()->Interrupt(id, record.CheckNotAborted())) {
     if (!ended.is_attempt) outcomes_->live()->GiveUp(id);
   }
-  record->cancellation().request_stop();
-  return absl::OkStatus();
+  record.cancellation().request_stop();
 }
 
 std::shared_ptr<TrackedTransaction> ActivityMonitor::Track(absl::string_view actor,

@@ -53,7 +53,8 @@ class ActivityMonitor final : public Activity {
  private:
   // Each hold with the number of replaced packs that it keeps, most first.
   std::vector<std::pair<int64_t, HoldTerms>> CountHeldPacks();
-  absl::Status Interrupt(const TransactionId& id, const absl::Status& why);
+  // Ends the work of a record that has just been aborted.
+  void Interrupt(const TransactionId& id, TransactionRecord& record);
   void SampleIfDue() ABSL_LOCKS_EXCLUDED(mutex_);
   UnreadableRepositories FindUnreadable();
   // Its path, or its id if that cannot be found.

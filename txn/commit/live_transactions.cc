@@ -59,18 +59,26 @@ void LiveTransactions::KeepListed(const TransactionId& id, const Record& record)
 
 void LiveTransactions::GiveUp(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
-  live_.erase(id);
-  fenced_.insert(id);
+  const auto live = live_.extract(id);
+  if (!live || live.mapped().record == nullptr || !live.mapped().record->is_read_only()) fenced_.insert(id);
 }
 
 absl::StatusOr<LiveTransactions::Record> LiveTransactions::Abort(const TransactionId& id, const absl::Status& why) {
+  return Stop(id, why, /*fences_reader=*/true);
+}
+
+absl::StatusOr<LiveTransactions::Record> LiveTransactions::Cancel(const TransactionId& id, const absl::Status& why) {
+  return Stop(id, why, /*fences_reader=*/false);
+}
+
+absl::StatusOr<LiveTransactions::Record> LiveTransactions::Stop(const TransactionId& id, const absl::Status& why, bool fences_reader) {
   using Phase = TransactionRecord::Phase;
   const storage::MutexLock lock(&mutex_);
   const auto live = live_.find(id);
   Record record = live != live_.end() ? live->second.record : FindAnnounced(id);
   const Phase phase = record != nullptr ? record->Abort(why) : Phase::kEnded;
   if (phase == Phase::kAborted) {
-    fenced_.insert(id);
+    if (fences_reader || !record->is_read_only()) fenced_.insert(id);
     return record;
   }
   if (phase == Phase::kAdmitted || live != live_.end()) {
@@ -142,6 +150,18 @@ void LiveTransactions::Close() {
 size_t LiveTransactions::count() const {
   const storage::MutexLock lock(&mutex_);
   return live_.size();
+}
+
+size_t LiveTransactions::fenced_count() const {
+  const storage::MutexLock lock(&mutex_);
+  return fenced_.size();
+}
+
+size_t LiveTransactions::unsettled_count() const {
+  const storage::MutexLock lock(&mutex_);
+  size_t count = live_.size() + askers_.size() + unknown_.size();
+  for (const auto& [id, announced] : announced_) count += announced.record.expired() ? 0U : 1U;
+  return count;
 }
 
 }  // namespace repotxn::txn

@@ -38,12 +38,15 @@ class LiveTransactions {
       ABSL_LOCKS_EXCLUDED(mutex_);
   void Leave(const TransactionId& id, bool outcome_unknown) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // The transaction was ended from outside: the id is fenced until it expires, so that nobody commits under it.
+  // The transaction was ended from outside: the id is fenced until it expires, so that nobody commits under it. A read-only
+  // one could not commit anyway, and leaves nothing.
   void GiveUp(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets a transaction be listed and aborted after GiveUp(), for as long as `record` lives. That may be null.
   void KeepListed(const TransactionId& id, const Record& record) ABSL_LOCKS_EXCLUDED(mutex_);
   // Aborts the record of the id, and fences the id. The errors are those of Activity::Abort().
   absl::StatusOr<Record> Abort(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for work that its own caller has called off, which leaves nothing if it only reads.
+  absl::StatusOr<Record> Cancel(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
   // Of the ids that live or are announced.
   absl::flat_hash_map<TransactionId, Record> Records() const ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -63,6 +66,9 @@ class LiveTransactions {
   // Refuses every later Enter().
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
   size_t count() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // For tests: the ids that are fenced, and those that live, are announced, asked about or unknown.
+  size_t fenced_count() const ABSL_LOCKS_EXCLUDED(mutex_);
+  size_t unsettled_count() const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Live {
@@ -74,6 +80,7 @@ class LiveTransactions {
     bool was_entered = false;
   };
 
+  absl::StatusOr<Record> Stop(const TransactionId& id, const absl::Status& why, bool fences_reader) ABSL_LOCKS_EXCLUDED(mutex_);
   // Null unless the id is announced and its work has not ended.
   Record FindAnnounced(const TransactionId& id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Announced& AddAnnounced(const TransactionId& id, const Record& record) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -72,6 +72,7 @@ class TransactionRecord {
   const ShortName& actor() const { return actor_; }
 
   Description Describe() const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool is_read_only() const { return is_read_only_.load(kRelaxed); }
   absl::Duration begun_at() const { return begun_at_; }
   Phase phase() const { return phase_.load(); }
 
