@@ -20,8 +20,12 @@ class StoredObjects : public RepositoryObjects {
   static absl::StatusOr<StoredObjects*> Of(Transaction& transaction, const RepositoryId& id);
 
   // The objects of the repository and its pools. Reads through it are not declared. It holds their
-  // files.
+  // files until it is destroyed or the transaction is aborted; a download may outlast the snapshot.
   virtual absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() = 0;
+  // The same for a reader that works for the transaction `holder`, whose abort ends the hold. One
+  // that was aborted before is not noticed, so check for that afterwards.
+  virtual absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> LookupFor(
+      const TransactionId& holder) = 0;
 
   // An opaque value that changes with the path, refs, files, objects and links of the repository
   // or of its pools, and never recurs while the store is open. kAborted if one of them has changed

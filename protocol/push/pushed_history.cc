@@ -43,7 +43,11 @@ absl::Status PushedHistory::OpenRepository() {
   REPOTXN_ASSIGN_OR_RETURN(reader_, context_.store->Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored,
                            txn::StoredObjects::Of(*reader_, *context_.pushed->repository));
-  REPOTXN_ASSIGN_OR_RETURN(stored_, stored->Lookup());
+  REPOTXN_ASSIGN_OR_RETURN(stored_, stored->LookupFor(context_.push->id()));
+  on_abort_.emplace(context_.push->cancellation(), [store = context_.store, id = reader_->id()] {
+    IgnoreBecause(store->activity()->Cancel(id), "the reader has ended already");
+  });
+  REPOTXN_RETURN_IF_ERROR(context_.push->Check());
   const absl::StatusOr<txn::FileValue> file =
       reader_->ReadFile(*context_.pushed->repository, "shallow");
   if (absl::IsNotFound(file.status())) return absl::OkStatus();

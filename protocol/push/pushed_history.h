@@ -9,6 +9,8 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <stop_token>
 #include <utility>
 #include <vector>
 
@@ -21,6 +23,7 @@
 #include "protocol/push/new_commit_walk.h"
 #include "protocol/push/push_request.h"
 #include "protocol/push/pushed_objects.h"
+#include "txn/activity.h"
 #include "txn/store.h"
 
 namespace repotxn::protocol {
@@ -33,6 +36,8 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
     const PushedObjects* pushed = nullptr;
     // Asked before each read. An error ends the call with that error.
     std::function<absl::Status()> check;
+    // Its abort takes the snapshot and the packs away, even if a callback never returns.
+    const txn::TrackedTransaction* push = nullptr;
   };
 
   // kNotFound if the repository was deleted.
@@ -72,6 +77,7 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   bool has_listed_packs_ = false;
   objects::Ancestry ancestry_;
   NewCommitWalk walk_{this, this};
+  std::optional<std::stop_callback<std::function<void()>>> on_abort_;
 };
 
 }  // namespace repotxn::protocol

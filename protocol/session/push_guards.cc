@@ -304,7 +304,7 @@ absl::Status PushGuards::BeginSearch(std::unique_ptr<PushedHistory>* history) {
     if (absl::Now() < search_deadline_) return tracked_.Check();
     return absl::DeadlineExceededError("searching the history of the push took too long");
   };
-  auto opened = PushedHistory::Open({context_.store, &request_, &objects_, check});
+  auto opened = PushedHistory::Open({context_.store, &request_, &objects_, check, &tracked_});
   if (absl::IsNotFound(opened.status())) return RepositoryReplaced();
   REPOTXN_ASSIGN_OR_RETURN(*history, std::move(opened));
   return absl::OkStatus();

@@ -191,6 +191,11 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
+    return LookupFor(parts_.changes->id);
+  }
+
+  absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> LookupFor(
+      const TransactionId& holder) override {
     return parts_.Call(
         id_, [&](const ActiveCall& call) -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
           REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
@@ -204,6 +209,7 @@ class TransactionObjects final : public StoredObjects {
               std::make_shared<std::pair<FileHold, std::shared_ptr<objects::ObjectLookup>>>();
           REPOTXN_ASSIGN_OR_RETURN(held->first,
                                    parts_.state->Hold({id_}, {.strength = HoldStrength::kFiles}));
+          held->first.BindTo(holder, HoldEnd::kAbort);
           REPOTXN_ASSIGN_OR_RETURN(held->second, live->Objects());
           return std::shared_ptr<objects::ObjectLookup>(held, held->second.get());
         });

@@ -7,6 +7,7 @@
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
+#include "txn/activity.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -248,6 +249,27 @@ TEST_F(HostRequestTest, ListingCommitsDoesNotConflictWithOtherPushes) {
   };
   Succeeds("work", {"push", "host:app", secret + ":refs/heads/other"});
   EXPECT_EQ(result_.commit->attempts, 1);
+}
+
+TEST_F(HostRequestTest, AnAbortTakesWhatAHungPolicyHasSearched) {
+  const std::string secret = PushSecret();
+  int calls = 0;
+  options_.push.policy = [&](PendingPush& push) {
+    ++calls;
+    EXPECT_OK(push.NewCommits(push.refs()));
+    txn::Activity& activity = *store_->activity();
+    EXPECT_THAT(activity.Holds(), Not(IsEmpty()));
+
+    EXPECT_OK(activity.Abort(push.transaction().id(), "operator"));
+
+    for (const txn::HeldFiles& hold : activity.Holds())
+      EXPECT_EQ(hold.repository, "") << hold.holder;
+    for (const txn::OpenTransaction& open : activity.OpenTransactions())
+      EXPECT_FALSE(open.snapshot_lsn) << open.state;
+    return absl::OkStatus();
+  };
+  Fails({"push", "host:app", secret + ":refs/heads/other"});
+  EXPECT_EQ(calls, 1);
 }
 
 TEST_F(HostRequestTest, HistoryEndsAtShallowCommits) {
