@@ -2,7 +2,9 @@
 #include "txn/retention/unlink_condemned.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -39,11 +41,12 @@ absl::Status RemoveFilesOf(CommittedState& committed, const CondemnedFiles::Pack
 // Returns the names of those of `packs`, all of one repository, whose files are gone.
 absl::StatusOr<std::vector<std::string>> UnlinkFilesOf(CommittedState& committed, RepositoryState& state, std::vector<CondemnedFiles::Pack> packs)
     ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.latch()) {
-  std::erase_if(packs, [&committed](const CondemnedFiles::Pack& pack) {
+  // A hold on all packs of the directory may have begun since the caller has looked. Its owner then waits for the latch.
+  const std::vector<HoldTerms> holds = committed.registry()->HoldsOn(state.id());
+  std::erase_if(packs, [&](const CondemnedFiles::Pack& pack) {
     // Added again meanwhile; and perhaps removed once more, for which others are still there.
     if (committed.condemned().RemovalOf(pack.id, pack.name) != pack.lsn) return true;
-    // A hold on all packs of the directory may have begun since the caller has looked. Its owner then waits for the latch.
-    return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
+    return FindHolder(committed.DeletionOf(pack), holds).has_value();
   });
   std::vector<std::string> names;
   if (packs.empty()) return names;
@@ -101,6 +104,17 @@ wal::Lsn DecideRedundancy(CommittedState& committed) {
   return now.lsn();
 }
 
+// Asks the registry only once, because that visits every open transaction under the mutex that Begin needs.
+void KeepUnheld(CommittedState& committed, std::vector<CondemnedFiles::Pack>* packs) {
+  if (packs->empty()) return;
+  std::map<std::optional<RepositoryId>, std::vector<HoldTerms>> by_scope;
+  for (const HoldTerms& hold : committed.registry()->Holds()) by_scope[hold.repository].push_back(hold);
+  std::erase_if(*packs, [&](const CondemnedFiles::Pack& pack) {
+    const FileRemoval deletion = committed.DeletionOf(pack);
+    return FindHolder(deletion, by_scope[std::nullopt]) || FindHolder(deletion, by_scope[pack.id]);
+  });
+}
+
 }  // namespace
 
 absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
@@ -111,9 +125,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   if (committed.condemned().size() == 0) return absl::OkStatus();
   std::vector<CondemnedFiles::Pack> packs =
       committed.condemned().RemovedUpTo(std::min(written, committed.registry()->RaiseMergedLsn(DecideRedundancy(committed))));
-  std::erase_if(packs, [&](const auto& pack) {
-    return committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
-  });
+  KeepUnheld(committed, &packs);
   while (!packs.empty()) {
     // Those of one repository together, in the order of removals.
     const RepositoryId id = packs.front().id;
@@ -137,9 +149,11 @@ void UnlinkMergedPacks(CommittedState& committed, EntryApplier& applier, Reposit
       committed.condemned().RemovedUpTo(std::min(logged, committed.registry()->RaiseMergedLsn(DecideRedundancy(committed))));
   std::erase_if(packs, [&](const auto& pack) {
     // The refs on the disk may still name what a prune has removed.
-    return pack.id != repository.id() || !pack.has_files || pack.redundant_since >= pack.lsn ||
-           committed.registry()->HolderOf(committed.DeletionOf(pack)).has_value();
+    return pack.id != repository.id() || !pack.has_files || pack.redundant_since >= pack.lsn;
   });
+  if (packs.empty()) return;
+  const std::vector<HoldTerms> holds = committed.registry()->HoldsOn(repository.id());
+  std::erase_if(packs, [&](const auto& pack) { return FindHolder(committed.DeletionOf(pack), holds).has_value(); });
   if (packs.empty() || applier.deferred()->Concerns(repository.id())) return;
   const storage::MutexLock latch(repository.latch());
   for (const std::string& name : UnlinkFilesOf(committed, repository, std::move(packs)).value_or(std::vector<std::string>())) {

@@ -332,18 +332,27 @@ std::vector<HoldTerms> SnapshotRegistry::Holds() const {
 }
 
 std::optional<HoldTerms> SnapshotRegistry::HolderOf(const FileRemoval& removal) const {
-  if (REPOTXN_PLANT("rest.hold_whole_store")) return FindHolder(removal, {HoldTerms{.since = OldestInUse()}});
+  return FindHolder(removal, HoldsOn(removal.repository));
+}
+
+std::vector<HoldTerms> SnapshotRegistry::HoldsOn(const RepositoryId& repository) const {
+  if (REPOTXN_PLANT("rest.hold_whole_store")) return {HoldTerms{.since = OldestInUse()}};
   const storage::MutexLock lock(&mutex_);
-  std::vector<HoldTerms> holds = HoldsOfSnapshots(&removal.repository);
+  std::vector<HoldTerms> holds = HoldsOfSnapshots(&repository);
   // Commits need the mutex, so the holds of other repositories are not visited.
-  for (const auto& scope : {std::optional<RepositoryId>(), std::optional(removal.repository)}) {
+  for (const auto& scope : {std::optional<RepositoryId>(), std::optional(repository)}) {
     for (auto held = holds_.lower_bound({scope, HoldOwner{}, HoldStrength{}}); held != holds_.end(); ++held) {
       const auto& [id, owner, strength] = held->first;
       if (id != scope) break;
       holds.push_back({owner, strength, held->second.front().first, id});
     }
   }
-  return FindHolder(removal, holds);
+  return holds;
+}
+
+size_t SnapshotRegistry::size() const {
+  const storage::MutexLock lock(&mutex_);
+  return readers_.size() + git_waits_.size() + holds_.size() + bound_holds_.size() + open_.size() + children_.size() + movable_.size();
 }
 
 wal::Lsn SnapshotRegistry::OldestInUse() const {

@@ -62,7 +62,12 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // The oldest hold of each owner, strength and scope. The first is that of the snapshots, including future ones.
   std::vector<HoldTerms> Holds() const ABSL_LOCKS_EXCLUDED(mutex_);
   // FindHolder() among the present holds. A hold that begins later prevents no deletion that is allowed now.
+  // It visits every open transaction, so use one of the other two for many files.
   std::optional<HoldTerms> HolderOf(const FileRemoval& removal) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Those of Holds() that concern one repository, in any order.
+  std::vector<HoldTerms> HoldsOn(const RepositoryId& repository) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // For tests: the entries of all its tables.
+  size_t size() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Takes the newest committed LSN as the snapshot of a transaction. The life must outlive Close().
   wal::Lsn Open(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
