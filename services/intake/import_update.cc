@@ -10,6 +10,7 @@
 #include "objects/read/ancestry.h"
 #include "refs/ref_error.h"
 #include "services/intake/import_check.h"
+#include "services/intake/ref_budget.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/calls/transaction_parts.h"
@@ -103,14 +104,22 @@ class UpdateMerge {
       next_.Set(finding.path, last_.Find(finding.path));
     }
     REPOTXN_RETURN_IF_ERROR(LeaveOutBrokenHead(&pairs));
+    std::vector<const RefsOfBothSides::value_type*> taken;
+    RefBudget budget;
     // Deletions come first, since refs/heads/a may make way for refs/heads/a/b.
     for (const bool is_deletion : {true, false}) {
-      for (const auto& [name, sides] : pairs) {
+      for (const auto& pair : pairs) {
+        const auto& [name, sides] = pair;
         if (sides.source.is_absent() != is_deletion || sides.source.SameAs(sides.store)) continue;
         REPOTXN_ASSIGN_OR_RETURN(const bool takes, TakesRef(name.text(), sides));
-        if (takes) REPOTXN_RETURN_IF_ERROR(StageRef(name, sides.source));
+        if (!takes) continue;
+        taken.push_back(&pair);
+        budget.Add(name, sides.source);
       }
     }
+    REPOTXN_RETURN_IF_ERROR(budget.Check());
+    for (const auto* pair : taken)
+      REPOTXN_RETURN_IF_ERROR(StageRef(pair->first, pair->second.source));
     return absl::OkStatus();
   }
 

@@ -17,6 +17,7 @@
 #include "objects/read/object_set.h"
 #include "services/intake/import_check.h"
 #include "services/intake/import_update.h"
+#include "services/intake/ref_budget.h"
 #include "services/intake/stream_format.h"
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
@@ -174,7 +175,8 @@ class StoreImports::Job {
     // `git fsck` has not seen the borrowed objects, and the survey does not check their types.
     if (!lenders_.empty()) REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
     std::vector<ObjectId> not_copied = check_.open_objects();
-    if (report_.is_update) REPOTXN_RETURN_IF_ERROR(CompareWithStoredObjects(&not_copied));
+    REPOTXN_RETURN_IF_ERROR(report_.is_update ? CompareWithStoredObjects(&not_copied)
+                                              : CheckRefsFit());
     REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
     REPOTXN_RETURN_IF_ERROR(StagePacks(not_copied));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
@@ -512,6 +514,12 @@ class StoreImports::Job {
     return absl::FailedPreconditionError("alternates were unlinked during the import");
   }
 
+  absl::Status CheckRefsFit() const {
+    RefBudget budget;
+    for (const refs::NamedRef& ref : unpacked_.refs()) budget.Add(ref.name, ref.value);
+    return budget.Check();
+  }
+
   // The commit has the same limits, but a dry run does not get that far.
   absl::Status CheckEntryFits(Transaction& transaction) const {
     const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
@@ -525,9 +533,7 @@ class StoreImports::Job {
     if (bytes <= wal::kManifestBytesMax &&
         std::ssize(outline.operations) <= wal::kManifestOperationsMax)
       return absl::OkStatus();
-    return absl::OutOfRangeError(
-        "its refs and small files do not fit in one log entry of 256 MiB, so some must be left "
-        "out and pushed later");
+    return ImportExceedsEntry();
   }
 
   absl::Status Commit() {
