@@ -74,7 +74,6 @@ std::vector<std::string> PathAndDirectories(const std::string& path) {
 
 absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const ObjectId& commit,
                                                std::vector<LargeFile> files) {
-  std::erase_if(files, [](const LargeFile& file) { return file.size > kGitStreamsAboveBytes; });
   if (files.empty()) return kLargeFileBytes;
   std::ranges::stable_sort(files, std::greater(), &LargeFile::size);
   std::vector<std::string> paths;
@@ -89,14 +88,17 @@ absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const 
     return attributes[path]["export-ignore"] == "set";
   };
   for (const LargeFile& file : files) {
-    // With `export-subst`, Git converts a file of any size.
-    if (attributes[file.path]["export-subst"] == "set" ||
-        std::ranges::any_of(PathAndDirectories(file.path), is_left_out))
-      continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_converted,
-                             MayBeConverted(shown, file.oid, attributes[file.path], config));
-    if (!is_converted) continue;
-    if (file.size <= kConvertedBytesMax) return file.size;
+    if (std::ranges::any_of(PathAndDirectories(file.path), is_left_out)) continue;
+    // With `export-subst`, Git loads a file of any size, whatever the threshold.
+    if (attributes[file.path]["export-subst"] == "set") {
+      if (file.size <= kConvertedBytesMax) continue;
+    } else {
+      if (file.size > kGitStreamsAboveBytes) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_converted,
+                               MayBeConverted(shown, file.oid, attributes[file.path], config));
+      if (!is_converted) continue;
+      if (file.size <= kConvertedBytesMax) return file.size;
+    }
     return absl::ResourceExhaustedError(
         absl::StrCat("the file '", file.path,
                      "' is too large to convert as its attributes ask: expected at most ",
