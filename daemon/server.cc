@@ -246,6 +246,8 @@ class Server::Impl {
     return absl::OkStatus();
   }
 
+  txn::Store* store() { return store_; }
+
   std::string url() const {
     return absl::StrCat(options_.tls_cert.empty() ? "http" : "https", "://", HostForUrl(options_.http.host), ":",
                         http_->port());
@@ -371,6 +373,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
 }
 
 std::string Server::url() const { return impl_->url(); }
+txn::Store* Server::store() { return impl_->store(); }
 absl::Status Server::Reload() { return impl_->Reload(); }
 absl::Status Server::Stop() { return impl_->Stop(); }
 

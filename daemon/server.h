@@ -39,6 +39,9 @@ class Server {
   // "http://HOST:PORT" with the port that was picked.
   std::string url() const;
 
+  // Open until Stop().
+  txn::Store* store();
+
   // Reads the token file and the certificates again. What cannot be read stays as it was.
   absl::Status Reload();
 
