@@ -168,7 +168,7 @@ class Repotxnd(Server):
         if address is None:
             self.stop()
             raise BenchmarkError(f"repotxnd did not start: {self._log.read_text()}")
-        self.port = int(address[1])
+        self.port, self.pid = int(address[1]), self._process.pid
 
     def create_repository(self, ref_format: str = "files") -> None:
         self._admin("repo", "create", self.repository, "--object-format", self.object_format,
