@@ -6,7 +6,7 @@ cmake_minimum_required(VERSION 3.25)
 if(REPOTXN_PREFER_CLANG)
   include(cmake/prefer_clang.cmake)
 endif()
-project(repotxn VERSION 0.7.0 LANGUAGES CXX)
+project(repotxn VERSION 0.8.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -47,12 +47,13 @@ repotxn_test(Upgrade.SamplesOfRelease030Open released/check-samples c2d5e0ea LAB
 repotxn_test(Upgrade.SamplesOfRelease040Open released/check-samples 5ac5830b LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease050Open released/check-samples f37a202e LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease060Open released/check-samples 5e0b7599 LABELS released)
+repotxn_test(Upgrade.SamplesOfRelease070Open released/check-samples e3ae5c43 LABELS released)
 repotxn_test(Upgrade.ForksShedTheirPoolLinks released/f37a202e/check-pool-links LABELS released)
 repotxn_test(Upgrade.ReleasedCAndGoProgramsRun released/75546c39/check-programs ${PROJECT_BINARY_DIR}
   LABELS released TIMEOUT 600)
 set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
   Upgrade.SamplesOfRelease030Open Upgrade.SamplesOfRelease040Open Upgrade.SamplesOfRelease050Open
-  Upgrade.SamplesOfRelease060Open
+  Upgrade.SamplesOfRelease060Open Upgrade.SamplesOfRelease070Open
   PROPERTIES RESOURCE_LOCK released_cluster_ports)
 
 # The unit tests need assertions, probes and planted bugs.
