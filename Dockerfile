@@ -1,4 +1,4 @@
-# The server as a container image. See docs/installing.md.
+# The server as a container image. See docs/server/containers.md.
 ARG BASE=debian:12-slim
 
 FROM ${BASE} AS build
