@@ -126,7 +126,7 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
       {"inventories", SwitchValue(&store.keep_inventories),
        "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
       {"compact-format", SwitchValue(&store.take_compact_format),
-       "take format level 7 at the first commit; `--compact-format=off` keeps a downgrade to 0.7.0 possible"},
+       "take format level 7 at the first commit; `--compact-format=off` keeps a downgrade possible"},
   });
   add_group("backups", {
       {"backup-directory", DirectoryOrBucketValue(&o.backup_directory),
