@@ -108,6 +108,7 @@ std::string WithoutInvalidPackedNames(absl::string_view text, ObjectFormat forma
                                       std::vector<RefFinding>* removed) {
   const size_t digits = 2 * ObjectIdBytes(format);
   std::string kept;
+  kept.reserve(text.size());
   bool is_removed = false;
   for (size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1)) {
     const absl::string_view line = text.substr(0, end);

@@ -39,12 +39,14 @@ absl::Status AboutImported(absl::string_view name, const absl::Status& status) {
   return storage::Rewrapped(status.code(), absl::StrCat(name, ": "), status);
 }
 
-absl::Status ImportCheck::Load() {
+absl::Status ImportCheck::Load(bool logs_all_refs) {
   REPOTXN_RETURN_IF_ERROR(unpacked_.LoadFormats());
   REPOTXN_ASSIGN_OR_RETURN(const auto ignored, refs::RemoveRefsThatGitIgnores(
                                                    fs_, unpacked_.directory(), unpacked_.format()));
   for (const refs::RefFinding& ref : ignored) NoteNotCopied(ref.name, ref.reason);
-  loaded_ = unpacked_.LoadRefs();
+  RefBudget budget;
+  loaded_ = unpacked_.LoadRefs(logs_all_refs ? &budget : nullptr);
+  REPOTXN_RETURN_IF_ERROR(budget.Check());
   if (options_.leaves_out && IsFaultOfImportedRepository(loaded_)) {
     loaded_ = LeaveOutUnreadableRefs(fs_, unpacked_, &report_.left_out);
   }

@@ -35,7 +35,9 @@ class ImportCheck {
         report_(*report) {}
 
   // Call these in order, until the report has a refusal. A fault of the refs is kept for Judge().
-  absl::Status Load();
+  // With `logs_all_refs`, refs that cannot fit in one log entry are refused before they take
+  // memory.
+  absl::Status Load(bool logs_all_refs);
   absl::Status IndexObjects();
   absl::Status Judge();
 

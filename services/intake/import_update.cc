@@ -114,7 +114,7 @@ class UpdateMerge {
         REPOTXN_ASSIGN_OR_RETURN(const bool takes, TakesRef(name.text(), sides));
         if (!takes) continue;
         taken.push_back(&pair);
-        budget.Add(name, sides.source);
+        budget.Add(name.view(), sides.source);
       }
     }
     REPOTXN_RETURN_IF_ERROR(budget.Check());

@@ -1,7 +1,9 @@
 #include "services/intake/ref_budget.h"
 
+#include <string>
 #include <utility>
 
+#include "refs/ref_name.h"
 #include "refs/ref_operations.h"
 #include "wal/format/manifest_codec.h"
 
@@ -20,10 +22,10 @@ absl::Status ImportExceedsEntry() {
       "out and pushed later");
 }
 
-void RefBudget::Add(const refs::RefName& name, const refs::RefValue& value) {
+void RefBudget::Add(absl::string_view name, const refs::RefValue& value) {
   // The other refs are few, and are left to the check of the staged transaction.
-  if (!value.is_object() || name.IsHead()) return;
-  batch_.push_back({{}, name.text(), {}, refs::RefValue::Object(value.oid()).ToLogged()});
+  if (!value.is_object() || name == refs::kHeadText) return;
+  batch_.push_back({{}, std::string(name), {}, refs::RefValue::Object(value.oid()).ToLogged()});
   if (batch_.size() == kBudgetBatchRefs) Bytes();
 }
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "refs/ref_name.h"
+#include "absl/strings/string_view.h"
 #include "refs/ref_value.h"
 #include "wal/operation.h"
 
@@ -18,7 +18,7 @@ absl::Status ImportExceedsEntry();
 
 class RefBudget {
  public:
-  void Add(const refs::RefName& name, const refs::RefValue& value);
+  void Add(absl::string_view name, const refs::RefValue& value);
   // The least that the refs so far take in an entry, so no import that fits is refused.
   int64_t Bytes();
   // ImportExceedsEntry() if that is too much.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <new>
 #include <optional>
 #include <string>
 #include <utility>
@@ -109,7 +110,7 @@ class StoreImports::Job {
       absl::SleepFor(absl::Milliseconds(50));
     }
     REPOTXN_RETURN_IF_ERROR(Receive(stream));
-    const absl::Status status = ImportReceived();
+    const absl::Status status = ImportWithinMemory();
     if (IsFaultOfImportedRepository(status) && !has_tried_commit_) {
       // The report goes to the client as it is, so the host reads the rest in its log.
       if (storage::HasHostText(status))
@@ -119,7 +120,7 @@ class StoreImports::Job {
       report_.refusals.push_back(
           {"", absl::StrCat(
                    storage::ClientMessage(status), said.empty() ? "" : ": ", said,
-                   options_.is_restore
+                   options_.is_restore || absl::IsOutOfRange(status)
                        ? ""
                        : "; correct the source (`git fsck` shows damage) and import it again")});
     } else {
@@ -158,8 +159,22 @@ class StoreImports::Job {
     }
   }
 
+  // Memory grows with the source's refs, and its sender must learn that nothing was written.
+  absl::Status ImportWithinMemory() {
+    try {
+      return ImportReceived();
+    } catch (const std::bad_alloc&) {
+      if (has_tried_commit_) throw;
+      return absl::OutOfRangeError(
+          "the server ran out of memory, of which each ref takes at least 2 KiB; give it more, or "
+          "leave some refs out and push them later");
+    }
+  }
+
   absl::Status ImportReceived() {
-    REPOTXN_RETURN_IF_ERROR(check_.Load());
+    // An update logs only the refs that differ, and a ref that is left out is not logged.
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, HasRepositoryAtPath());
+    REPOTXN_RETURN_IF_ERROR(check_.Load(/*logs_all_refs=*/!exists && !options_.leaves_out));
     report_.format = unpacked_.format();
     report_.ref_format = options_.ref_format.value_or(unpacked_.ref_format());
     REPOTXN_RETURN_IF_ERROR(CheckPath(options_.updates));
@@ -181,6 +196,11 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(StagePacks(not_copied));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
     return Commit();
+  }
+
+  absl::StatusOr<bool> HasRepositoryAtPath() const {
+    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, owner_.transactions_->Begin({}));
+    return !absl::IsNotFound(transaction->OpenRepository(path_).status());
   }
 
   absl::Status CheckPath(bool may_update) {
@@ -516,7 +536,7 @@ class StoreImports::Job {
 
   absl::Status CheckRefsFit() const {
     RefBudget budget;
-    for (const refs::NamedRef& ref : unpacked_.refs()) budget.Add(ref.name, ref.value);
+    for (const refs::NamedRef& ref : unpacked_.refs()) budget.Add(ref.name.view(), ref.value);
     return budget.Check();
   }
 
@@ -551,7 +571,7 @@ class StoreImports::Job {
           if (options_.also_stage)
             REPOTXN_RETURN_IF_ERROR(options_.also_stage(transaction, target()));
           REPOTXN_RETURN_IF_ERROR(CheckEntryFits(transaction));
-          is_staged = true;
+          has_tried_commit_ = is_staged = true;
           return options_.mode == ImportMode::kDryRun ? absl::CancelledError("dry run")
                                                       : absl::OkStatus();
         });

@@ -88,12 +88,19 @@ absl::Status UnpackedRepository::LoadFormats() {
   return absl::OkStatus();
 }
 
-absl::Status UnpackedRepository::LoadRefs() {
+absl::Status UnpackedRepository::LoadRefs(RefBudget* budget) {
   refs_.clear();
   REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
                            refs::ReadForeignRefs(*fs_, directory_, format(), ref_format_));
   if (!read.faults.empty()) {
     return DamagedRef(read.faults[0].name, absl::DataLossError(read.faults[0].reason));
+  }
+  if (budget != nullptr) {
+    read.image->Walk("", "", [&](absl::string_view text, const refs::RefValue& value) {
+      budget->Add(text, value);
+      return true;
+    });
+    REPOTXN_RETURN_IF_ERROR(budget->Check());
   }
   refs_.reserve(read.image->singles().size() + read.image->bulk_size());
   absl::Status status;

@@ -18,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "objects/repack/object_packing.h"
 #include "refs/ref_value.h"
+#include "services/intake/ref_budget.h"
 #include "services/scan/fsck_verdict.h"
 #include "storage/file_system.h"
 #include "storage/ref_format.h"
@@ -41,8 +42,9 @@ class UnpackedRepository {
 
   // Reads the formats and `shallow`. Call it first, once the stream has ended.
   absl::Status LoadFormats();
-  // After an error there are no refs.
-  absl::Status LoadRefs();
+  // After an error there are no refs. They are first added to `budget`, if there is one, and are
+  // not loaded if they exceed it.
+  absl::Status LoadRefs(RefBudget* budget = nullptr);
   ObjectFormat format() const { return packing_.format; }
   RefFormat ref_format() const { return ref_format_; }
   // Sorted by name, so HEAD is first.

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "services/intake/unpacked_repository.h"
 #include "tests/txn/world.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/calls/transaction_parts.h"
@@ -27,7 +28,7 @@ TEST(RefBudgetTest, IsJustBelowWhatTheStagedRefsTake) {
     for (int number = 0; number < count; ++number) {
       const refs::RefUpdate update{.name = NumberedRef(number, padding), .value = World::At(1)};
       ASSERT_OK(transaction->UpdateRef(id, update));
-      budget.Add(update.name, update.value);
+      budget.Add(update.name.view(), update.value);
     }
     ASSERT_OK_AND_ASSIGN(const auto parts, txn::TransactionParts::Of(*transaction, id));
     ASSERT_OK_AND_ASSIGN(const wal::Manifest manifest,
@@ -43,13 +44,37 @@ TEST(RefBudgetTest, RefusesTheFirstRefBeyondOneEntry) {
   txn::RefBudget budget;
   // One at a time only near the limit, since each count is slow.
   while (budget.Bytes() < wal::kManifestBytesMax - (1 << 20)) {
-    for (int i = 0; i < 400; ++i) budget.Add(name, World::At(1));
+    for (int i = 0; i < 400; ++i) budget.Add(name.view(), World::At(1));
   }
   while (budget.Bytes() <= wal::kManifestBytesMax) {
     ASSERT_OK(budget.Check());
-    budget.Add(name, World::At(1));
+    budget.Add(name.view(), World::At(1));
   }
   EXPECT_THAT(budget.Check(), StatusIs(absl::StatusCode::kOutOfRange));
+}
+
+TEST(RefBudgetTest, KeepsRefsThatDoNotFitFromBeingLoaded) {
+  MemoryFileSystem fs;
+  txn::UnpackedRepository source(&fs, storage::StorePath() / "import", {});
+  ASSERT_OK(source.LoadFormats());
+  std::string packed;
+  for (int number = 0; number < 600; ++number) {
+    absl::StrAppend(&packed, World::At(1).oid().ToHex(), " ", NumberedRef(number, 1000).text(),
+                    "\n");
+  }
+  ASSERT_OK(storage::WriteFile(fs, source.directory() / "packed-refs", packed));
+  ASSERT_OK(storage::WriteFile(fs, source.directory() / "HEAD", "ref: refs/heads/main\n"));
+  // These refs take 1.2 MiB of an entry, so they fit once.
+  const refs::RefName name = NumberedRef(0, 1000);
+  txn::RefBudget budget;
+  while (budget.Bytes() < wal::kManifestBytesMax - (2 << 20)) {
+    for (int i = 0; i < 100; ++i) budget.Add(name.view(), World::At(1));
+  }
+
+  EXPECT_OK(source.LoadRefs(&budget));
+  EXPECT_EQ(source.refs().size(), 601U);
+  EXPECT_THAT(source.LoadRefs(&budget), StatusIs(absl::StatusCode::kOutOfRange));
+  EXPECT_TRUE(source.refs().empty());
 }
 
 }  // namespace
