@@ -107,4 +107,11 @@ absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const 
   return kLargeFileBytes;
 }
 
+int64_t ArchiveAllocationBytesMax(const std::vector<LargeFile>& files) {
+  int64_t bytes = kGitStreamsAboveBytes;
+  // Git cannot stream a delta, and loads its base too.
+  for (const LargeFile& file : files) bytes = std::max(bytes, 2 * file.size);
+  return bytes;
+}
+
 }  // namespace repotxn::admin

@@ -16,6 +16,10 @@ namespace repotxn::admin {
 absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const ObjectId& commit,
                                                std::vector<LargeFile> files);
 
+// The largest allocation that Git needs for `files`. Without such a bound, `export-subst` can make
+// it expand a small file to any size.
+int64_t ArchiveAllocationBytesMax(const std::vector<LargeFile>& files);
+
 }  // namespace repotxn::admin
 
 #endif  // REPOTXN_ADMIN_ROUTES_ARCHIVE_THRESHOLD_H_

@@ -260,12 +260,14 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
   }
   std::vector<LargeFile> large;
   REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, path, kArchiveLimits, &large));
+  const std::string allocation = absl::StrCat(ArchiveAllocationBytesMax(large));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t threshold,
                            ChooseArchiveThreshold(shown, commit, std::move(large)));
   REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));
   // The request's deadline limits it. The settings choose Git's own gzip, and stream large files.
   const txn::GitOptions options = {.output = call.output,
                                    .timeout = absl::Hours(24),
+                                   .environment = {{"GIT_ALLOC_LIMIT", allocation}},
                                    .settings = {"tar.tar.gz.command=git archive gzip",
                                                 absl::StrCat("core.bigFileThreshold=", threshold)}};
   REPOTXN_RETURN_IF_ERROR(

@@ -192,7 +192,8 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
                                                  txn::GitOptions options) const {
   arguments.emplace_back("--");
   if (!path.empty()) arguments.push_back(path);
-  options.environment = {{"GIT_LITERAL_PATHSPECS", "1"}, {"GIT_NO_REPLACE_OBJECTS", "1"}};
+  options.environment.emplace_back("GIT_LITERAL_PATHSPECS", "1");
+  options.environment.emplace_back("GIT_NO_REPLACE_OBJECTS", "1");
   // With `true`, a repository could turn replace refs on again in Git 2.39.
   options.settings.emplace_back("core.useReplaceRefs=false");
   REPOTXN_ASSIGN_OR_RETURN(txn::GitRun run,

@@ -33,7 +33,8 @@ constexpr absl::string_view kGitDecodingErrors[] = {
 // Git appends the text of errno, except for ENOSPC in csum-file.c, which writes every pack and
 // index, and for failed allocations in wrapper.c and its wrapper of zlib.
 constexpr absl::string_view kGitOutOfSpace = "write error. Out of diskspace";
-constexpr absl::string_view kGitOutOfMemory[] = {"Out of memory", ": out of memory"};
+constexpr absl::string_view kGitOutOfMemory[] = {"Out of memory", ": out of memory",
+                                                 "fatal: attempting to allocate "};
 // EAGAIN is a thread or a process that could not be created.
 constexpr int kShortageErrors[] = {ENOSPC, EDQUOT, EFBIG, EMFILE, ENFILE, ENOMEM, EAGAIN};
 
