@@ -25,9 +25,9 @@ constexpr int kRefusedEvictionsMax = 16;
 constexpr int64_t kLastFreeBytes = 4 << 20;
 constexpr int64_t kNoCacheLimit = std::numeric_limits<int64_t>::max();
 
-bool NeedsPacksOnDisk(CommittedState& state, const RepositoryId& id) {
+bool NeedsPacksOnDisk(CommittedState& state, const HoldsByScope& holds, const RepositoryId& id) {
   const FileRemoval eviction{FileRemoval::Kind::kEviction, id};
-  if (state.registry()->HolderOf(eviction) && !REPOTXN_PLANT("cache.evict_held")) return true;
+  if (holds.Prevent(eviction) && !REPOTXN_PLANT("cache.evict_held")) return true;
   // A conversion of refs peels tags after its transaction has ended, so this comes second.
   const auto open = state.FindState(id);
   return open != nullptr && open->RefFormatChangedAfter(open->materialized_lsn());
@@ -95,12 +95,14 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
   if (state->packs_changed() > snapshot.lsn() ||
       !CheckUsable(records_->state(), *state, RepositoryUse::kWriteDirectory, snapshot.lsn()).ok())
     return absl::AbortedError("the repository is being written");
-  if (NeedsPacksOnDisk(records_->state(), id))
+  const SnapshotRegistry& registry = *records_->state().registry();
+  if (NeedsPacksOnDisk(records_->state(), HoldsByScope(registry.HoldsOn(id)), id))
     return absl::AbortedError("the repository is in use");
   // A hold from before a link does not name the pool.
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, records_->state().BorrowersOf(id, snapshot.lsn()));
+  const HoldsByScope holds(borrowers.empty() ? std::vector<HoldTerms>() : registry.Holds());
   for (const RepositoryId& borrower : borrowers) {
-    if (NeedsPacksOnDisk(records_->state(), borrower))
+    if (NeedsPacksOnDisk(records_->state(), holds, borrower))
       return absl::AbortedError("a repository that borrows from it is in use");
   }
   int64_t freed = 0;

@@ -107,12 +107,8 @@ wal::Lsn DecideRedundancy(CommittedState& committed) {
 // Asks the registry only once, because that visits every open transaction under the mutex that Begin needs.
 void KeepUnheld(CommittedState& committed, std::vector<CondemnedFiles::Pack>* packs) {
   if (packs->empty()) return;
-  std::map<std::optional<RepositoryId>, std::vector<HoldTerms>> by_scope;
-  for (const HoldTerms& hold : committed.registry()->Holds()) by_scope[hold.repository].push_back(hold);
-  std::erase_if(*packs, [&](const CondemnedFiles::Pack& pack) {
-    const FileRemoval deletion = committed.DeletionOf(pack);
-    return FindHolder(deletion, by_scope[std::nullopt]) || FindHolder(deletion, by_scope[pack.id]);
-  });
+  const HoldsByScope holds(committed.registry()->Holds());
+  std::erase_if(*packs, [&](const CondemnedFiles::Pack& pack) { return holds.Prevent(committed.DeletionOf(pack)); });
 }
 
 }  // namespace

@@ -33,6 +33,18 @@ std::optional<HoldTerms> FindHolder(const FileRemoval& removal, absl::Span<const
   return oldest != nullptr ? std::optional(*oldest) : std::nullopt;
 }
 
+HoldsByScope::HoldsByScope(absl::Span<const HoldTerms> holds) {
+  for (const HoldTerms& hold : holds) holds_[hold.repository].push_back(hold);
+}
+
+bool HoldsByScope::Prevent(const FileRemoval& removal) const {
+  for (const auto& scope : {std::optional<RepositoryId>(), std::optional(removal.repository)}) {
+    const auto found = holds_.find(scope);
+    if (found != holds_.end() && FindHolder(removal, found->second)) return true;
+  }
+  return false;
+}
+
 absl::string_view HoldOwnerName(HoldOwner owner) {
   constexpr absl::string_view kNames[] = {
       "snapshot", "transaction", "reader",  "push",     "hook",        "maintenance task",

@@ -3,7 +3,9 @@
 #define REPOTXN_TXN_STATE_HOLD_RULES_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
@@ -72,6 +74,17 @@ struct FileRemoval {
 
 // Returns the oldest of `holds` that keeps the file, or nothing if it may go.
 std::optional<HoldTerms> FindHolder(const FileRemoval& removal, absl::Span<const HoldTerms> holds);
+
+// FindHolder() for the files of many repositories, each of which visits only the holds that concern
+// it.
+class HoldsByScope {
+ public:
+  explicit HoldsByScope(absl::Span<const HoldTerms> holds);
+  bool Prevent(const FileRemoval& removal) const;
+
+ private:
+  std::map<std::optional<RepositoryId>, std::vector<HoldTerms>> holds_;
+};
 
 }  // namespace repotxn::txn
 
