@@ -6,6 +6,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/cord.h"
+#include "storage/base/unknown_outcome.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/replica_proposals.h"
@@ -120,7 +121,10 @@ absl::StatusOr<Handover> WriteRouter::Drain(
     transferred = NotTheOwner();
     if (node_->is_owner()) {
       transferred = node_->Transfer(successor);
-      transferred.SetPayload(kFailedTransferMark, absl::Cord());  // No effect on OK.
+      // A successor that has fallen behind is refused before the log is released.
+      if (!absl::IsUnavailable(transferred) || storage::HasUnknownOutcome(transferred)) {
+        transferred.SetPayload(kFailedTransferMark, absl::Cord());  // No effect on OK.
+      }
     }
     pause = drain_.longest_hold();
     pause += gate_.Open();
