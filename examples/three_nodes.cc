@@ -85,9 +85,17 @@ bool Greet(int owner, size_t hops) {
   return true;
 }
 
-// Sends `start` to the owner, and copies both ways until it hangs up. It also ends if the owner is
-// silent and `is_replaced`. Returns whether the owner replied.
-bool Relay(int client, int owner, const std::string& start, absl::FunctionRef<bool()> is_replaced) {
+// A node that refuses connections may be finishing its sessions before it exits.
+bool IsSilent(const std::string& url) {
+  const int connection = OpenSocket(url, connect);
+  if (connection < 0) return false;
+  const absl::Cleanup hang_up = [connection] { close(connection); };
+  return !Greet(connection, 0);
+}
+
+// Sends `start` to the owner, and copies both ways until it hangs up. It also ends if both sides
+// are silent and the owner `is_lost`. Returns whether the owner replied.
+bool Relay(int client, int owner, const std::string& start, absl::FunctionRef<bool()> is_lost) {
   std::array<char, 16 << 10> buffer{};
   const auto copy = [&buffer](int from, int to) {
     protocol::DescriptorStream stream(from, to, kIdleTimeout);
@@ -99,7 +107,7 @@ bool Relay(int client, int owner, const std::string& start, absl::FunctionRef<bo
   bool has_replied = false;
   for (absl::Time active = absl::Now(); absl::Now() - active < kIdleTimeout;) {
     if (poll(ends.data(), 2, kPollMilliseconds) <= 0) {
-      if (is_replaced()) break;
+      if (is_lost()) break;
       continue;
     }
     active = absl::Now();
@@ -232,7 +240,9 @@ class Session {
     if (connection < 0) return cluster::ForwardResult::kUnreachable;
     const absl::Cleanup hang_up = [connection] { close(connection); };
     if (!Greet(connection, hops_)) return cluster::ForwardResult::kUnreachable;
-    if (!Relay(client_, connection, start, [&] { return node_.owner() != owner.node; })) {
+    // After a handover the former owner still passes the request on, so it must be silent too.
+    const auto is_lost = [&] { return node_.owner() != owner.node && IsSilent(owner.url); };
+    if (!Relay(client_, connection, start, is_lost)) {
       Refuse(absl::UnavailableError("the owner did not reply, so the outcome is unknown"));
     }
     return cluster::ForwardResult::kSent;
