@@ -92,9 +92,14 @@ absl::Status StagedObjects::UnlessPurged(absl::Status status) const {
   return status;
 }
 
+absl::Status StagedObjects::WriteWaitingPacks() const {
+  if (!is_directory_made_ || live_ == nullptr || context_.state == nullptr) return absl::OkStatus();
+  return UnlessPurged(context_.state->root().waiting()->WriteOutWithPools(live_->id()));
+}
+
 absl::Status StagedObjects::MakeDirectory() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
-  if (is_directory_made_) return absl::OkStatus();
+  if (is_directory_made_) return WriteWaitingPacks();
   REPOTXN_RETURN_IF_ERROR(WritePack());
   may_have_files_ = true;
   objects::ObjectSnapshotOptions options;
@@ -157,7 +162,10 @@ absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& 
   if (context_.small_pack_bytes_max > 0) {
     REPOTXN_ASSIGN_OR_RETURN(head, ReadUpTo(source, context_.small_pack_bytes_max + 1));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(known, head, options));
-    if (is_indexed) return CopyPackForHooks();
+    if (is_indexed) {
+      REPOTXN_RETURN_IF_ERROR(WriteWaitingPacks());
+      return CopyPackForHooks();
+    }
   }
   REPOTXN_RETURN_IF_ERROR(MakeDirectory());
   objects::PackIndexer::Options indexer;
@@ -301,7 +309,7 @@ absl::Status StagedObjects::CompleteWithRefs() {
   if (live_ == nullptr) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(UnlessPurged(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status()));
   // These refs may be newer than the directory.
-  if (context_.state != nullptr) REPOTXN_RETURN_IF_ERROR(context_.state->root().waiting()->WriteOutWithPools(live_->id()));
+  REPOTXN_RETURN_IF_ERROR(WriteWaitingPacks());
   return BreakHardLinks(fs, *hook_directory_);
 }
 

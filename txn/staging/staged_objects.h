@@ -158,6 +158,8 @@ class StagedObjects final : public ObjectStaging {
   // Indexes `pack` here, without a child; false: it is for the child to judge.
   absl::StatusOr<bool> IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
                                  const IndexPackOptions& options);
+  // Lets Git, in a directory that is already made, find what has been committed since.
+  absl::Status WriteWaitingPacks() const;
 
   StagedObjects(const Context& context, const TransactionId& id, std::shared_ptr<RepositoryState> live,
                 ObjectFormat format);

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cerrno>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <memory>
 #include <string>
@@ -204,6 +205,29 @@ TEST_P(WaitingPacksTest, EachWayToTheFilesWritesThoseOfThePool) {
   const PlantedBug bug("waiting.path_without_packs");
   ASSERT_OK(ways.back()());
   EXPECT_FALSE(IsOnDisk(tip));
+}
+
+TEST_P(WaitingPacksTest, APackCanBuildOnOneThatIsNewerThanItsStagingDirectory) {
+  // The first pack is indexed in the process, and the second by Git.
+  for (const int bytes : {100, 2 << 20}) {
+    ASSERT_OK_AND_ASSIGN(const auto staging,
+                         store().StageObjects(store().NewTransactionId(), Path("r"), GetParam()));
+    ASSERT_OK(staging->MakeDirectory());
+    const std::string content = Incompressible(5000) + absl::StrCat(bytes);
+    const ObjectId base = Commit(content);
+    ASSERT_FALSE(IsOnDisk(base));
+    std::ofstream(world_.git().path() + "/base") << content;
+    std::ofstream(world_.git().path() + "/new") << content + "!";
+    std::ofstream(world_.git().path() + "/filler") << Incompressible(static_cast<size_t>(bytes));
+    const std::string pack = world_.git().Run(absl::StrCat(
+        "rm -rf w && git init -q --object-format=", ObjectFormatName(GetParam()),
+        " w && cd w && cp ../base f && git add . && git commit -qm 1 && cp ../new f && cp "
+        "../filler . && git add . && git commit -qm 2 && printf 'HEAD\\n^HEAD~\\n' | git "
+        "rev-list --objects-edge --stdin | grep -e '^-' -e ' f' | git pack-objects -q --stdout"));
+
+    EXPECT_OK(staging->IndexPack(objects::TextSource(pack), {})) << bytes;
+    EXPECT_TRUE(GitFinds(staging->absolute_path(), base)) << bytes;
+  }
 }
 
 TEST_P(WaitingPacksTest, APackWaitsOnlyIfItFitsIntoItsEntry) {
