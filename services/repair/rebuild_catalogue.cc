@@ -196,8 +196,10 @@ absl::Status ReplaceCatalogue(EvictableFileSystem& fs, storage::Random& random, 
   std::vector<std::string> notes = NotesOnLosses(log.start);
   // With only some of these records, a sweep would take the other objects for garbage. The markers
   // still name them, and a new attachment copies them to a generation of its own.
-  const bool had_bucket_rows =
-      std::erase_if(log.rows, [](const auto& row) { return IsBucketRow(row.first); }) > 0;
+  // Each new derived file deletes such a record, even in a store without a bucket.
+  const bool had_bucket_rows = std::ranges::any_of(
+      log.rows, [](const auto& row) { return IsBucketRow(row.first) && row.second.value; });
+  std::erase_if(log.rows, [](const auto& row) { return IsBucketRow(row.first); });
   DirectoryRebuilder directories(&fs, &log, &notes);
   storage::MetadataBatch rows;
   REPOTXN_RETURN_IF_ERROR(directories.WriteRepositories(DrawTransactionId(random, now), &rows));

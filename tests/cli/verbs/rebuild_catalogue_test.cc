@@ -226,6 +226,7 @@ TEST(RebuildCatalogueCommandTest, VerifyPassesAfterAdoptionsPushesAndARepack) {
 
   ASSERT_EQ(run("rebuild-catalogue"), cli::ExitCode::kOk) << out.str();
   EXPECT_THAT(out.str(), ::testing::HasSubstr("2 repositories, 0 deleted\nlost: consumers"));
+  EXPECT_THAT(out.str(), ::testing::Not(::testing::HasSubstr("bucket")));
   EXPECT_EQ(git.Oid("git -C killed/repositories/r.git rev-parse main"),
             git.Oid("git -C work rev-parse main"));
   git.Run("diff -r store/out.git killed/out.git && rm -rf killed/out.git");
