@@ -188,7 +188,8 @@ class Activity {
   // Who keeps files on this node: at most 20, those with the most replaced packs first, and then
   // the oldest.
   virtual std::vector<HeldFiles> Holds() { return {}; }
-  // Like Abort(), for work that its own caller has called off. It logs nothing.
+  // Like Abort(), for work that its own caller has called off. It logs nothing, and does not
+  // keep the id of a read-only transaction from being used again.
   virtual absl::Status Cancel(const TransactionId& id) { return Abort(id, ""); }
   // Track() for an unused id that the caller has drawn. A store never returns null.
   virtual std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& /*id*/,
