@@ -21,7 +21,7 @@
 #include "txn/git_operations.h"
 #include "txn/stored_objects.h"
 
-REPOTXN_LABEL("*", kNoSanitizer);
+REPOTXN_LABEL("*", kSlow | kNoSanitizer);
 
 namespace repotxn::daemon {
 namespace leftovers_test {
