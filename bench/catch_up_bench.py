@@ -135,7 +135,7 @@ class Benchmark:
 def table_of(values: dict[tuple[str, int], list[float]], short: int, long: int) -> list[dict[str, object]]:
     table: list[dict[str, object]] = []
     for key, question, unit, peer_key, peer in (
-            (("etcd", long), f"etcd's CPU for each of {long:,} missed entries", "us", ("etcd", short), f"{short:,} entries"),
+            (("etcd", long), f"etcd's CPU for each of {long:,} entries", "us", ("etcd", short), f"{short:,} entries"),
             (("node", long), "the node's CPU for each", "us", ("node", short), f"{short:,} entries"),
             (("meanwhile", short), f"median commit beside {short:,} entries", "ms", ("usual", short), "otherwise"),
             (("meanwhile", long), f"median commit beside {long:,} entries", "ms", ("usual", long), "otherwise")):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Serves a mixed load on a real history for an hour, and reports the server's memory and descriptors. See bench/README.md."""
+"""Serves a mixed load on a real history for an hour, and reports what the server keeps. See bench/README.md."""
 
 import argparse
 import itertools
@@ -91,7 +91,8 @@ class Client:
 def sample(pid: int) -> list[float]:
     """The values of UNITS. Memory leaves out the files that are mapped."""
     status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-    return [int(status["RssAnon"].split()[0]) / 1024, len(list(Path(f"/proc/{pid}/fd").iterdir())), int(status["Threads"])]
+    descriptors = len(list(Path(f"/proc/{pid}/fd").iterdir()))
+    return [int(status["RssAnon"].split()[0]) / 1024, descriptors, int(status["Threads"])]
 
 
 def run_minutes(server: Repotxnd, clients: list[Client], minutes: int) -> list[list[float]]:
@@ -110,7 +111,7 @@ def run_minutes(server: Repotxnd, clients: list[Client], minutes: int) -> list[l
                     samples.append(sample(server.pid))
                 medians.append([statistics.median(values) for values in zip(*samples)])
                 print(f"{minute} min: {sum(client.requests for client in clients)} requests",
-                      *(f"{name} {value:.0f} {unit}".strip() for (name, unit), value in zip(UNITS.items(), medians[-1])),
+                      *(f"{name} {value:.0f} {UNITS[name]}".strip() for name, value in zip(UNITS, medians[-1])),
                       sep=", ", flush=True)
         finally:
             stop.set()

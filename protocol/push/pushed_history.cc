@@ -6,6 +6,7 @@
 #include "absl/strings/str_split.h"
 #include "objects/read/cached_reader.h"
 #include "protocol/push/push_judge.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 #include "txn/staged_pack.h"
@@ -45,7 +46,10 @@ absl::Status PushedHistory::OpenRepository() {
                            txn::StoredObjects::Of(*reader_, *context_.pushed->repository));
   REPOTXN_ASSIGN_OR_RETURN(stored_, stored->LookupFor(context_.push->id()));
   on_abort_.emplace(context_.push->cancellation(), [store = context_.store, id = reader_->id()] {
-    IgnoreBecause(store->activity()->Cancel(id), "the reader has ended already");
+    const absl::Status cancelled = store->activity()->Cancel(id);
+    // The reader may have ended already, also with its store.
+    if (cancelled.ok() || absl::IsNotFound(cancelled) || absl::IsUnavailable(cancelled)) return;
+    storage::LogWarning(absl::StrCat("an aborted push keeps its snapshot: ", cancelled.message()));
   });
   REPOTXN_RETURN_IF_ERROR(context_.push->Check());
   const absl::StatusOr<txn::FileValue> file =

@@ -183,7 +183,7 @@ class LeftoversTest : public testing::ServedStore, public ::testing::WithParamIn
   txn::SnapshotRegistry* registry_ = nullptr;
   txn::LiveTransactions* live_ = nullptr;
   int groups_ = 0;
-  std::mt19937 random_{1};
+  std::mt19937 random_{1};  // NOLINT(cert-msc32-c,cert-msc51-cpp)
 };
 
 TEST_P(LeftoversTest, OfEveryRoute) {
@@ -240,8 +240,8 @@ TEST_P(LeftoversTest, OfPushesAndFetches) {
     const std::string content = "GET /api/repositories/r/-/";
     for (const std::string& download :
          {"POST /r.git/git-upload-pack " + packet("want " + tip) + "0000" + packet("done"),
-          content + "raw?path=noise&rev=" + large, content + "archive?rev=" + large,
-          content + "export"}) {
+          absl::StrCat(content, "raw?path=noise&rev=", large),
+          absl::StrCat(content, "archive?rev=", large), content + "export"}) {
       EXPECT_EQ(Status(Send(download)), 200) << download;
       Abandon(RequestBytes(download, kToken));
       testing::RawConnection reader(port());

@@ -96,7 +96,8 @@ def add_certificates(cluster, env):
 @contextlib.contextmanager
 def deployment(binary_dir, base, env, lease_seconds, route=None, flags=(), etcd_members=1):
     """Yields the running (cluster, balancer). The stores are base/cluster/store-NAME."""
-    cluster = LocalCluster(binary_dir, f"{base}/cluster", etcd_members=etcd_members, lease=f"{lease_seconds}s", route=route)
+    cluster = LocalCluster(binary_dir, f"{base}/cluster", etcd_members=etcd_members, lease=f"{lease_seconds}s",
+                           route=route)
     if etcd_members > 1:
         # These are etcd's defaults, on which the time of a failover depends.
         for member in cluster.etcd:
