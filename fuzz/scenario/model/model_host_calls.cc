@@ -135,7 +135,13 @@ std::string ModelTransaction::Reserve(const Context& c) {
            !view_.PeekBase(c[0] + ":object:" + object.first).empty();
   });
   const bool needs_space = !c.Take(fresh).empty();
-  if (view_.Read(c[0] + kQuotaRow).empty() || !written_to_.contains(c[0])) return "ok";
+  // A write that aborted may have staged its objects first.
+  const bool has_aborted_write = absl::c_any_of(record_->calls, [&](const Call& call) {
+    return call.verb == Verb::kWriteObject && call.result == "aborted" && call.line < c.call.line &&
+           call.arguments[0] == c[0];
+  });
+  if (view_.Read(c[0] + kQuotaRow).empty()) return "ok";
+  if (!written_to_.contains(c[0]) && !has_aborted_write) return "ok";
   return needs_space || c.call.result == "refused" ? "refused" : "ok";
 }
 
