@@ -166,8 +166,8 @@ class StoreImports::Job {
     } catch (const std::bad_alloc&) {
       if (has_tried_commit_) throw;
       return absl::OutOfRangeError(
-          "the server ran out of memory, of which each ref takes at least 2 KiB; give it more, or "
-          "leave some refs out and push them later");
+          "the server ran out of memory; an import needs about 2 KiB for each ref, so add memory, "
+          "or leave some refs out and push them later");
     }
   }
 
