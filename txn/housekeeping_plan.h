@@ -10,7 +10,7 @@
 //   indexes      packs were rewritten by a merge or a repack; packs_added_max packs are younger than the indexes, or one has
 //                been for indexes_interval; the commit-graph is foreign or lacks filters.
 //                Store::PlanHousekeeping() puts it off while a large multi-pack-index covers nearly
-//                all objects (docs/server/housekeeping.md).
+//                all objects (docs/internals/packs.md).
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_PLAN_H_

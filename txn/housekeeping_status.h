@@ -49,7 +49,7 @@ struct HousekeepingRun {
   // What is done, in the order of the tasks; empty: what is needed.
   std::vector<HousekeepingTask> tasks{};
   // Every task, needed or not, and wholly: all refs are packed, all packs are rewritten. `tasks` is empty then.
-  // Otherwise large packs and their indexes stay where possible (docs/server/housekeeping.md).
+  // Otherwise large packs and their indexes stay where possible (docs/internals/packs.md).
   bool all = false;
   // Age from which unreachable objects are removed by a repack; zero: all of them. Without: StoreOptions::unreachable_grace.
   // With it, an empty `tasks` includes a repack.

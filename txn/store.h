@@ -78,7 +78,7 @@ struct StoreOptions {
   // Pause between rounds of the background materializer. After a long round it is up to four times as long.
   absl::Duration materialize_interval = absl::Milliseconds(50);
   // A repository with more loose refs than this in its newest state is packed. If its packed-refs exceeds 1 MiB, the
-  // background first waits a while for more of them (docs/server/housekeeping.md).
+  // background first waits a while for more of them (docs/internals/packs.md).
   int loose_refs_max = 16;
   // After so many packs were added to a repository its packs are merged (Transaction::MergePacks) in the background;
   // 0: never. With it a repository has about twice as many packs at most. In a flood of pushes, four times as
