@@ -16,6 +16,7 @@ namespace {
 constexpr int64_t kConvertedBytesMax = 128 << 20;
 // Git's default threshold, above which it converts nothing either.
 constexpr int64_t kGitStreamsAboveBytes = 512 << 20;
+constexpr int64_t kSearchedAttributeBytesMax = 8 << 20;
 
 bool LastSettingIs(const objects::ParsedConfig& config, absl::string_view key,
                    absl::string_view value) {
@@ -107,9 +108,25 @@ absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const 
   return kLargeFileBytes;
 }
 
+absl::StatusOr<bool> MayExpandPlaceholders(const ShownContent& shown, const AttributeFiles& files) {
+  constexpr absl::string_view kAttribute = "export-subst";
+  int64_t bytes = 0;
+  for (const auto& [oid, size] : files) {
+    bytes += size;
+    if (bytes > kSearchedAttributeBytesMax) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent file, shown.git().Read(oid));
+    if (absl::StrContains(file.content, kAttribute)) return true;
+  }
+  const absl::StatusOr<txn::FileValue> own =
+      shown.transaction().ReadFile(shown.id(), "info/attributes");
+  if (absl::IsNotFound(own.status())) return false;
+  return !own.ok() || absl::StrContains(own->content, kAttribute);
+}
+
 int64_t ArchiveAllocationBytesMax(const std::vector<LargeFile>& files) {
-  int64_t bytes = kGitStreamsAboveBytes;
-  // Git cannot stream a delta, and loads its base too.
+  // Git cannot stream a delta, and loads its base too, with one more byte. By default it makes no
+  // deltas against larger files.
+  int64_t bytes = kGitStreamsAboveBytes + 1;
   for (const LargeFile& file : files) bytes = std::max(bytes, 2 * file.size);
   return bytes;
 }

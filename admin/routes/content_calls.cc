@@ -255,12 +255,17 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
   REPOTXN_RETURN_IF_ERROR(shown.git().FindPath(commit, path).status());
   // Git reads the whole tree into an index, whatever the path.
   const ObjectId none = objects::EmptyTree(commit.format());
+  AttributeFiles attributes;
   if (!path.empty()) {
-    REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, "", kIndexedLimits));
+    REPOTXN_RETURN_IF_ERROR(
+        shown.CheckChanges(none, commit, "", kIndexedLimits, nullptr, &attributes));
   }
   std::vector<LargeFile> large;
-  REPOTXN_RETURN_IF_ERROR(shown.CheckChanges(none, commit, path, kArchiveLimits, &large));
-  const std::string allocation = absl::StrCat(ArchiveAllocationBytesMax(large));
+  REPOTXN_RETURN_IF_ERROR(
+      shown.CheckChanges(none, commit, path, kArchiveLimits, &large, &attributes));
+  REPOTXN_ASSIGN_OR_RETURN(const bool may_expand, MayExpandPlaceholders(shown, attributes));
+  // Git takes zero for no limit.
+  const std::string allocation = absl::StrCat(may_expand ? ArchiveAllocationBytesMax(large) : 0);
   REPOTXN_ASSIGN_OR_RETURN(const int64_t threshold,
                            ChooseArchiveThreshold(shown, commit, std::move(large)));
   REPOTXN_RETURN_IF_ERROR(txn::EndWithNextStream(shown.transaction(), shown.id()));

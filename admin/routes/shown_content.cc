@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/input_errors.h"
 #include "objects/read/cached_reader.h"
@@ -27,8 +28,8 @@ class ChangeCount {
   using Pair = std::array<objects::TreeEntry, 2>;
 
   ChangeCount(std::shared_ptr<objects::ObjectLookup> lookup, const ChangeLimits& limits,
-              std::vector<LargeFile>* large)
-      : reader_(std::move(lookup)), limits_(limits), large_(large) {}
+              std::vector<LargeFile>* large, AttributeFiles* attributes)
+      : reader_(std::move(lookup)), limits_(limits), large_(large), attributes_(attributes) {}
 
   absl::Status Run(const Pair& roots) {
     for (open_ = {{roots, 0}}; !open_.empty();) {
@@ -63,6 +64,9 @@ class ChangeCount {
               "the path of a large file is too long: expected at most ", PATH_MAX, " bytes"));
         large_->push_back({path_, entry.oid, info.size});
       }
+      // The name may be a whole path.
+      if (attributes_ != nullptr && absl::EndsWith(entry.name, ".gitattributes"))
+        attributes_->emplace(entry.oid, info.size);
       if (entry.mode != objects::EntryMode::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
                                reader_.Read(entry.oid, objects::kObjectBytesMax));
@@ -88,6 +92,7 @@ class ChangeCount {
   objects::CachedReader reader_;
   const ChangeLimits& limits_;
   std::vector<LargeFile>* const large_;
+  AttributeFiles* const attributes_;
   std::vector<std::pair<Pair, size_t>> open_;  // Each with the length of its parent's path.
   std::string path_;
   int64_t entries_ = 0;
@@ -203,7 +208,8 @@ absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> argume
 
 absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to,
                                         const std::string& path, const ChangeLimits& limits,
-                                        std::vector<LargeFile>* large) const {
+                                        std::vector<LargeFile>* large,
+                                        AttributeFiles* attributes) const {
   ChangeCount::Pair roots;
   for (size_t side = 0; side < roots.size(); ++side) {
     absl::StatusOr<objects::TreeEntry> entry = git_->FindPath(side == 0 ? from : to, path);
@@ -212,7 +218,7 @@ absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to
     roots[side].name = path;
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, git_->Lookup());
-  return ChangeCount(lookup, limits, large).Run(roots);
+  return ChangeCount(lookup, limits, large, attributes).Run(roots);
 }
 
 absl::Status WithSizeCode(absl::Status status) {

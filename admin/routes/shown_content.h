@@ -5,6 +5,7 @@
 #define REPOTXN_ADMIN_ROUTES_SHOWN_CONTENT_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,9 @@ struct LargeFile {
   ObjectId oid;
   int64_t size;
 };
+
+// The sizes of .gitattributes files.
+using AttributeFiles = std::map<ObjectId, int64_t>;
 
 class ShownContent {
  public:
@@ -57,10 +61,10 @@ class ShownContent {
 
   // kResourceExhausted if two stored commits or trees differ at `path` by more than `limits`. A few
   // small objects can describe billions of files, which Git would try to list. The files above
-  // kLargeFileBytes are added to `large`.
+  // kLargeFileBytes are added to `large`, and the .gitattributes files to `attributes`.
   absl::Status CheckChanges(const ObjectId& from, const ObjectId& to, const std::string& path,
-                            const ChangeLimits& limits,
-                            std::vector<LargeFile>* large = nullptr) const;
+                            const ChangeLimits& limits, std::vector<LargeFile>* large = nullptr,
+                            AttributeFiles* attributes = nullptr) const;
 
  private:
   ShownContent(const Matched* matched, txn::Transaction* transaction)

@@ -34,7 +34,7 @@ constexpr absl::string_view kGitDecodingErrors[] = {
 // index, and for failed allocations in wrapper.c and its wrapper of zlib.
 constexpr absl::string_view kGitOutOfSpace = "write error. Out of diskspace";
 constexpr absl::string_view kGitOutOfMemory[] = {"Out of memory", ": out of memory",
-                                                 "fatal: attempting to allocate "};
+                                                 ": attempting to allocate "};
 // EAGAIN is a thread or a process that could not be created.
 constexpr int kShortageErrors[] = {ENOSPC, EDQUOT, EFBIG, EMFILE, ENFILE, ENOMEM, EAGAIN};
 

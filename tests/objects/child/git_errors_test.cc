@@ -26,6 +26,7 @@ TEST(GitErrorsTest, TellsAShortageFromDamage) {
       {"fatal: fsync error on 'tmp_idx_a': Input/output error\n", EIO, kUnavailable},
       {"fatal: Out of memory, calloc failed\n", 0, kResourceExhausted},
       {"fatal: inflate: out of memory\n", 0, kResourceExhausted},
+      {"error: attempting to allocate 9 over limit 8\n", 0, kResourceExhausted},
       {"fatal: mmap failed: Cannot allocate memory\n", 0, kResourceExhausted},
       {"fatal: unable to create thread: Resource temporarily unavailable\n", 0, kResourceExhausted},
       {"error: inflate: data stream error\nfatal: packed object 12 is corrupt\n", 0, kDataLoss},
