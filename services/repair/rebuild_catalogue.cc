@@ -210,7 +210,9 @@ absl::Status ReplaceCatalogue(EvictableFileSystem& fs, storage::Random& random, 
   if (content > wal::kBaseFormatLevel) REPOTXN_RETURN_IF_ERROR(RaiseStoredLevel(fs, content));
   const bool is_compact = stored >= wal::kCompactFormatLevel;
   if (is_compact) rows.Put(kFeatureLevelKey, absl::StrCat(content));
-  if (had_bucket_rows || (is_compact ? content : stored) >= wal::kBucketFormatLevel)
+  // The compact level hides whether there was a bucket, so only a whole log can rule that out.
+  const bool is_unknown = is_compact && log.start != wal::Lsn::Zero();
+  if (is_unknown || had_bucket_rows || (is_compact ? content : stored) >= wal::kBucketFormatLevel)
     notes.emplace_back(
         "lost: the records of the bucket, if there was one; start with the same --bucket, and keep "
         "its old objects until `bucket upload` has succeeded");

@@ -84,6 +84,12 @@ TEST_F(RebuildCatalogueTest, BringsBackEveryAcknowledgedChange) {
   }
 }
 
+TEST_F(RebuildCatalogueTest, WarnsOfABucketThatTheLogCannotRuleOut) {
+  CrashAndLoseMeta();
+  ASSERT_OK_AND_ASSIGN(const txn::RebuildReport report, Rebuild());
+  EXPECT_THAT(report.notes, ::testing::Contains(::testing::HasSubstr("records of the bucket")));
+}
+
 TEST_F(RebuildCatalogueTest, CanBeInterrupted) {
   Work();
   const std::string expected = Visible(world_);
