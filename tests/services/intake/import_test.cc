@@ -3,6 +3,8 @@
 #include "services/import.h"
 
 #include <cstdlib>
+#include <functional>
+#include <new>
 #include <optional>
 #include <string>
 #include <vector>
@@ -120,26 +122,27 @@ TEST(ImportTest, AnUpdateReachesEveryNode) {
   EXPECT_EQ(Visible(cluster.world(2)), Visible(cluster.world(0)));
 }
 
-// Commits a change of its own after the update has been staged.
-class RacedImports final : public txn::Imports {
+// Calls a function after each import has been staged.
+class InterruptedImports final : public txn::Imports {
  public:
-  RacedImports(txn::Store* store, refs::RefUpdate change)
-      : store_(store), change_(std::move(change)) {}
+  using Interruption = std::function<absl::Status(const RepositoryId&)>;
+
+  InterruptedImports(txn::Store* store, Interruption interruption)
+      : store_(store), interruption_(std::move(interruption)) {}
 
   absl::StatusOr<txn::ImportReport> Import(const txn::RepositoryPath& path,
                                            const txn::ByteSource& stream,
                                            const txn::ImportOptions& options) override {
-    txn::ImportOptions raced = options;
-    raced.also_stage = [this](txn::Transaction&, const RepositoryId& id) {
-      return store_->Run({}, [&](txn::Transaction& other) { return other.UpdateRef(id, change_); })
-          .status;
+    txn::ImportOptions interrupted = options;
+    interrupted.also_stage = [this](txn::Transaction&, const RepositoryId& id) {
+      return interruption_(id);
     };
-    return store_->imports()->Import(path, stream, raced);
+    return store_->imports()->Import(path, stream, interrupted);
   }
 
  private:
   txn::Store* const store_;
-  const refs::RefUpdate change_;
+  const Interruption interruption_;
 };
 
 TEST(ImportTest, AnUpdateDoesNotOverwriteAConcurrentChange) {
@@ -148,15 +151,35 @@ TEST(ImportTest, AnUpdateDoesNotOverwriteAConcurrentChange) {
   ASSERT_THAT(world.Open(), IsOk());
   ASSERT_THAT(ImportStatus(host.Into(world, {.keeps_record = true})), IsOk());
   host.Put("site/a.git/HEAD", "ref: refs/heads/theirs\n");
-  RacedImports raced(&world.store(),
-                     {.name = refs::RefName::Head(),
-                      .value = refs::RefValue::Symbolic(refs::RefName::Literal("refs/heads/ours")),
-                      .no_deref = true});
+  const refs::RefUpdate change{
+      .name = refs::RefName::Head(),
+      .value = refs::RefValue::Symbolic(refs::RefName::Literal("refs/heads/ours")),
+      .no_deref = true};
+  InterruptedImports raced(&world.store(), [&](const RepositoryId& id) {
+    const auto update = [&](txn::Transaction& other) { return other.UpdateRef(id, change); };
+    return world.store().Run({}, update).status;
+  });
 
   const auto report =
       txn::ImportDirectory(host.fs, "/site/a.git", Path("team/a"), raced, {.updates = true});
   EXPECT_THAT(ImportStatus(report).ToString(), HasSubstr("HEAD: changed both"));
   EXPECT_THAT(Visible(world), HasSubstr("HEAD ref: refs/heads/ours"));
+}
+
+TEST(ImportTest, RunningOutOfMemoryBeforeTheCommitIsARefusal) {
+  ImportHost host;
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  InterruptedImports starved(&world.store(),
+                             [](const RepositoryId&) -> absl::Status { throw std::bad_alloc(); });
+
+  ASSERT_OK_AND_ASSIGN(const txn::ImportReport report,
+                       txn::ImportDirectory(host.fs, "/site/a.git", Path("team/a"), starved, {}));
+  EXPECT_EQ(report.verdict, ImportVerdict::kRefused);
+  EXPECT_THAT(report.ToStatus().ToString(), HasSubstr("ran out of memory"));
+  EXPECT_EQ(Visible(world), "");
+  ExpectNoImportLeftovers(world);
+  EXPECT_THAT(ImportStatus(host.Into(world)), IsOk());
 }
 
 TEST(ImportTest, CopiesAFileWithATemporaryNameButNoLock) {
