@@ -108,14 +108,14 @@ absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const 
   return kLargeFileBytes;
 }
 
-absl::StatusOr<bool> MayExpandPlaceholders(const ShownContent& shown, const AttributeFiles& files) {
+bool MayExpandPlaceholders(const ShownContent& shown, const AttributeFiles& files) {
   constexpr absl::string_view kAttribute = "export-subst";
   int64_t bytes = 0;
   for (const auto& [oid, size] : files) {
-    bytes += size;
-    if (bytes > kSearchedAttributeBytesMax) return true;
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent file, shown.git().Read(oid));
-    if (absl::StrContains(file.content, kAttribute)) return true;
+    if (bytes + size > kSearchedAttributeBytesMax) return true;
+    const absl::StatusOr<objects::ObjectContent> file = shown.git().Read(oid);
+    if (!file.ok() || absl::StrContains(file->content, kAttribute)) return true;
+    bytes += std::ssize(file->content);
   }
   const absl::StatusOr<txn::FileValue> own =
       shown.transaction().ReadFile(shown.id(), "info/attributes");

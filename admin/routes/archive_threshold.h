@@ -16,8 +16,8 @@ namespace repotxn::admin {
 absl::StatusOr<int64_t> ChooseArchiveThreshold(const ShownContent& shown, const ObjectId& commit,
                                                std::vector<LargeFile> files);
 
-// False only if neither `files` nor info/attributes mention `export-subst`.
-absl::StatusOr<bool> MayExpandPlaceholders(const ShownContent& shown, const AttributeFiles& files);
+// False only if `files` and info/attributes can be read, and none mentions `export-subst`.
+bool MayExpandPlaceholders(const ShownContent& shown, const AttributeFiles& files);
 
 // A bound on Git's allocations for `files`, without which `export-subst` can make it expand a small
 // file to any size. It also bounds the base of a delta, so other archives must not get it.

@@ -263,7 +263,7 @@ absl::StatusOr<Json> SendArchive(const Call& call, const ShownContent& shown,
   std::vector<LargeFile> large;
   REPOTXN_RETURN_IF_ERROR(
       shown.CheckChanges(none, commit, path, kArchiveLimits, &large, &attributes));
-  REPOTXN_ASSIGN_OR_RETURN(const bool may_expand, MayExpandPlaceholders(shown, attributes));
+  const bool may_expand = MayExpandPlaceholders(shown, attributes);
   // Git takes zero for no limit.
   const std::string allocation = absl::StrCat(may_expand ? ArchiveAllocationBytesMax(large) : 0);
   REPOTXN_ASSIGN_OR_RETURN(const int64_t threshold,

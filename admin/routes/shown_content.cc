@@ -53,7 +53,12 @@ class ChangeCount {
     std::map<std::string, Pair> children;
     for (size_t side = 0; side < pair.size(); ++side) {
       const objects::TreeEntry& entry = pair[side];
-      if (entry.oid.empty() || entry.mode == objects::EntryMode::kSubmodule) continue;
+      if (entry.oid.empty()) continue;
+      // The name may be a whole path. Git takes attributes from a blob of any mode.
+      const bool has_attributes =
+          attributes_ != nullptr && absl::EndsWith(entry.name, ".gitattributes");
+      if (has_attributes) attributes_->emplace(entry.oid, 0);
+      if (entry.mode == objects::EntryMode::kSubmodule) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
                                objects::MustExist(reader_.Info(entry.oid)));
       bytes_ += info.size;
@@ -64,9 +69,7 @@ class ChangeCount {
               "the path of a large file is too long: expected at most ", PATH_MAX, " bytes"));
         large_->push_back({path_, entry.oid, info.size});
       }
-      // The name may be a whole path.
-      if (attributes_ != nullptr && absl::EndsWith(entry.name, ".gitattributes"))
-        attributes_->emplace(entry.oid, info.size);
+      if (has_attributes) (*attributes_)[entry.oid] = info.size;
       if (entry.mode != objects::EntryMode::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
                                reader_.Read(entry.oid, objects::kObjectBytesMax));

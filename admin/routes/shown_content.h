@@ -31,7 +31,7 @@ struct LargeFile {
   int64_t size;
 };
 
-// The sizes of .gitattributes files.
+// The sizes of the entries named .gitattributes. That of a submodule is zero.
 using AttributeFiles = std::map<ObjectId, int64_t>;
 
 class ShownContent {
