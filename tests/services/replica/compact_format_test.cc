@@ -98,7 +98,9 @@ TEST_F(CompactFormatTest, TheFirstCommitTakesItAndOlderOutcomesStay) {
   ASSERT_OK(world_.Open(kept));
   ExpectOutcome(world_, old);
   ExpectOutcome(world_, compact);
-  EXPECT_FALSE(world_.store().Begin({.transaction_id = compact.transaction_id}).ok());
+  txn::BeginOptions again;
+  again.transaction_id = compact.transaction_id;
+  EXPECT_FALSE(world_.store().Begin(again).ok());
   Move(world_, id, 3);
   EXPECT_FALSE(LogsRefFile(world_, 3));
 }

@@ -274,7 +274,9 @@ TEST_P(UnlinkProofTest, TheProofEndsAtTheDeadline) {
   const RepositoryId member = Fork(id_, "member");
   Interrupt(
       ".pack", [this] { clock_.Advance(absl::Hours(2)); }, &clock_);
-  const auto unlink = store().Begin({.deadline = clock_.Now() + absl::Hours(1)}).value();
+  txn::BeginOptions limited;
+  limited.deadline = clock_.Now() + absl::Hours(1);
+  const auto unlink = store().Begin(limited).value();
   ASSERT_OK(unlink->UnlinkAlternate(member, id_));
   const int64_t proofs = ProbeCount("txn.proof_ended");
   is_armed_ = true;
