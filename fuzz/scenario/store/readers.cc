@@ -74,7 +74,9 @@ absl::Status Readers::NotePacks(Reader* reader) {
 
 absl::Status Readers::NoteTips(Reader* reader) {
   if (recorder_.faults().is_disturbed()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin({.access = txn::Access::kReadOnly}));
+  txn::BeginOptions reading;
+  reading.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin(reading));
   REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn->ListRefs(reader->id, ""));
   for (const auto& [name, value] : refs) reader->tips.insert(WordOf(value));
   return absl::OkStatus();
