@@ -55,7 +55,7 @@ class OddHistory {
       constexpr uint64_t kAlphabets[] = {2, 4, 8, 20, 1000};
       alphabet_ = kAlphabets[random_.Below(5)];
       Files base = {{"z", NewFile(random_.Below(10) == 0 ? 200 : 40)}};
-      for (int left = changes_paths ? 8 : 0; left-- > 0;) Put(&base, AnyPath(), NewFile(20));
+      for (int left = changes_paths ? 8 : 0; left-- > 0;) PutNewFile(&base);
       Commit(base, {}, 0);
       Files shared = base;
       if (random_.Below(4) == 0) EditLines(&shared.begin()->second);
@@ -103,9 +103,15 @@ class OddHistory {
     (*files)[path] = file;
   }
 
+  void PutNewFile(Files* files) {
+    // Compilers evaluate arguments in different orders, and a seed must give one history.
+    const std::string path = AnyPath();
+    Put(files, path, NewFile(20));
+  }
+
   void ChangePath(Files* files) {
     const uint64_t kind = files->empty() ? 0 : random_.Below(8);
-    if (kind < 3) return Put(files, AnyPath(), NewFile(20));
+    if (kind < 3) return PutNewFile(files);
     const auto file = AnyFile(files);
     if (kind == 3) {
       file->second.mode = random_.Below(4) == 0 ? "120000" : "100755";
