@@ -34,15 +34,18 @@ TEST(ServedSettingsTest, TheManualHasTheSameTable) {
   std::ifstream manual(REPOTXN_SOURCE_DIR "/docs/reference/git-settings.md");
   for (std::string line; std::getline(manual, line);) {
     const std::vector<std::string> cells = absl::StrSplit(line, " | ");
-    if (line.starts_with("| `")) documented.push_back(cells[0] + " " + cells[1]);
+    if (!line.starts_with("| `")) continue;
+    for (const absl::string_view name : absl::StrSplit(cells[0].substr(2), ", ")) {
+      documented.push_back(absl::StrCat(name, " ", cells[1]));
+    }
   }
   std::vector<std::string> coded;
   for (const objects::ServedSetting& row : objects::ServedSettings()) {
     const char* treatment = row.support == SettingSupport::kObeyed ? "Obeyed" : "Unsupported";
     if (row.support == SettingSupport::kNoEffect) treatment = "No effect";
-    coded.push_back(absl::StrCat("| `", row.name, "` ", treatment));
+    coded.push_back(absl::StrCat("`", row.name, "` ", treatment));
   }
-  EXPECT_EQ(documented, coded);
+  EXPECT_THAT(documented, ::testing::UnorderedElementsAreArray(coded));
 }
 
 TEST(ServedSettingsTest, TheTableHasEveryServerSettingThatGitLists) {
