@@ -13,13 +13,15 @@
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 #include "txn/staging/delta_records.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
 
 // Tries the move with an empty directory. A failure after the commit could not be undone.
-absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id,
+absl::Status CheckReleaseTarget(const StoreRoot& root, const TransactionId& id,
                                 const storage::StorePath& target) {
+  storage::FileSystem& fs = *root.file_system();
   for (const storage::StorePath& marker : {layout::CleanMarker(), layout::CopyMarker(),
                                            layout::NodeFile(), layout::EtcdPrefixFile()}) {
     if (target.IsWithin(marker))
@@ -37,7 +39,8 @@ absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath moved, nearest.Child(".repotxn-probe"));
   REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(probe));
   absl::Status status = fs.Rename(probe, moved);
-  status.Update(storage::RemoveTree(fs, status.ok() ? moved : probe));
+  if (status.ok()) return storage::RemoveTree(fs, moved);
+  RemoveTemporary(fs, probe, root.leftovers());
   return status;
 }
 
@@ -71,7 +74,7 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
         transaction, WithLostRace(absl::AbortedError("repository changed concurrently"), race));
   }
   REPOTXN_RETURN_IF_ERROR(committed.file_system()->Stat(state->directory()).status());
-  REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(*committed.file_system(), transaction.id(), target));
+  REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(committed.root(), transaction.id(), target));
   return row->is_removed();
 }
 

@@ -10,6 +10,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -47,6 +48,10 @@ PackPlacer::PackPlacer(StoreRoot* root, CommittedState* state, PayloadManager* p
       .on_written =
           [open = state->repositories()->open_packs()](const WaitingPack& pack) {
             open->Drop(layout::PackFile(pack.id, pack.name, ""));
+          },
+      .remove_temporary =
+          [root](const storage::StorePath& path) {
+            RemoveTemporary(*root->file_system(), path, root->leftovers());
           },
   });
 }

@@ -13,7 +13,6 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/state/leftovers.h"
 #include "txn/state/marker_sync.h"
 #include "txn/state/pack_gate.h"
 
@@ -220,7 +219,7 @@ absl::Status EvictableFileSystem::Mark(const RepositoryId& id, const Bundle& bun
   const StorePath marker = MarkerPath(id, stem);
   if (const auto old = ReadMarker(id, stem); !old.ok() || *old != bundle) {
     const StorePath temporary = layout::Staging() / absl::StrCat("marker-", temporaries_++);
-    const absl::Cleanup remove = [&] { RemoveTemporary(*disk_, temporary, nullptr); };
+    const absl::Cleanup remove = [&] { RemoveTemporary(*disk_, temporary, leftovers_); };
     REPOTXN_RETURN_IF_ERROR(REPOTXN_PLANT("cache.unsynced_marker")
                                 ? storage::WriteFile(*disk_, temporary, Encode(bundle))
                                 : storage::WriteFileSynced(*disk_, temporary, Encode(bundle)));

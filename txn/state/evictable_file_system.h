@@ -25,6 +25,7 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/bundle.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 
@@ -46,8 +47,10 @@ class EvictableFileSystem final : public storage::FileSystem {
  public:
   using StorePath = storage::StorePath;
 
-  explicit EvictableFileSystem(storage::FileSystem* disk, bool is_enabled = true)
-      : disk_(disk), is_enabled_(is_enabled) {}
+  // `leftovers` may be null, and must outlive the calls of Mark().
+  explicit EvictableFileSystem(storage::FileSystem* disk, bool is_enabled = true,
+                               Leftovers* leftovers = nullptr)
+      : disk_(disk), leftovers_(leftovers), is_enabled_(is_enabled) {}
 
   // Until then it only forwards, which is right for a store that has never had a bucket.
   void Enable() { is_enabled_.store(true); }
@@ -154,6 +157,7 @@ class EvictableFileSystem final : public storage::FileSystem {
   auto UseFile(const StorePath& path, Use use) -> decltype(use());
 
   storage::FileSystem* const disk_;
+  Leftovers* const leftovers_;
   std::atomic<bool> is_enabled_;
   std::atomic<uint64_t> temporaries_{0};
   // Rises before a marker goes whose file may be there.

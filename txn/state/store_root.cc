@@ -39,9 +39,10 @@ StoreRoot::StoreRoot(const Environment& environment, std::shared_ptr<storage::Fi
       waiting_(std::make_unique<WaitingPacks>(
           environment.file_system, options.overlay_bytes_high / 4, options.reserve_bytes > 0)),
       with_waiting_(std::make_unique<WaitingFileSystem>(environment.file_system, waiting_.get())),
-      evictable_(with_waiting_.get(), !options.bucket.url.empty() ||
-                                          options.bucket.bucket != nullptr ||
-                                          options.bucket.cache_bytes > 0),
+      evictable_(with_waiting_.get(),
+                 !options.bucket.url.empty() || options.bucket.bucket != nullptr ||
+                     options.bucket.cache_bytes > 0,
+                 &leftovers_),
       fs_(&evictable_),
       clock_(environment.clock),
       random_(environment.random),

@@ -266,7 +266,7 @@ absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_fil
     absl::Status status = CreateFile(pack, file, temporary);
     if (status.ok()) status = disk_->Rename(temporary, target);
     // Renaming one link of a file to another leaves both.
-    if (!status.ok() || !pack.sources.empty()) status.Update(RemoveIfThere(*disk_, temporary));
+    if (!status.ok() || !pack.sources.empty()) surroundings_.remove_temporary(temporary);
     REPOTXN_RETURN_IF_ERROR(status);
   }
   if (!may_have_files) return absl::OkStatus();

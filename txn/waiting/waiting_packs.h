@@ -82,6 +82,8 @@ class WaitingPacks {
     std::function<absl::StatusOr<std::vector<RepositoryId>>(const RepositoryId&)> chain_of;
     // Readers that have the pack open would keep its memory.
     std::function<void(const WaitingPack&)> on_written;
+    // Removes a temporary file, later if that fails now.
+    std::function<void(const storage::StorePath&)> remove_temporary;
   };
 
   // `disk` must outlive it. With `holds_room`, a claim is backed by space on it.

@@ -23,6 +23,7 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/txn/crash_sweep.h"
+#include "txn/format/layout.h"
 #include "txn/repository_objects.h"
 
 REPOTXN_LABEL("*WaitingFaultSweep.*", kSlow);
@@ -97,7 +98,13 @@ class Node {
     } else if (!first.ok()) {
       REPOTXN_RETURN_IF_ERROR(store_->RunBackgroundWork());
     }
-    return store_->Readiness();
+    REPOTXN_RETURN_IF_ERROR(store_->Readiness());
+    REPOTXN_ASSIGN_OR_RETURN(const auto left, media_.files->List(txn::layout::Staging()));
+    for (const storage::DirectoryEntry& entry : left) {
+      // The next attempt to raise the format level replaces this one, so it cannot pile up.
+      if (entry.name != "STORE") return absl::UnknownError("left in staging/: " + entry.name);
+    }
+    return absl::OkStatus();
   }
 
   // The repositories with their tags. The blob of each must have the tag's name as its content.
