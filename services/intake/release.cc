@@ -37,8 +37,8 @@ absl::Status CheckReleaseTarget(const StoreRoot& root, const TransactionId& id,
   }
   const storage::StorePath probe = layout::Staging() / absl::StrCat("release-", id.ToHex());
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath moved, nearest.Child(".repotxn-probe"));
-  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(probe));
-  absl::Status status = fs.Rename(probe, moved);
+  absl::Status status = fs.MakeDirectory(probe);
+  if (status.ok()) status = fs.Rename(probe, moved);
   if (status.ok()) return storage::RemoveTree(fs, moved);
   RemoveTemporary(fs, probe, root.leftovers());
   return status;

@@ -36,6 +36,10 @@ absl::Status RemoveIfThere(storage::FileSystem& fs, const storage::StorePath& pa
   return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
 }
 
+storage::StorePath TemporaryOf(const WaitingPack& pack) {
+  return layout::Staging() / absl::StrCat("waiting-", pack.number);
+}
+
 void SortByAge(WaitingPacks::Packs* packs) {
   std::ranges::sort(*packs, {}, [](const auto& pack) { return std::tie(pack->first, pack->name); });
 }
@@ -91,6 +95,7 @@ bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
   const storage::MutexLock lock(&mutex_);
   Repository& repository = repositories_[pack->id];
   if (!repository.packs.emplace(pack->name, pack).second) return false;
+  pack->number = added_++;
   repository.newest = std::max(repository.newest, pack->last);
   claimed_->bytes.fetch_add(BytesOnDisk(*pack));
   claimed_->files.fetch_add(kFilesOfPack);
@@ -253,6 +258,9 @@ absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
 }
 
 absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_files) {
+  const storage::StorePath temporary = TemporaryOf(pack);
+  // A failed attempt may have been unable to remove it.
+  if (may_have_files) REPOTXN_RETURN_IF_ERROR(RemoveIfThere(*disk_, temporary));
   for (size_t file = 0; file < kWaitingFiles.size(); ++file) {
     const storage::StorePath target = layout::PackFile(pack.id, pack.name, kWaitingFiles[file]);
     // A rename costs as much as the file, and nobody looks at a pack before its index is there.
@@ -261,12 +269,10 @@ absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_fil
       if (created.ok()) continue;
       if (!absl::IsAlreadyExists(created)) return created;
     }
-    const storage::StorePath temporary =
-        layout::Staging() / absl::StrCat("waiting-", temporaries_.fetch_add(1));
     absl::Status status = CreateFile(pack, file, temporary);
     if (status.ok()) status = disk_->Rename(temporary, target);
     // Renaming one link of a file to another leaves both.
-    if (!status.ok() || !pack.sources.empty()) surroundings_.remove_temporary(temporary);
+    if (!status.ok() || !pack.sources.empty()) status.Update(RemoveIfThere(*disk_, temporary));
     REPOTXN_RETURN_IF_ERROR(status);
   }
   if (!may_have_files) return absl::OkStatus();
@@ -289,24 +295,30 @@ absl::Status WaitingPacks::CreateFile(const WaitingPack& pack, size_t file,
 
 void WaitingPacks::Drop(const RepositoryId& id, absl::string_view name) {
   const std::shared_ptr<WaitingPack> pack = Find(id, name);
-  if (pack == nullptr) return;
-  const storage::MutexLock lock(&mutex_);
   // Whoever wants it on the disk may not know of the pack that has its objects now.
-  while (!pack->has_left.load() && (pack->is_being_written || pack->wanted > 0))
-    changed_.Wait(&mutex_);
-  if (!pack->has_left.load()) Erase(*pack);
+  if (pack != nullptr) Forget(*pack, /*spares_wanted=*/true);
 }
 
 void WaitingPacks::DropAllOf(const RepositoryId& id) {
-  for (const std::shared_ptr<WaitingPack>& pack : PacksOf(id)) {
-    const storage::MutexLock lock(&mutex_);
-    while (pack->is_being_written) changed_.Wait(&mutex_);
-    if (!pack->has_left.load()) Erase(*pack);
-  }
+  for (const std::shared_ptr<WaitingPack>& pack : PacksOf(id))
+    Forget(*pack, /*spares_wanted=*/false);
 }
 
 void WaitingPacks::DropAll() {
   for (const RepositoryId& id : ListByIdleness()) DropAllOf(id);
+}
+
+void WaitingPacks::Forget(WaitingPack& pack, bool spares_wanted) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    while (!pack.has_left.load() && (pack.is_being_written || (spares_wanted && pack.wanted > 0)))
+      changed_.Wait(&mutex_);
+    if (pack.has_left.load()) return;
+    Erase(pack);
+    if (pack.failure.ok()) return;
+  }
+  // No further attempt will remove what the last one has left.
+  surroundings_.remove_temporary(TemporaryOf(pack));
 }
 
 void WaitingPacks::Erase(WaitingPack& pack) {

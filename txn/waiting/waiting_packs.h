@@ -53,6 +53,7 @@ struct WaitingPack {
   std::array<std::string, kWaitingFiles.size()> contents;
   // The same files in payload/, if they are there. A link to one needs no space.
   std::vector<storage::StorePath> sources;
+  uint64_t number = 0;  // Add() sets it. It names the one temporary file of all attempts to write.
 
   // The mutex of the table guards these.
   bool may_have_files = false;  // Then they are replaced by renames.
@@ -157,6 +158,8 @@ class WaitingPacks {
   absl::Status WriteOnce(const std::shared_ptr<WaitingPack>& pack);
   absl::Status WriteFiles(const WaitingPack& pack, bool may_have_files);
   absl::Status CreateFile(const WaitingPack& pack, size_t file, const storage::StorePath& path);
+  // Returns at once if the pack has left. With `spares_wanted`, its writers go first.
+  void Forget(WaitingPack& pack, bool spares_wanted) ABSL_LOCKS_EXCLUDED(mutex_);
   void Erase(WaitingPack& pack) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const disk_;
@@ -167,11 +170,11 @@ class WaitingPacks {
   const std::shared_ptr<Totals> claimed_ = std::make_shared<Totals>();
   std::atomic<int64_t> count_{0};
   std::atomic<int64_t> failures_{0};
-  std::atomic<uint64_t> temporaries_{0};
   std::atomic<uint64_t> repacked_at_{0};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kInnermost};
   storage::CondVar changed_;
+  uint64_t added_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::flat_hash_map<RepositoryId, Repository> repositories_ ABSL_GUARDED_BY(mutex_);
 };
 

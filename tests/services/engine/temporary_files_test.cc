@@ -19,8 +19,10 @@ class TemporaryFilesTest : public ::testing::Test {
   txn::Store& store() { return world_.store(); }
   absl::Status Open(const txn::StoreOptions& options) { return world_.OpenOn(&faults_, options); }
 
+  size_t TemporaryFiles() { return world_.fs().List(txn::layout::Staging()).value().size(); }
+
   // `work` can neither rename its temporary file into place nor remove it.
-  void ExpectRemovedAfterAFault(absl::FunctionRef<absl::Status()> work) {
+  void FailWithALeftover(absl::FunctionRef<absl::Status()> work) {
     using enum FileOperation;
     for (const FileOperation operation : {kRename, kRemove, kRemoveDirectory}) {
       faults_.AddRule({.operation = operation,
@@ -29,25 +31,42 @@ class TemporaryFilesTest : public ::testing::Test {
     }
     EXPECT_FALSE(work().ok());
     faults_.ClearRules();
-    EXPECT_FALSE(world_.fs().List(txn::layout::Staging()).value().empty());
+    EXPECT_EQ(TemporaryFiles(), 1u);
+  }
+
+  void ExpectRemovedAfterAFault(absl::FunctionRef<absl::Status()> work) {
+    FailWithALeftover(work);
     EXPECT_OK(store().RunBackgroundWork());
-    ASSERT_OK_AND_ASSIGN(const auto left, world_.fs().List(txn::layout::Staging()));
-    EXPECT_TRUE(left.empty()) << left.front().name;
+    EXPECT_EQ(TemporaryFiles(), 0u);
     EXPECT_OK(work());
   }
+
+  void OpenWithAWaitingPack() {
+    ASSERT_OK(Open(World::Options()));
+    AddTaggedBlob(store(), "a", "one");
+    ASSERT_OK(store().Materialize());
+    AddTaggedBlob(store(), "a", "two");
+    ASSERT_EQ(store().Metrics().waiting_packs, 1);
+  }
+  absl::Status WritePacks() { return store().KeepFilesOf(Path("a")).status(); }
 
  private:
   World world_;
   FaultFileSystem faults_{&world_.fs()};
 };
 
-TEST_F(TemporaryFilesTest, OfAWaitingPack) {
-  ASSERT_OK(Open(World::Options()));
-  AddTaggedBlob(store(), "a", "one");
-  ASSERT_OK(store().Materialize());
-  AddTaggedBlob(store(), "a", "two");
-  ASSERT_EQ(store().Metrics().waiting_packs, 1);
-  ExpectRemovedAfterAFault([&] { return store().KeepFilesOf(Path("a")).status(); });
+TEST_F(TemporaryFilesTest, OfAWaitingPackDoNotPileUp) {
+  OpenWithAWaitingPack();
+  for (int attempt = 0; attempt < 3; ++attempt) FailWithALeftover([&] { return WritePacks(); });
+  ExpectRemovedAfterAFault([&] { return WritePacks(); });
+}
+
+TEST_F(TemporaryFilesTest, OfAWaitingPackThatIsNeverWritten) {
+  OpenWithAWaitingPack();
+  FailWithALeftover([&] { return WritePacks(); });
+  PurgeAtPath(store(), "a");
+  EXPECT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(TemporaryFiles(), 0u);
 }
 
 TEST_F(TemporaryFilesTest, OfAnEviction) {
