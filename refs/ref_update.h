@@ -42,9 +42,9 @@ struct RefUpdate {
   RefName name;
   // Old value demanded. No value: whatever it is; absent: the ref must not exist.
   std::optional<RefValue> expected = std::nullopt;
-  // New value; absent deletes.
+  // New value, which must be set. RefValue::Absent() deletes.
   RefValue value = {};
-  // Writes a symbolic ref itself instead of what it names.
+  // Writes a symbolic ref itself instead of what it names. Its deletion requires this.
   bool no_deref = false;
 };
 

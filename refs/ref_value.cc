@@ -12,8 +12,8 @@ absl::Status Malformed() { return absl::DataLossError("malformed ref value in a 
 
 RefValue RefValue::Object(const ObjectId& oid, const ObjectId& peeled) {
   RefValue value;
-  if (oid.empty()) value.value_ = None{true};
-  if (oid.empty() || oid.IsZero()) return value;
+  if (oid.empty()) return value;
+  if (oid.IsZero()) return Absent();
   REPOTXN_DCHECK(peeled.empty() || (peeled.format() == oid.format() && !peeled.IsZero()));
   value.value_ = Ids{oid, peeled};
   return value;
@@ -51,7 +51,7 @@ absl::StatusOr<RefValue> RefValue::FromLogged(const wal::LoggedRefValue& logged)
   switch (logged.kind) {
     case wal::LoggedRefValue::Kind::kAbsent:
       if (!logged.bytes.empty() || !logged.peeled.empty()) return Malformed();
-      return RefValue();
+      return Absent();
     case wal::LoggedRefValue::Kind::kObject: {
       const auto oid = ObjectId::FromBytes(logged.bytes);
       if (!oid.ok() || oid->IsZero()) return Malformed();

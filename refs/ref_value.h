@@ -18,19 +18,22 @@ namespace repotxn::refs {
 
 class RefValue {
  public:
-  // Absent.
+  // Unset.
   RefValue() = default;
-  static RefValue Absent() { return RefValue(); }
-  // Value of an update as it comes over the wire: the zero id and no id mean absent. `peeled` is
+  static RefValue Absent() {
+    RefValue value;
+    value.value_ = None{true};
+    return value;
+  }
+  // The zero id gives Absent(), as in Git's protocol, and an empty id an unset value. `peeled` is
   // what an annotated tag finally names; no id for everything else.
   static RefValue Object(const ObjectId& oid, const ObjectId& peeled = ObjectId());
   // A symbolic ref. `target` lies below refs/ (REPOTXN_DCHECK); it need not exist.
   static RefValue Symbolic(RefName target);
 
   bool is_absent() const { return std::holds_alternative<None>(value_); }
-  // Whether it is absent because Object() got no id, which is often a mistake. Equality ignores
-  // this.
-  bool is_of_empty_id() const { return is_absent() && std::get<None>(value_).is_of_empty_id; }
+  // An unset value equals Absent(), but cannot delete a ref, because nobody has asked for that.
+  bool is_unset() const { return is_absent() && !std::get<None>(value_).is_stated; }
   bool is_object() const { return std::holds_alternative<Ids>(value_); }
   bool is_symbolic() const { return std::holds_alternative<RefName>(value_); }
 
@@ -59,7 +62,7 @@ class RefValue {
     friend bool operator==(const Ids&, const Ids&) = default;
   };
   struct None {
-    bool is_of_empty_id;
+    bool is_stated;
     friend bool operator==(const None&, const None&) { return true; }
   };
   std::variant<None, Ids, RefName> value_;

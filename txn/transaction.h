@@ -305,8 +305,8 @@ class Transaction {
   // that does not depend on how many of them are packed.
   absl::StatusOr<RefSelection> SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes);
   // kFailedPrecondition: expected old value differs at the snapshot, a directory/file conflict with an existing ref,
-  // or the new object is absent (or not a commit, for HEAD or below refs/heads/). A value that was made from an empty id,
-  // such as the commit of a failed merge, deletes the ref and logs a warning.
+  // the new object is absent (or not a commit, for HEAD or below refs/heads/), or a deletion names a symbolic ref without
+  // `no_deref`. kInvalidArgument: the value is unset or was made from an empty id, such as the commit of a failed merge.
   absl::Status UpdateRef(const RepositoryId& id, const refs::RefUpdate& update);
   // How the repository stores its refs. It makes no difference to the calls above. Counts as a read of `config`.
   absl::StatusOr<RefFormat> ReadRefFormat(const RepositoryId& id);

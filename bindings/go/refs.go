@@ -9,6 +9,9 @@ type RefValue struct {
 	Target string
 }
 
+// ZeroObject, as the new value of a ref, deletes it in a repository of either object format.
+const ZeroObject ObjectID = C.REPOTXN_ZERO_OID
+
 // A Ref is a full name, such as "refs/heads/main", with its value.
 type Ref struct {
 	Name string
@@ -18,9 +21,9 @@ type Ref struct {
 // A RefUpdate is the argument of UpdateRef.
 type RefUpdate struct {
 	Name    string
-	New     RefValue  // An id of all zeros deletes the ref. So does the zero value, which logs a warning.
+	New     RefValue  // Required. ZeroObject deletes the ref.
 	Old     *RefValue // If set, the value that the ref must have.
-	NoDeref bool      // Changes a symbolic ref itself instead of its target.
+	NoDeref bool      // Changes a symbolic ref itself instead of its target. Its deletion requires this.
 }
 
 func goRefValue(v C.repotxn_ref_value) RefValue { return RefValue{goOID(v.oid), goString(v.target)} }
@@ -73,13 +76,10 @@ func (r *Repository) UpdateRef(u RefUpdate) error {
 
 // SetRef points a ref at an object. An empty id, such as that of a failed merge, is an error.
 func (r *Repository) SetRef(name string, object ObjectID) error {
-	if object == "" {
-		return &Error{Code: ErrInvalidArgument, Message: "cannot set " + name + ": expected an object id"}
-	}
 	return r.UpdateRef(RefUpdate{Name: name, New: RefValue{Object: object}})
 }
 
-// DeleteRef deletes a ref if it exists.
+// DeleteRef deletes a ref if it exists. The target of a symbolic ref stays.
 func (r *Repository) DeleteRef(name string) error {
-	return r.UpdateRef(RefUpdate{Name: name, New: RefValue{Object: "0000000000000000000000000000000000000000"}})
+	return r.UpdateRef(RefUpdate{Name: name, New: RefValue{Object: ZeroObject}, NoDeref: true})
 }

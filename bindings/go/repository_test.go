@@ -92,6 +92,9 @@ func TestChangesAreReadBackAndReachAConsumer(t *testing.T) {
 	for _, bad := range []ObjectID{"", "\x00", "main", tip.Object + "\x00", tip.Object + tip.Object} {
 		is(t, app.SetRef(mainRef, bad), ErrInvalidArgument)
 	}
+	is(t, app.UpdateRef(RefUpdate{Name: mainRef}), ErrInvalidArgument)
+	ok(t, app.UpdateRef(RefUpdate{Name: "refs/heads/alias", New: RefValue{Target: mainRef}}))
+	ok(t, app.DeleteRef("refs/heads/alias"))
 	equal(t, must(app.Refs("")), []Ref{{mainRef, tip}})
 	equal(t, must(app.Ref("HEAD")), RefValue{Target: mainRef})
 	is(t, errorOf(app.ReadPath("main", "d")), ErrFailedPrecondition)

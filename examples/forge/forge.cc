@@ -40,7 +40,6 @@ struct Repository {
     if (!value.is_object()) return absl::NotFoundError("no ref " + ref);
     return value.oid();
   }
-  // An empty id deletes the ref.
   absl::Status SetRef(const std::string& ref, const ObjectId& oid) const {
     REPOTXN_ASSIGN_OR_RETURN(const auto name, refs::RefName::Parse(ref));
     return t.UpdateRef(id, {.name = name, .value = refs::RefValue::Object(oid)});
@@ -262,7 +261,7 @@ absl::StatusOr<int> Forge::RunQueue(const std::string& base, const std::string& 
       REPOTXN_RETURN_IF_ERROR(r.PutPull(number, pull));
       REPOTXN_RETURN_IF_ERROR(r.t.DeleteKey(r.keys, key));
     }
-    REPOTXN_RETURN_IF_ERROR(r.SetRef("refs/queue/head", ObjectId()));
+    REPOTXN_RETURN_IF_ERROR(r.SetRef("refs/queue/head", ObjectId::Zero(tip.format())));
     return r.SetRef(target, tip);
   };
   for (int round = 1; round <= 10; ++round) {

@@ -242,7 +242,8 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
       const PushCommand& command = request_.commands[i];
       RefReport& ref = report->refs[i];
       if (!ref.is_applied() || command.is_delete() != deletes) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(command.name));
+      // As in Git, a push that deletes a symbolic ref deletes its target.
+      REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(deletes && !ref.target.empty() ? ref.target : command.name));
       const absl::Status status = txn.UpdateRef(
           id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false});
       if (status.ok()) continue;

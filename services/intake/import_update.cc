@@ -39,6 +39,9 @@ absl::StatusOr<RefsOfBothSides> PairRefs(Transaction& transaction, const Reposit
   for (const auto& [name, value] : stored) pairs[name].store = value;
   const refs::RefName head = refs::RefName::Head();
   REPOTXN_ASSIGN_OR_RETURN(pairs[head].store, transaction.ReadRef(id, head));
+  for (auto& [name, sides] : pairs) {
+    if (sides.source.is_unset()) sides.source = refs::RefValue::Absent();
+  }
   return pairs;
 }
 

@@ -78,7 +78,8 @@ class GitCallsWorld : public ::testing::TestWithParam<GitCallFormats> {
   }
   // An empty id deletes.
   void Point(absl::string_view ref, const ObjectId& oid) {
-    ASSERT_OK(t_->UpdateRef(id_, {.name = Ref(ref), .value = refs::RefValue::Object(oid)}));
+    const auto value = oid.empty() ? refs::RefValue::Absent() : refs::RefValue::Object(oid);
+    ASSERT_OK(t_->UpdateRef(id_, {.name = Ref(ref), .value = value}));
   }
   ObjectId Tip(absl::string_view ref) { return t_->ReadRef(id_, Ref(ref)).value().oid(); }
 

@@ -1,4 +1,3 @@
-#include "storage/log.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/stream_wait.h"
@@ -245,7 +244,10 @@ absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, cons
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
-    return ReadSnapshotRef(changes_.get(), *repository, name);
+    absl::StatusOr<refs::RefValue> value = ReadSnapshotRef(changes_.get(), *repository, name);
+    // A caller may copy the result to another ref.
+    if (value.ok() && value->is_unset()) *value = refs::RefValue::Absent();
+    return value;
   });
 }
 
@@ -303,6 +305,11 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
   const auto stage = [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (update.value.is_unset()) {
+      return absl::InvalidArgumentError(
+          "the new value of the ref is missing or has an empty object id, as after a failed merge: expected an object id, "
+          "or for a deletion RefValue::Absent() or the zero id");
+    }
     if (update.value.is_object() && update.value.oid().format() != repository->format()) {
       return absl::InvalidArgumentError("object id does not match the repository's object format");
     }
@@ -327,6 +334,10 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     absl::StatusOr<refs::RefValue> before = current(update.name);
     if (!before.ok()) return before.status();
     if (before->is_symbolic() && !update.no_deref && !update.value.is_symbolic()) {
+      if (update.value.is_absent()) {
+        return absl::FailedPreconditionError(
+            "the ref to delete is symbolic: expected the name of its target, or no_deref to delete the symbolic ref itself");
+      }
       REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
       behind_symbolic = std::move(resolved.name);
       before = std::move(resolved.value);
@@ -348,11 +359,6 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
       }
     }
     REPOTXN_RETURN_IF_ERROR(repository->refs.StageAt(target, *before, update.expected, checked));
-    if (update.value.is_of_empty_id() && !before->is_absent()) {
-      storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), " deletes ", target.text(), " (", before->ToString(),
-                                       ") in repository ", id.ToHex(), ", because the new object id is empty, as after a failed ",
-                                       "merge: to delete a ref, pass RefValue::Absent() or the zero id"));
-    }
     if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
     if (is_created) {
       repository->absent.erase(target.text());

@@ -299,5 +299,32 @@ TEST_P(GitOperationsTest, StreamsBlobsOfAnySize) {
   EXPECT_EQ(Temporaries(), "");
 }
 
+TEST_P(GitOperationsTest, OnlyAnExplicitDeletionDeletesARef) {
+  const ObjectId ours = Commit(base_, {Edit::Put("b", "ours\n")});
+  const ObjectId theirs = Commit(base_, {Edit::Put("b", "theirs\n")});
+  ASSERT_OK_AND_ASSIGN(const txn::MergeResult merge,
+                       txn::Merge(*t_, id_, ours, theirs, {.message = "m\n", .author = me_}));
+  for (const refs::RefValue& unset : {refs::RefValue::Object(merge.commit), refs::RefValue()}) {
+    EXPECT_THAT(t_->UpdateRef(id_, {.name = Branch("main"), .value = unset}),
+                StatusIs(Code::kInvalidArgument));
+  }
+  EXPECT_THAT(t_->UpdateRef(id_, {.name = Branch("main")}), StatusIs(Code::kInvalidArgument));
+
+  const refs::RefValue absent = t_->ReadRef(id_, Branch("missing")).value();
+  const refs::RefValue symbolic = refs::RefValue::Symbolic(Branch("main"));
+  ASSERT_OK(t_->UpdateRef(id_, {.name = Branch("alias"), .value = symbolic}));
+  for (const refs::RefName& name : {refs::RefName::Head(), Branch("alias")}) {
+    EXPECT_THAT(t_->UpdateRef(id_, {.name = name, .value = absent}),
+                StatusIs(Code::kFailedPrecondition));
+  }
+  EXPECT_OK(t_->UpdateRef(id_, {.name = Branch("alias"), .value = absent, .no_deref = true}));
+  CommitAndBegin();
+  EXPECT_EQ(RefNames(), "refs/heads/main");
+
+  const auto zero = refs::RefValue::Object(ObjectId::Zero(GetParam().objects));
+  EXPECT_OK(t_->UpdateRef(id_, {.name = Branch("main"), .value = zero}));
+  EXPECT_EQ(RefNames(), "");
+}
+
 }  // namespace
 }  // namespace repotxn::testing
