@@ -34,10 +34,7 @@ objects::TreeEdit EditOf(Input& in, const repotxn_edit& given) {
                          in.Oid("oid", given.oid)};
   in.Expect(!edit.content.empty() + !edit.oid.empty() + given.remove <= 1, "edit",
             "only one of content, an object and a removal");
-  if (!edit.oid.empty()) {
-    edit.kind = kSet;
-    edit.mode = objects::EntryMode::kFile;
-  }
+  if (!edit.oid.empty()) edit.kind = kSet;
   if (given.remove) edit.kind = kRemove;
   if (given.mode != 0) edit.mode = static_cast<objects::EntryMode>(given.mode);
   return edit;

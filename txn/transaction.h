@@ -73,10 +73,18 @@ enum class Access : uint8_t { kReadOnly, kReadWrite };
 
 // One file of a repository: its content and permission bits.
 struct FileValue {
-  std::string content;
-  uint32_t mode = 0644;
+  // With this mode, PutFile() keeps that of an existing file.
+  static constexpr uint32_t kUnsetMode = UINT32_MAX;
 
-  friend bool operator==(const FileValue&, const FileValue&) = default;
+  std::string content;
+  uint32_t mode = kUnsetMode;
+
+  // The mode that a new file gets.
+  uint32_t mode_if_new() const { return mode == kUnsetMode ? 0644 : mode; }
+
+  friend bool operator==(const FileValue& a, const FileValue& b) {
+    return a.content == b.content && a.mode_if_new() == b.mode_if_new();
+  }
 };
 
 // A catalogue row as a transaction sees it.

@@ -23,14 +23,6 @@ absl::StatusOr<uint32_t> ParseMode(const std::string& text) {
   return mode;
 }
 
-// An edit keeps the mode, because a hook that is no longer executable silently stops running.
-absl::StatusOr<uint32_t> CurrentFileMode(txn::Transaction& transaction, const RepositoryId& id, const std::string& path) {
-  const absl::StatusOr<txn::FileValue> file = transaction.ReadFile(id, path);
-  if (absl::IsNotFound(file.status())) return txn::FileValue().mode;
-  REPOTXN_RETURN_IF_ERROR(file.status());
-  return file->mode;
-}
-
 absl::StatusOr<Reply> GetFile(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
@@ -53,9 +45,6 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
   }
   return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
-    if (!mode) {
-      REPOTXN_ASSIGN_OR_RETURN(file.mode, CurrentFileMode(transaction, id, matched.item));
-    }
     return transaction.PutFile(id, matched.item, file);
   });
 }

@@ -16,7 +16,8 @@ func (r *Repository) ReadFile(path string) ([]byte, error) {
 	return take(file, func(f C.repotxn_file) []byte { return goBytes(f.content) }), err
 }
 
-// WriteFile writes a file of the bare repository, and creates its missing parents.
+// WriteFile writes a file of the bare repository, and creates its missing parents. With a mode of
+// 0, an existing file keeps its own, and a new one has 0644.
 func (r *Repository) WriteFile(path string, content []byte, mode fs.FileMode) error {
 	return r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		return C.repotxn_file_put(tx, cID(r.ID), a.text(path), cBytes(a, content), C.uint32_t(mode))

@@ -69,7 +69,7 @@ type Edit struct {
 	Content []byte
 	Object  ObjectID
 	Remove  bool
-	Mode    Mode // ModeFile, except that Content keeps a file executable.
+	Mode    Mode // ModeFile, except that an executable file stays so.
 }
 
 // LogOptions choose the commits of a history. The zero value lists all.

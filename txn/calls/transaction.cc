@@ -393,7 +393,7 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
+    if ((value.mode_if_new() & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
     if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
       return absl::InvalidArgumentError("file content is larger than 64 MiB");
     }
@@ -404,6 +404,8 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
     if (before.kind == FileState::Kind::kDirectory) {
       return absl::FailedPreconditionError("path is a directory");
     }
+    const bool keeps_mode = value.mode == FileValue::kUnsetMode && before.kind == FileState::Kind::kFile;
+    value.mode = keeps_mode ? before.mode : value.mode_if_new();
     const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
     REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));

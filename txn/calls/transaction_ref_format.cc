@@ -96,7 +96,7 @@ absl::Status StageRefFormat(StagedRepository* repository, const FileValue& confi
           absl::StrCat("cannot change the ref format: ", usable.message()));
     }
   }
-  repository->files["config"] = FileState{FileState::Kind::kFile, config.mode,
+  repository->files["config"] = FileState{FileState::Kind::kFile, config.mode_if_new(),
                                           std::make_shared<const std::string>(std::move(edited))};
   repository->ref_format = format;
   return absl::OkStatus();

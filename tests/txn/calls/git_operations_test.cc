@@ -326,5 +326,18 @@ TEST_P(GitOperationsTest, OnlyAnExplicitDeletionDeletesARef) {
   EXPECT_EQ(RefNames(), "");
 }
 
+TEST_P(GitOperationsTest, AFileKeepsItsModeUnlessOneIsGiven) {
+  ASSERT_OK(t_->PutFile(id_, "hooks/update", {"one", 0755}));
+  ASSERT_OK(t_->PutFile(id_, "hooks/update", {.content = "two"}));
+  CommitAndBegin();
+  ASSERT_OK(t_->PutFile(id_, "hooks/update", {.content = "three"}));
+  ASSERT_OK(t_->PutFile(id_, "description", {.content = "new"}));
+  CommitAndBegin();
+  EXPECT_EQ(t_->ReadFile(id_, "hooks/update")->mode, 0755U);
+  EXPECT_EQ(t_->ReadFile(id_, "description")->mode, 0644U);
+  ASSERT_OK(t_->PutFile(id_, "hooks/update", {"four", 0644}));
+  EXPECT_EQ(t_->ReadFile(id_, "hooks/update")->mode, 0644U);
+}
+
 }  // namespace
 }  // namespace repotxn::testing
