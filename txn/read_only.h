@@ -27,8 +27,9 @@ inline constexpr absl::string_view kReadOnlyMarker = "repotxn-read-only";
 // The state at the snapshot, or the one that `transaction` has staged. A declared read.
 absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id);
 
-// Stages the new state; does nothing if the repository has it already. A transaction that turns the
-// switch on or off may also change the repository.
+// Stages the new state, unless the repository has it already. A transaction may change the
+// repository before it turns the switch on, or after it has turned it off. After turning it on, a
+// call that would change the repository fails with kPermissionDenied.
 absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool read_only);
 
 }  // namespace repotxn::txn

@@ -245,7 +245,8 @@ class Transaction {
   // If the source is in a fork network, the fork joins that instead, and costs a read of the source's own packs. The source
   // joins one first with `options.network`, or if a chain through it would exceed the limits of LinkAlternate().
   //
-  // Errors: as CreateRepository(), LinkAlternate() and JoinNetwork(); kFailedPrecondition if `config` cannot be understood.
+  // Errors: as CreateRepository(), LinkAlternate() and JoinNetwork(); kFailedPrecondition if `config` cannot be understood, or
+  // the transaction has changed the source's refs, added objects to it, or linked it to more than the pool of its network.
   absl::StatusOr<RepositoryId> ForkRepository(const RepositoryId& source, const RepositoryPath& path,
                                               const ForkOptions& options);
   // A new repository in the partition of `member` that has all its objects and no refs, and from which `member` borrows from now on.

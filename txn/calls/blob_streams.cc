@@ -141,6 +141,7 @@ absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const Reposit
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<ObjectId> {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_RETURN_IF_ERROR(TouchToChange(*parts.state, parts.changes, id).status());
     const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
       REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
       absl::StatusOr<size_t> size = AwaitSource(parts, source, out);

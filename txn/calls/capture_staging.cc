@@ -235,6 +235,7 @@ class Stager {
   absl::StatusOr<StagedObjects*> StageObjects() {
     NewObjects objects{found_->difference.loose_objects, found_->difference.packs};
     if (objects.empty()) return nullptr;
+    REPOTXN_RETURN_IF_ERROR(TouchToChange(*state_, staged_, id_).status());
     StagedRepository& repository = staged_->repositories.at(id_);
     REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
     REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&fs(), found_->part->path, repository.format(), objects,

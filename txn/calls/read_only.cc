@@ -29,9 +29,7 @@ bool ChangesContent(const std::pair<const std::string, FileState>& file) {
 bool StagesNewContent(const StagedRepository& repository) {
   static_assert(wal::kNoteFields == 9, "Decide whether a read-only repository admits the field.");
   return repository.refs.has_changes() || absl::c_any_of(repository.files, ChangesContent) ||
-         repository.has_new_objects() ||
-         (repository.has_operation<wal::LinkAlternate>() &&
-          !(repository.joins_network && repository.alternates->size() == 1));
+         repository.has_new_objects() || repository.has_new_link();
 }
 
 }  // namespace
@@ -77,6 +75,7 @@ absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool 
     return absl::PermissionDeniedError("cannot write in a read-only transaction");
   }
   REPOTXN_ASSIGN_OR_RETURN(const bool was_read_only, IsReadOnly(transaction, id));
+  changes.repositories.at(id).is_made_read_only = read_only;
   if (was_read_only == read_only) return absl::OkStatus();
   FileState& marker = changes.repositories.at(id).files[std::string(kReadOnlyMarker)];
   marker = FileState{};

@@ -23,6 +23,7 @@
 #include "refs/ref_walk.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/ref_selection.h"
@@ -304,7 +305,7 @@ absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
   const auto stage = [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
     if (update.value.is_unset()) {
       return absl::InvalidArgumentError(
           "the new value of the ref is missing or has an empty object id, as after a failed merge: expected an object id, "
@@ -397,7 +398,7 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
     if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
       return absl::InvalidArgumentError("file content is larger than 64 MiB");
     }
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
     REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
     const std::string text(path.data(), path.size());
     REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
@@ -420,7 +421,9 @@ absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view p
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    // Clearing the sharing mark only withholds objects from others, which must always be possible.
+    const auto touch = path == kSharingMarker ? Touch : TouchToChange;
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, touch(*state_, changes_.get(), id));
     REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
     const std::string text(path.data(), path.size());
     REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
@@ -437,7 +440,7 @@ absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_vie
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
     REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
     const std::string text(path.data(), path.size());
     // Not a declared read: making a directory that is there commutes with making it.
@@ -454,7 +457,7 @@ absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_v
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
     REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
     const std::string text(path.data(), path.size());
     REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
@@ -528,7 +531,7 @@ absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const Obj
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
     auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
     if (staged == nullptr) {
       return absl::InvalidArgumentError("staged objects belong to another store");

@@ -31,6 +31,12 @@ bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
   return std::find(ids.begin(), ids.end(), id) != ids.end();
 }
 
+absl::Status SourceWasChanged() {
+  return absl::FailedPreconditionError(
+      "a fork starts from the committed repository, and this transaction has changed its refs, objects or links: "
+      "commit that first");
+}
+
 }  // namespace
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Members(const RepositoryId& pool) {
@@ -53,7 +59,7 @@ absl::StatusOr<std::vector<RepositoryId>> Transaction::Alternates(const Reposito
 absl::Status Transaction::LinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, TouchToChange(*state_, changes_.get(), member));
     REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(*state_, changes_.get(), pool));
     if (borrower->format() != lender->format()) {
       return absl::FailedPreconditionError("repositories have different object formats");
@@ -127,9 +133,12 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
     if (original->live == nullptr) return CreatedInSameTransaction();
     REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, source));
+    if (original->refs.has_changes() || original->has_new_objects()) return SourceWasChanged();
     const std::shared_ptr<RepositoryState> live = original->live;
     NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
     REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, network.PoolOf(source));
+    // A member hands on only the objects of its committed alternates.
+    if (pool && original->has_new_link()) return SourceWasChanged();
     if (!pool) {
       const absl::Status plain = LinkGraph(*state_, changes_.get()).CheckNewBorrower(source);
       if (!absl::IsFailedPrecondition(plain)) REPOTXN_RETURN_IF_ERROR(plain);

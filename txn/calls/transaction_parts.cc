@@ -16,7 +16,7 @@ constexpr int64_t kPendingObjectBytesMax = 32 << 20;
 absl::Status TransactionParts::PrepareToWrite(const RepositoryId& id) const {
   return Call(id, [&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state, changes, id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state, changes, id));
     const auto& pending = repository->pending_objects;
     if (pending == nullptr || pending->memory_bytes() <= kPendingObjectBytesMax)
       return absl::OkStatus();

@@ -96,6 +96,8 @@ struct StagedRepository {
   // Its repack has removed or given up objects after other changes. See ReadsDroppedObjects().
   bool drops_after_changes = false;
   StagedUnlink unlink = {};
+  // The last call of SetReadOnly() in this transaction has turned the switch on.
+  bool is_made_read_only = false;
 
   template <typename Operation>
   bool has_operation() const {
@@ -111,6 +113,8 @@ struct StagedRepository {
   bool has_seen_objects() const { return !needed_objects.empty() || !found_objects.empty(); }
   // Whether it gets pushed or written objects, as opposed to repacked ones.
   bool has_new_objects() const { return objects != nullptr || pending_objects != nullptr || !written_packs.empty(); }
+  // Whether it gets an alternate other than by joining a network, which leaves its content as it is.
+  bool has_new_link() const { return has_operation<wal::LinkAlternate>() && !(joins_network && alternates->size() == 1); }
   // `objects`, `more_objects` and `written_packs`.
   std::vector<StagedObjects*> stagings() const;
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }

@@ -116,6 +116,12 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
   return &repository;
 }
 
+absl::StatusOr<StagedRepository*> TouchToChange(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const repository, Touch(committed, changes, id));
+  if (!repository->is_made_read_only) return repository;
+  return absl::PermissionDeniedError("this transaction has made the repository read-only: expected its changes before that");
+}
+
 absl::StatusOr<std::optional<PathRow>> LookUp(CommittedState& committed, const StagedChanges& changes,
                                               const std::string& path) {
   const auto staged = changes.paths.find(path);

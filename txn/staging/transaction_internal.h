@@ -66,6 +66,10 @@ void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool 
 // transaction.
 absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges* changes, const RepositoryId& id);
 
+// Touch() for a call that changes the repository's refs, files or links, or adds objects. kPermissionDenied: the
+// transaction has made it read-only.
+absl::StatusOr<StagedRepository*> TouchToChange(CommittedState& committed, StagedChanges* changes, const RepositoryId& id);
+
 // kFailedPrecondition, for an operation that needs a committed repository.
 absl::Status CreatedInSameTransaction();
 

@@ -94,9 +94,10 @@ TEST_P(GitCommandTest, GitSeesTheSnapshotAndDoesNotMoveIt) {
 }
 
 TEST_P(GitCommandTest, GitSeesAForkAndAMigrationOfTheSameTransaction) {
-  const ObjectId next = Commit(base_, {Edit::Put("c", "c\n")});
   const RepositoryId source = id_;
-  ASSERT_OK_AND_ASSIGN(id_, t_->ForkRepository(source, Path("fork"), {}));
+  ASSERT_OK_AND_ASSIGN(const RepositoryId fork, t_->ForkRepository(source, Path("fork"), {}));
+  const ObjectId next = Commit(base_, {Edit::Put("c", "c\n")});
+  id_ = fork;
   ASSERT_OK(t_->SetRefFormat(id_, RefFormat::kFiles));
   EXPECT_EQ(Git({"diff", "--name-only", "main", next.ToHex()}), "c");
   EXPECT_OK(txn::RunGit(*t_, id_, {"tag", "-m", "one", "v1", next.ToHex()}, Staging()));

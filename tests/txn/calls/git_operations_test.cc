@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_calls_world.h"
+#include "txn/read_only.h"
 
 REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
 
@@ -337,6 +338,55 @@ TEST_P(GitOperationsTest, AFileKeepsItsModeUnlessOneIsGiven) {
   EXPECT_EQ(t_->ReadFile(id_, "description")->mode, 0644U);
   ASSERT_OK(t_->PutFile(id_, "hooks/update", {"four", 0644}));
   EXPECT_EQ(t_->ReadFile(id_, "hooks/update")->mode, 0644U);
+}
+
+TEST_P(GitOperationsTest, AForkIsRefusedAfterChangesThatItWouldLack) {
+  const auto fork = [&](bool network) {
+    return t_->ForkRepository(id_, Path("fork"), {.network = network}).status();
+  };
+  for (const bool network : {false, true}) {
+    Begin();
+    Point("refs/heads/main", ObjectId());
+    EXPECT_THAT(fork(network), StatusIs(Code::kFailedPrecondition));
+    Begin();
+    Commit(base_, {Edit::Put("c", "c\n")});
+    EXPECT_THAT(fork(network), StatusIs(Code::kFailedPrecondition));
+  }
+  Begin();
+  const RepositoryId other = Create("other");
+  ASSERT_OK(t_->JoinNetwork(id_));
+  CommitAndBegin();
+  ASSERT_OK(t_->LinkAlternate(id_, other));
+  EXPECT_THAT(fork(false), StatusIs(Code::kFailedPrecondition));
+
+  Begin();
+  ASSERT_OK(t_->PutFile(id_, "description", {"text"}));
+  EXPECT_OK(fork(false));
+  Point("refs/heads/main", ObjectId());
+  EXPECT_OK(t_->Commit().status);
+}
+
+TEST_P(GitOperationsTest, NothingChangesARepositoryThatTheTransactionHasMadeReadOnly) {
+  const RepositoryId other = Create("other");
+  ASSERT_OK(t_->PutFile(id_, "notes/one", {"1"}));
+  ASSERT_OK(txn::SetReadOnly(*t_, id_, true));
+  const std::vector<absl::Status> refused = {
+      t_->UpdateRef(id_, {.name = Branch("new"), .value = refs::RefValue::Object(base_)}),
+      t_->PutFile(id_, "description", {"text"}),
+      t_->RemoveFile(id_, "notes/one"),
+      t_->MakeDirectory(id_, "more"),
+      t_->LinkAlternate(id_, other),
+      Objects().WriteBlob("blob").status(),
+      txn::WriteBlobStream(*t_, id_, objects::TextSource("blob")).status(),
+      txn::RunGit(*t_, id_, {"commit-tree", "-m", "m", "main^{tree}"}, Staging()).status()};
+  EXPECT_THAT(refused, ::testing::Each(StatusIs(Code::kPermissionDenied)));
+  EXPECT_OK(t_->PutKey(txn::KeySpace::OfRepository(id_), "key", "value"));
+  CommitAndBegin();
+
+  ASSERT_OK(txn::SetReadOnly(*t_, id_, false));
+  ASSERT_OK(t_->RemoveFile(id_, "notes/one"));
+  ASSERT_OK(txn::SetReadOnly(*t_, id_, true));
+  EXPECT_OK(t_->Commit().status);
 }
 
 }  // namespace
