@@ -119,9 +119,9 @@ class RefHistory {
                                                           const RefRestoreOptions& options) const;
 
   // Makes `transaction` depend on the existing objects that housekeeping keeps for the history of
-  // the repository and its borrowers. A following UnlinkAlternate() then copies them; by itself it
-  // copies only what refs and objects need. An object that a borrower has itself is not copied for
-  // that borrower. Does nothing if the history is turned off.
+  // the repository and its borrowers. UnlinkAlternate() does so by itself, and copies them. An
+  // object that a borrower has itself is not copied for that borrower. Does nothing if the history
+  // is turned off.
   absl::Status KeepObjects(Transaction& transaction, const RepositoryId& id) const;
 
  private:

@@ -119,9 +119,10 @@ struct RepackOptions {
   // names them. InfinitePast: none.
   absl::Time expire_before = absl::InfinitePast();
   // Keeps them longer if gc.pruneExpire or extensions.preciousObjects of the repository or of a borrower says so.
-  bool honors_prune_expire = false;
-  // Keeps the objects that the ref history names for changes at or after this time.
-  absl::Time history_since = absl::InfiniteFuture();
+  bool honors_prune_expire = true;
+  // Keeps the objects that the ref history names for changes at or after this time. Unset: those that housekeeping keeps
+  // (StoreOptions::ref_history_objects_kept). InfiniteFuture: none.
+  std::optional<absl::Time> history_since = std::nullopt;
   // Removes these objects in spite of the three fields above, unless a ref or an object that stays names them.
   std::vector<ObjectId> expire_now = {};
   // Searches all objects for deltas, also those that were searched before or arrived in a large push. That takes long.
@@ -229,6 +230,7 @@ class Transaction {
   absl::Status LinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // First copies into `member` every object of the pool that an object of the member names, directly or not, whatever it
   // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
+  // It also copies what housekeeping keeps for the ref history of the member and its borrowers, so a push can still be undone.
   // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers. An object
   // that it has only looked up stays readable until the commit, and is stored only if a ref or an object names it by then.
   // The copy ends at the member's shallow commits, unless a borrower needs what is behind them. The commit proves that nothing
@@ -442,10 +444,8 @@ class Transaction {
   template <typename Body>
   auto Call(Body body);  // Defined in txn/calls/call_runner.h.
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
-  // Like ObjectExists() in `id`, but an unlink also copies those objects that `user` would lose. That is `id` or one of its `borrowers`.
-  // Forks mostly name the same objects, so those that are kept or absent join `settled`, and are skipped in later calls.
-  absl::Status KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
-                              const std::vector<ObjectId>& objects, std::set<ObjectId>* settled);
+  // See RefHistory::KeepObjects().
+  absl::Status KeepObjectsOfHistory(const RepositoryId& id);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);

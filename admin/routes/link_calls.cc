@@ -5,7 +5,6 @@
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
-#include "txn/ref_history.h"
 
 namespace repotxn::admin {
 namespace {
@@ -75,7 +74,6 @@ absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, OpenPoolOf(matched, transaction, member, path));
-    REPOTXN_RETURN_IF_ERROR(matched.store.ref_history()->KeepObjects(transaction, member));
     return transaction.UnlinkAlternate(member, pool);
   };
   return Commit(matched, body);

@@ -334,7 +334,7 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       options.expire_before = a[1] == "keep" ? absl::InfinitePast() : absl::InfiniteFuture();
       if (a[1] == "expire")
         options.expire_before = kScenarioEpoch + call->begun.clock - kGracePeriod;
-      if (a[1] == "history") options.history_since = absl::InfinitePast();
+      options.history_since = a[1] == "history" ? absl::InfinitePast() : absl::InfiniteFuture();
       return Done(txn.RepackObjects(id, options).status());
     }
     case kSetReadOnly:

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "gtest/gtest.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 
 namespace repotxn::testing {
@@ -87,7 +88,7 @@ class RepackWorld : public ::testing::TestWithParam<ObjectFormat> {
   absl::StatusOr<txn::Repack> TryRepack(const RepositoryId& id, absl::Time expire_before = absl::InfiniteFuture()) {
     txn::Repack repack;
     REPOTXN_RETURN_IF_ERROR(world_.Do([&](txn::Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(repack, txn.RepackObjects(id, {.expire_before = expire_before}));
+      REPOTXN_ASSIGN_OR_RETURN(repack, txn.RepackObjects(id, {.expire_before = expire_before, .history_since = absl::InfiniteFuture()}));
       return absl::OkStatus();
     }));
     return repack;
@@ -101,7 +102,7 @@ class RepackWorld : public ::testing::TestWithParam<ObjectFormat> {
   std::unique_ptr<txn::Transaction> StageRepack(const RepositoryId& id) {
     auto transaction = store().Begin({});
     EXPECT_THAT(transaction, IsOk());
-    EXPECT_THAT((*transaction)->RepackObjects(id, {.expire_before = absl::InfiniteFuture()}), IsOk());
+    EXPECT_THAT((*transaction)->RepackObjects(id, PruneAll()), IsOk());
     return *std::move(transaction);
   }
   bool Exists(int n, const std::string& path = "r") {

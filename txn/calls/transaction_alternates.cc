@@ -13,6 +13,8 @@
 #include "txn/calls/unlink_objects.h"
 #include "txn/forks/borrowers_objects.h"
 #include "txn/forks/network_staging.h"
+#include "txn/history/history_roots.h"
+#include "txn/history/history_table.h"
 #include "txn/repository_settings.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/object_stager.h"
@@ -82,20 +84,29 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
   });
 }
 
-absl::Status Transaction::KeepObjectsFor(const RepositoryId& id, const std::set<RepositoryId>& borrowers, const RepositoryId& user,
-                                         const std::vector<ObjectId>& objects, std::set<ObjectId>* settled) {
+absl::Status Transaction::KeepObjectsOfHistory(const RepositoryId& id) {
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    std::vector<ObjectId> present;
-    for (const ObjectId& oid : objects) {
-      if (settled->contains(oid)) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
-      if (exists) present.push_back(oid);
-      if (!exists) settled->insert(oid);
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, state_->BorrowersOf(id, changes_->snapshot_lsn));
+    std::vector<RepositoryId> users = {id};
+    users.insert(users.end(), borrowers.begin(), borrowers.end());
+    HistoryTable& history = *applier_->history();
+    // Forks mostly name the same objects, so one that is kept or absent is not looked up again.
+    std::set<ObjectId> settled;
+    for (const RepositoryId& user : users) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots, HistoryRoots(history, {user}, history.ObjectsKeptSince()));
+      std::vector<ObjectId> present;
+      for (const ObjectId& oid : roots) {
+        if (settled.contains(oid)) continue;
+        REPOTXN_ASSIGN_OR_RETURN(const bool exists, ObjectExists(id, oid));
+        if (exists) present.push_back(oid);
+        if (!exists) settled.insert(oid);
+      }
+      REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(*state_, *validator_, changes_.get(), borrowers, user, &present));
+      repository->needed_objects.insert(repository->needed_objects.end(), present.begin(), present.end());
+      settled.insert(present.begin(), present.end());
     }
-    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(*state_, *validator_, changes_.get(), borrowers, user, &present));
-    for (const ObjectId& oid : present) changes_->repositories.at(id).needed_objects.push_back(oid);
-    settled->insert(present.begin(), present.end());
     return absl::OkStatus();
   });
 }
@@ -111,9 +122,15 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
       return absl::FailedPreconditionError("alternates were changed by the same transaction");
     }
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member, /*has_borrowers=*/true));
+    auto undo = absl::MakeCleanup([borrower, needed = borrower->needed_objects.size(), found = borrower->found_objects.size()] {
+      borrower->needed_objects.resize(needed);
+      borrower->found_objects.resize(found);
+    });
+    REPOTXN_RETURN_IF_ERROR(KeepObjectsOfHistory(member));
     REPOTXN_RETURN_IF_ERROR(
         ConflictOr(*state_, *validator_, changes_.get(), member,
                    StageBorrowedObjects(*state_, *validator_, *stager_, *applier_->history(), changes_.get(), borrower, pool)));
+    std::move(undo).Cancel();
     alternates.erase(link);
     // An undeletion restores the links that it names.
     for (wal::Operation& operation : borrower->operations) {

@@ -289,7 +289,8 @@ class RepackStaging {
     // What a borrower's refs leave behind may be stored here.
     std::set<RepositoryId> users = borrowers_;
     users.insert(id_);
-    removal_->history_roots = [table = applier_.history(), since = options_.history_since, expiring = request_.expiring](
+    const absl::Time since = options_.history_since.value_or(applier_.history()->ObjectsKeptSince());
+    removal_->history_roots = [table = applier_.history(), since, expiring = request_.expiring](
                                  const std::set<RepositoryId>& ids, wal::Lsn after) {
       auto roots = HistoryRoots(*table, ids, since, after);
       if (roots.ok()) std::erase_if(*roots, [&](const ObjectId& oid) { return std::ranges::binary_search(expiring, oid); });
@@ -305,7 +306,7 @@ class RepackStaging {
       REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed_, changes_, users, removal_.get()));
       if (grace > absl::ZeroDuration()) request_.expire_before = std::min(request_.expire_before, *request_.now - grace);
     }
-    request_.knows_dropped_tips = options_.history_since <= request_.expire_before;
+    request_.knows_dropped_tips = since <= request_.expire_before;
     return absl::OkStatus();
   }
 

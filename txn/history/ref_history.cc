@@ -309,19 +309,7 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
 }
 
 absl::Status RefHistory::KeepObjects(Transaction& transaction, const RepositoryId& id) const {
-  // Fails if the transaction has ended, and its snapshot with it.
-  REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers,
-                           state_->BorrowersOf(id, transaction.snapshot_lsn()));
-  std::vector<RepositoryId> users = {id};
-  users.insert(users.end(), borrowers.begin(), borrowers.end());
-  std::set<ObjectId> settled;
-  for (const RepositoryId& user : users) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
-                             HistoryRoots(*table_, {user}, table_->ObjectsKeptSince()));
-    REPOTXN_RETURN_IF_ERROR(transaction.KeepObjectsFor(id, borrowers, user, roots, &settled));
-  }
-  return absl::OkStatus();
+  return transaction.KeepObjectsOfHistory(id);
 }
 
 }  // namespace repotxn::txn

@@ -19,6 +19,7 @@
 #include "protocol/wire/pkt_line.h"
 #include "storage/status_macros.h"
 #include "tests/daemon/git_client.h"
+#include "tests/support/prune_all.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/status_matchers.h"
 
@@ -374,7 +375,7 @@ TEST_F(RefAdvertiserTest, WhatWasListedCanBeFetchedUntilItsPinExpires) {
   ASSERT_THAT(call(LsRefs({})), ::testing::HasSubstr(commits_[1]));
   ASSERT_TRUE(Set("refs/heads/main", commits_[0]) && Set("refs/tags/of-tree", ""));
   const auto prune = [&](txn::Transaction& txn) {
-    return txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+    return txn.RepackObjects(id_, repotxn::testing::PruneAll()).status();
   };
   ASSERT_OK(store_->Run({}, prune).status);
   const std::string fetch =

@@ -9,6 +9,7 @@
 #include "gmock/gmock.h"
 #include "protocol/server.h"
 #include "tests/protocol/session/protocol_fixture.h"
+#include "tests/support/prune_all.h"
 #include "txn/activity.h"
 
 namespace repotxn::protocol {
@@ -61,7 +62,7 @@ class LostPushTest : public ProtocolTest {
     SetBranch("main");
     ChangeApp([](txn::Transaction& txn, const RepositoryId& id) {
       txn.SetActor("pruner", "test");
-      return txn.RepackObjects(id, {.expire_before = absl::InfiniteFuture()}).status();
+      return txn.RepackObjects(id, repotxn::testing::PruneAll()).status();
     });
   }
   void ExpectOneLossTo(const std::string& deed) {

@@ -8,6 +8,7 @@
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/replicas.h"
 
 REPOTXN_LABEL("*.ConcurrentPushesShareItWithoutConflicts", kThreads);
@@ -97,7 +98,7 @@ TEST_F(QuotaTest, AFullRepositoryCanDeleteAndBeRepacked) {
             StrCat(first_, "\trefs/heads/c\n", first_, "\trefs/heads/main\n"));
 
   ChangeApp([](txn::Transaction& txn, const RepositoryId& id) {
-    return txn.RepackObjects(id, {.expire_before = absl::InfiniteFuture()}).status();
+    return txn.RepackObjects(id, repotxn::testing::PruneAll()).status();
   });
   EXPECT_LT(Usage().used_bytes, 1000);
   Succeeds("work", {"push", "host:app", "main"});

@@ -18,6 +18,7 @@
 #include "storage/base/errno_status.h"
 #include "tests/services/backup/store_states.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
 #include "txn/ref_history.h"
@@ -692,7 +693,7 @@ TEST_F(BackupWithGit, RepacksForksAndAdoptionsDuringABackup) {
   }));
   ASSERT_OK(world_.Push("work", "main~1", "fork", "refs/heads/main", "^main~2"));
   ASSERT_OK(world_.Do([&](Transaction& txn) {
-    return txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+    return txn.RepackObjects(id_, repotxn::testing::PruneAll()).status();
   }));
   const RepositoryId old =
       world_.store().Begin({}).value()->OpenRepository(GitStore::Path("old")).value();

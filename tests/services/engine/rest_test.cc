@@ -12,6 +12,7 @@
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/repack_world.h"
 #include "tests/txn/world.h"
 #include "txn/activity.h"
@@ -419,7 +420,7 @@ TEST_P(RestWithGitTest, ARepackDoesNotTakeAForkThatIsPurgedMeanwhileForDamaged) 
   const auto repack = store().Begin({}).value();
   ASSERT_OK(store().PurgeRepository(fork));
 
-  EXPECT_THAT(repack->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}),
+  EXPECT_THAT(repack->RepackObjects(id_, PruneAll()),
               StatusIs(absl::StatusCode::kAborted));
 
   EXPECT_EQ(store().ScrubStatus().repositories_damaged, 0);

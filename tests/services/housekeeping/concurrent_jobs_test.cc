@@ -12,6 +12,7 @@
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/repository_objects.h"
@@ -194,7 +195,7 @@ TEST_F(ConcurrentJobsTest, APruneDoesNotReadAForkAgainAfterAMergeThere) {
   ASSERT_OK(world_.Push("source", "main~1", "fork", "refs/heads/main", "^main~2"));
   ASSERT_OK(world_.Push("source", "main", "fork", "refs/heads/main", "^main~1"));
   const auto prune = world_.store().Begin({}).value();
-  ASSERT_EQ(prune->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()})->removed, 1);
+  ASSERT_EQ(prune->RepackObjects(id_, repotxn::testing::PruneAll())->removed, 1);
   const auto merge = world_.store().Begin({}).value();
   ASSERT_EQ(merge->MergePacks(fork, {})->packs_merged, 2);
   ASSERT_OK(merge->Commit().status);

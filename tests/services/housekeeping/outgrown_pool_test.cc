@@ -9,6 +9,7 @@
 #include "gtest/gtest.h"
 #include "services/expunge.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "txn/calls/transaction_parts.h"
 #include "txn/commit/pack_jobs.h"
@@ -275,7 +276,7 @@ TEST_P(OutgrownPoolTest, AMergeAfterAnUnlinkJoinsTheOtherPacks) {
 TEST_P(OutgrownPoolTest, ARepackAfterAnUnlinkRewritesItsCopyToo) {
   UnlinkForkAnd(1, [&](Transaction& txn) {
     ASSERT_OK_AND_ASSIGN(const Repack repack,
-                         txn.RepackObjects(fork_, {.expire_before = absl::InfiniteFuture()}));
+                         txn.RepackObjects(fork_, repotxn::testing::PruneAll()));
     EXPECT_EQ(repack.packs_after, 1);
     EXPECT_EQ(repack.borrowed, 0);
     EXPECT_EQ(repack.cruft, 0);
@@ -293,7 +294,7 @@ TEST_P(OutgrownPoolTest, AReadingGitSeesAStagedUnlinkAndAStagedPrune) {
   EXPECT_TRUE(git_sees(*unlinking, fork_, "side"));
   ASSERT_OK(unlinking->UnlinkAlternate(fork_, pool_));
   ASSERT_OK_AND_ASSIGN(const auto pruning, world_.store().Begin({}));
-  ASSERT_OK(pruning->RepackObjects(pool_, {.expire_before = absl::InfiniteFuture()}));
+  ASSERT_OK(pruning->RepackObjects(pool_, repotxn::testing::PruneAll()));
   for (Transaction* const txn : {unlinking.get(), pruning.get()}) {
     EXPECT_FALSE(git_sees(*txn, fork_, "side"));
     EXPECT_TRUE(git_sees(*txn, fork_, "main~421"));
@@ -348,7 +349,7 @@ TEST_P(OutgrownPoolTest, AnUnlinkMayBeFollowedByARepackOfThePoolButNotByAPrune) 
       return txn.RepackObjects(id, options).status();
     });
   };
-  EXPECT_THAT(unlink_and_repack(fork_, {.expire_before = absl::InfiniteFuture()}),
+  EXPECT_THAT(unlink_and_repack(fork_, {.expire_before = absl::InfiniteFuture(), .history_since = absl::InfiniteFuture()}),
               repotxn::testing::StatusIs(absl::StatusCode::kFailedPrecondition));
   ASSERT_OK(unlink_and_repack(pool_, {}));
   EXPECT_FALSE(ForkHoldsSide());

@@ -7,6 +7,7 @@
 #include "objects/config/ref_format_config.h"
 #include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
 #include "tests/txn/replicas.h"
@@ -258,7 +259,7 @@ class ReftableUpkeepTest : public ::testing::Test {
     int64_t removed = 0;
     REPOTXN_RETURN_IF_ERROR(site_.Do([&](txn::Transaction& txn) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(const auto repack,
-                               txn.RepackObjects(id, {.expire_before = absl::InfiniteFuture()}));
+                               txn.RepackObjects(id, PruneAll()));
       removed = repack.removed;
       return absl::OkStatus();
     }));

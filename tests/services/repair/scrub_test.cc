@@ -11,6 +11,7 @@
 #include "services/scan/disputes.h"
 #include "tests/runner/labels.h"
 #include "tests/support/memory_metadata_store.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "txn/calls/transaction_manager.h"
@@ -74,7 +75,7 @@ class ScrubTest : public ::testing::TestWithParam<ObjectFormat> {
   }
   absl::Status Repack() {
     return world_.Do([&](txn::Transaction& t) {
-      return t.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+      return t.RepackObjects(id_, PruneAll()).status();
     });
   }
   absl::Status WriteIndexes() {

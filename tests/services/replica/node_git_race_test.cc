@@ -18,6 +18,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "txn/capture.h"
 #include "txn/staging/staged_objects.h"
@@ -189,7 +190,7 @@ std::vector<GitOperation> GitOperations() {
          return txn.MergePacks(cast.repository, {.all = true}).status();
        }},
       {"RepackObjects", [](TwoStores&, size_t, const GitCast& cast, Transaction& txn) {
-         return txn.RepackObjects(cast.repository, {.expire_before = absl::InfiniteFuture()}).status();
+         return txn.RepackObjects(cast.repository, PruneAll()).status();
        }},
       {"WriteDerivedIndexes", [](TwoStores&, size_t, const GitCast& cast, Transaction& txn) {
          return txn.WriteDerivedIndexes(cast.repository).status();

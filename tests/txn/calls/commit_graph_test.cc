@@ -224,7 +224,7 @@ TEST_F(CommitGraphTest, APruneTakesOutItsCommitsAndKeepsTheFilters) {
       return t.UpdateRef(id_, {.name = Branch(ref), .value = refs::RefValue::Absent()});
     }));
     txn::RepackOptions options;
-    options.expire_before = options.history_since = absl::InfiniteFuture();
+    options.history_since = options.expire_before = absl::InfiniteFuture();
     ASSERT_OK(
         world_.Do([&](txn::Transaction& t) { return t.RepackObjects(id_, options).status(); }));
   };

@@ -9,6 +9,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/repack_world.h"
 #include "txn/quota.h"
 #include "txn/read_only.h"
@@ -272,7 +273,7 @@ TEST_P(NetworkTest, APruneOfThePoolHasTheSameLocksHoweverManyMembersThereAre) {
   const auto stage = [&] {
     auto txn = store().Begin({}).value();
     EXPECT_OK(txn->RepackObjects(
-        pool, {.expire_before = absl::InfiniteFuture(), .honors_prune_expire = true}));
+        pool, PruneAll()));
     return txn;
   };
   const size_t locks = stage()->DescribeLocks()->size();

@@ -8,8 +8,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_calls_world.h"
 #include "txn/read_only.h"
+#include "txn/ref_history.h"
 
 REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
 
@@ -207,7 +209,7 @@ TEST_P(GitOperationsTest, AMergeStagesObjectsThatOnlyARemovedPackHolds) {
   CommitAndBegin();
   // This reader keeps the pack with the unreachable merge on disk, where Git finds it.
   const std::unique_ptr<txn::Transaction> reader = std::move(t_);
-  Meanwhile([&] { ASSERT_OK(t_->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()})); });
+  Meanwhile([&] { ASSERT_OK(t_->RepackObjects(id_, PruneAll())); });
   Begin();
   ASSERT_FALSE(*t_->ObjectExists(id_, merge));
 
@@ -266,7 +268,7 @@ TEST_P(GitOperationsTest, ACopyLosesToAPruneOfWhatItBuildsOn) {
 
   EXPECT_EQ(txn::CopyCommits(*t_, id_, target, {tip}).value(), 1);
   Meanwhile(
-      [&] { ASSERT_OK(t_->RepackObjects(target, {.expire_before = absl::InfiniteFuture()})); });
+      [&] { ASSERT_OK(t_->RepackObjects(target, PruneAll())); });
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }
 
@@ -387,6 +389,43 @@ TEST_P(GitOperationsTest, NothingChangesARepositoryThatTheTransactionHasMadeRead
   ASSERT_OK(t_->RemoveFile(id_, "notes/one"));
   ASSERT_OK(txn::SetReadOnly(*t_, id_, true));
   EXPECT_OK(t_->Commit().status);
+}
+
+TEST_P(GitOperationsTest, AnUndoWorksAfterAnUnlinkAndAfterAPrune) {
+  const ObjectId work = Commit(base_, {Edit::Put("c", "c\n")});
+  Point("refs/heads/main", work);
+  CommitAndBegin();
+  const RepositoryId source = id_;
+  ASSERT_OK_AND_ASSIGN(id_, t_->ForkRepository(source, Path("fork"), {}));
+  CommitAndBegin();
+  const wal::Lsn before = store().committed_lsn();
+  Point("refs/heads/main", base_);
+  CommitAndBegin();
+
+  ASSERT_OK(t_->UnlinkAlternate(id_, source));
+  CommitAndBegin();
+  ASSERT_OK_AND_ASSIGN(const txn::Repack repack,
+                       t_->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}));
+  EXPECT_EQ(repack.removed, 0);
+  CommitAndBegin();
+  ASSERT_OK(store().ref_history()->StageRestore(*t_, id_, {.at = before}));
+  CommitAndFsck();
+  EXPECT_EQ(Tip("refs/heads/main"), work);
+}
+
+TEST_P(GitOperationsTest, APruneKeepsPreciousObjects) {
+  ASSERT_OK_AND_ASSIGN(const ObjectId blob, Objects().WriteBlob("unreachable"));
+  const std::string config = t_->ReadFile(id_, "config")->content;
+  ASSERT_OK(t_->PutFile(id_, "config", {config + "[extensions]\npreciousObjects = true\n"}));
+  CommitAndBegin();
+  txn::RepackOptions options = {.expire_before = absl::InfiniteFuture()};
+  ASSERT_OK(t_->RepackObjects(id_, options));
+  CommitAndBegin();
+  EXPECT_THAT(t_->ObjectExists(id_, blob), IsOkAndHolds(true));
+
+  Begin();
+  options.honors_prune_expire = false;
+  EXPECT_EQ(t_->RepackObjects(id_, options)->removed, 1);
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_calls_world.h"
 
 REPOTXN_LABEL("*/Sha1Files", kNoSanitizer);
@@ -27,7 +28,7 @@ class LostObjectsInGitTest : public GitCallsWorld {
     Point("refs/heads/topic", ObjectId());
     CommitAndBegin();
   }
-  void Prune() { ASSERT_OK(t_->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()})); }
+  void Prune() { ASSERT_OK(t_->RepackObjects(id_, PruneAll())); }
   void LoseTopic() {
     DropTopic();
     reader_ = store().Begin({}).value();

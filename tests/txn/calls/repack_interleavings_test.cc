@@ -17,6 +17,7 @@
 #include "storage/base/check.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/repack_world.h"
 
 REPOTXN_LABEL("*.NothingThatWasAcknowledgedIsBrokenByManyAtOnce*", kThreads);
@@ -121,7 +122,7 @@ TEST_P(RepackInterleavingTest, OwnRefBeforeRepack) {
   const absl::Status done = world_.Do([&](Transaction& txn) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/back"),
                                                 .value = refs::RefValue::Object(Oid(4))}));
-    return txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+    return txn.RepackObjects(id_, repotxn::testing::PruneAll()).status();
   });
   EXPECT_THAT(done, StatusIs(StatusCode::kFailedPrecondition));
   EXPECT_TRUE(Exists(4));
@@ -130,7 +131,7 @@ TEST_P(RepackInterleavingTest, OwnRefBeforeRepack) {
 TEST_P(RepackInterleavingTest, OwnRefAfterRepack) {
   LeaveBehind();
   const absl::Status done = world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status());
+    REPOTXN_RETURN_IF_ERROR(txn.RepackObjects(id_, repotxn::testing::PruneAll()).status());
     return txn.UpdateRef(id_, {.name = refs::RefName::Literal("refs/heads/back"),
                                .value = refs::RefValue::Object(Oid(4))});
   });
@@ -147,7 +148,7 @@ TEST_P(RepackInterleavingTest, OwnForkBesideRepack) {
   ASSERT_THAT(forked, IsOk());
   fork = *forked;
   LeaveBehind();
-  ASSERT_THAT((*transaction)->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}), IsOk());
+  ASSERT_THAT((*transaction)->RepackObjects(id_, repotxn::testing::PruneAll()), IsOk());
   const CommitResult result = (*transaction)->Commit();
   transaction->reset();
   if (result.committed()) {
@@ -162,8 +163,8 @@ TEST_P(RepackInterleavingTest, MemberAndPoolRepackedInOneTransaction) {
   const RepositoryId pool = Pool(id_, "pool");
   ASSERT_THAT(SetRef(id_, "refs/heads/topic", refs::RefValue::Object(Oid(4))), IsOk());
   const absl::Status done = world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status());
-    return txn.RepackObjects(pool, {.expire_before = absl::InfiniteFuture()}).status();
+    REPOTXN_RETURN_IF_ERROR(txn.RepackObjects(id_, repotxn::testing::PruneAll()).status());
+    return txn.RepackObjects(pool, repotxn::testing::PruneAll()).status();
   });
   EXPECT_THAT(done, StatusIs(StatusCode::kFailedPrecondition));
   EXPECT_TRUE(Exists(4));
@@ -263,7 +264,7 @@ TEST_P(RepackInterleavingTest, APackPushedAgainIsStillOneOfAnOlderSnapshot) {
   auto transaction = store().Begin({});
   ASSERT_THAT((*transaction)->OpenRepository(GitStore::Path("r")), IsOk());
   Push(4, "refs/heads/again", 2);
-  const auto repack = (*transaction)->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()});
+  const auto repack = (*transaction)->RepackObjects(id_, repotxn::testing::PruneAll());
   EXPECT_TRUE(repack.ok() || absl::IsAborted(repack.status())) << repack.status();
   transaction->reset();
   ExpectSoundAtRest();

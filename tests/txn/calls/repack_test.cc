@@ -19,6 +19,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/repack_world.h"
 #include "txn/staging/staged_objects.h"
 
@@ -236,7 +237,7 @@ TEST_P(RepackTest, ObjectsThatAPackNamesWhichCameMeanwhileAreItsOwnAffair) {
   auto transaction = store().Begin({});
   ASSERT_THAT((*transaction)->OpenRepository(GitStore::Path("r")), IsOk());
   Push(5, "refs/heads/new", 2);
-  const auto repack = (*transaction)->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()});
+  const auto repack = (*transaction)->RepackObjects(id_, repotxn::testing::PruneAll());
   ASSERT_THAT(repack, IsOk());
   EXPECT_EQ(repack->packs_before, 1);
   EXPECT_EQ(repack->removed, 0);
@@ -556,7 +557,7 @@ TEST_P(RepackTest, ARepackThatFindsItsPacksMergedBeginsAnew) {
     return world_.Do([&](Transaction& txn) { return txn.MergePacks(id_, {.all = true}).status(); });
   };
   ASSERT_THAT(merge(), IsOk());
-  EXPECT_THAT((*repack)->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}), StatusIs(StatusCode::kAborted));
+  EXPECT_THAT((*repack)->RepackObjects(id_, repotxn::testing::PruneAll()), StatusIs(StatusCode::kAborted));
   EXPECT_THAT((*repack)->MergePacks(id_, {.all = true}), StatusIs(StatusCode::kAborted));
   repack->reset();
   Push(5, "refs/heads/main", 4);
@@ -565,7 +566,7 @@ TEST_P(RepackTest, ARepackThatFindsItsPacksMergedBeginsAnew) {
     if (plays++ == 0) {
       EXPECT_THAT(merge(), IsOk());
     }
-    return txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+    return txn.RepackObjects(id_, repotxn::testing::PruneAll()).status();
   }), IsOk());
   EXPECT_EQ(plays, 2);
   ExpectSoundAtRest();

@@ -12,6 +12,7 @@
 #include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
 #include "txn/commit/conflict_text.h"
@@ -118,7 +119,7 @@ const std::map<std::string, RaceMove>& RaceMoves() {
       {"scan all", [](auto& s, auto& t) { return t.ScanKeys(s.keys(), "", "", 9).status(); }},
       {"prune",
        [](auto& s, auto& t) {
-         return t.RepackObjects(s.app, {.expire_before = absl::InfiniteFuture()}).status();
+         return t.RepackObjects(s.app, PruneAll()).status();
        }},
       {"write tree", [](RaceScene& s, txn::Transaction& t) {
          const std::string tree = absl::StrCat("100644 f", std::string(1, '\0'), s.garbage.bytes());

@@ -10,6 +10,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_metadata_store.h"
+#include "tests/support/prune_all.h"
 #include "tests/txn/repack_world.h"
 #include "txn/commit/outcome_expiry.h"
 #include "txn/commit/partition.h"
@@ -305,7 +306,7 @@ class LongStepTest : public RepackWorld {
   }
   absl::Status RepackDuring(const std::function<void()>& race) {
     const auto repack = [&](txn::Transaction& txn) {
-      return txn.RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}).status();
+      return txn.RepackObjects(id_, PruneAll()).status();
     };
     return Interrupt("payload/", repack, race);
   }
