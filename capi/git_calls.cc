@@ -63,7 +63,8 @@ extern "C" repotxn_error* repotxn_git(repotxn_tx* tx, repotxn_id repository,
                         .input = SourceOf(given.input, given.context),
                         .output = SinkOf(given.output, given.context),
                         .settings = in.Strings("settings", given.settings),
-                        .allows_failure = given.allows_failure};
+                        .allows_failure = given.allows_failure,
+                        .discards_changes = given.discards_changes};
     how.timeout = in.Timeout(given.timeout_ms, how.timeout);
     for (const std::string& variable : in.Strings("environment", given.environment)) {
       const size_t equals = variable.find('=');

@@ -47,8 +47,8 @@ namespace repotxn::txn {
 using ByteSink = std::function<absl::Status(absl::string_view)>;
 
 struct GitOptions {
-  // Stages the refs, files and objects that the command changed, if it exits with 0. Otherwise its
-  // changes are discarded.
+  // Stages the refs, files and objects that the command changed, if it exits with 0. Without this
+  // or `discards_changes`, a command that changes the repository is an error.
   bool stages_changes = false;
   // Runs the command in a temporary work tree, which has this checked out: a branch by its full
   // name, or any other revision with a detached HEAD. Empty: the repository is bare and the index
@@ -73,6 +73,8 @@ struct GitOptions {
   std::vector<std::string> settings = {};
   // Returns any exit code as a result. Otherwise a code other than 0 is an error.
   bool allows_failure = false;
+  // Lets the command change its copy of the repository, and drops those changes.
+  bool discards_changes = false;
 };
 
 struct GitRun {
@@ -84,11 +86,13 @@ struct GitRun {
 
 // Runs `git <arguments>` in the repository. Put names that users chose behind `--end-of-options`.
 // The cost does not grow with the packed refs, unless the transaction has deleted one of them.
-// A maintenance command, such as `repack`, logs a warning that names the call to use instead.
 //
 // Errors
 //   kFailedPrecondition  Git failed, and the message has the start of what it printed; the
-//                        repository's configuration includes other files.
+//                        command has changed the repository without `stages_changes` or
+//                        `discards_changes` (new objects do not count in a read-only transaction);
+//                        it is maintenance, such as `repack`, and the message names the call to use;
+//                        the repository's configuration includes other files.
 //   kResourceExhausted   the output exceeds `output_bytes_max`.
 //   kInvalidArgument     an argument, variable or setting breaks a rule of objects::GitCommand.
 // With `stages_changes`, also those of Transaction::Capture() in txn/write_snapshot.h.

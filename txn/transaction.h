@@ -391,6 +391,8 @@ class Transaction {
   absl::StatusOr<WriteSnapshot*> OpenWriteSnapshot(std::vector<RepositoryId> ids, const WriteSnapshotOptions& options);
   // Stages what children left there, once; says what that was, a repository each. Nothing is staged after an error.
   absl::StatusOr<std::vector<CapturedChanges>> Capture(WriteSnapshot* snapshot);
+  // Lets the transaction commit without what children have left there, or will. No capture can follow.
+  absl::Status Discard(WriteSnapshot* snapshot);
 
   // Facts for the log: who, from where, with which push options.
   void SetActor(absl::string_view actor, absl::string_view origin);

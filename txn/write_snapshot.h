@@ -13,13 +13,13 @@
 // alternates file, so what a child writes there is the quarantine. After a prune or an unlink it has hard links to the live packs
 // and loose objects instead, as a local clone does. You must not write to those, or change their mode or owner.
 // Hooks do not run unless Command()'s hooks_path says so.
-// A maintenance command, such as `repack`, logs a warning that names the call to use instead.
 //
 // Reads. What a child reads is not seen. ReadTracking::kCommand: the caller declares what the command is known to
 // depend on, by reading it through the transaction (ReadRef, ListRefs, ReadFile). Refs and files that the child changed
 // are declared by the capture. kWholeRepository: everything in the repository counts as read.
 //
-// Durability: none before the transaction commits. A commit leaves out changes that were not captured, and logs a warning.
+// Durability: none before the transaction commits. The commit fails with kFailedPrecondition if the directories have a change
+// that Capture() has not staged, unless Transaction::Discard() was called. New objects do not count in a read-only transaction.
 // If we die: snapshots/ is wiped at open, a child dies with us.
 //
 // Single-threaded, like its transaction. Children have ended before Capture() and before the transaction ends. The
@@ -57,7 +57,8 @@ struct WriteSnapshotOptions {
 // Errors of Transaction::Capture
 //   kFailedPrecondition  a child left what cannot be part of a transaction: the list is in ForeignChangesOf()
 //                        (txn/capture.h); an object that something names is nowhere; a new ref value that UpdateRef would
-//                        refuse; the transaction has changed the same ref since it opened the snapshot; captured already.
+//                        refuse; the transaction has changed the same ref since it opened the snapshot; captured or
+//                        discarded already.
 //                        The directories stay: they may be put in order and captured again.
 //   kInvalidArgument     a file that PutFile would refuse. The directories stay as well.
 //   kAborted             the snapshot was extended since, and what the child changed was written meanwhile.
@@ -82,7 +83,7 @@ class WriteSnapshot {
   // the cancellation of the transaction end it.
   //
   // Errors: those of objects::RunGit; kFailedPrecondition when the directory's configuration includes other files (a
-  // child before may have written it) or the transaction has ended; kUnavailable when the store is closed;
+  // child before may have written it), the command is maintenance such as `repack`, or the transaction has ended; kUnavailable when the store is closed;
   // kInvalidArgument for a command in another directory.
   virtual absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input = "",
                                                  const objects::RunLimits& limits = {}) = 0;

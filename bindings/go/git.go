@@ -82,7 +82,7 @@ func (r *Repository) CopyCommits(from ID, tip ObjectID) error {
 
 // GitOptions configure a Git command. It inherits no environment, identity or configuration.
 type GitOptions struct {
-	StageChanges bool          // Otherwise what the command changes is discarded.
+	StageChanges bool          // Otherwise a change of the repository is ErrFailedPrecondition.
 	AllowFailure bool          // Otherwise an exit code other than 0 is ErrFailedPrecondition.
 	Checkout     string        // A revision to check out in a temporary work tree.
 	Env          []string      // "NAME=value"
@@ -90,6 +90,8 @@ type GitOptions struct {
 	Timeout      time.Duration // 10 minutes.
 	Stdin        io.Reader
 	Stdout       io.Writer // Without it, up to 16 MiB of output are returned.
+
+	DiscardChanges bool // Drops what the command changes, instead of failing.
 }
 
 // A GitResult is what a Git command returned.
@@ -114,6 +116,8 @@ func (r *Repository) Git(options *GitOptions, arguments ...string) (GitResult, e
 			settings:       a.strings(o.Settings),
 			timeout_ms:     cMillis(o.Timeout),
 			context:        a.context(b),
+
+			discards_changes: C.bool(o.DiscardChanges),
 		}
 		if o.Stdin != nil {
 			how.input = C.repotxn_read_fn(C.repotxnGoRead)

@@ -176,6 +176,8 @@ func TestStreamsPassBytesErrorsAndPanics(t *testing.T) {
 	ok(t, app.ReadBlob(blob, &read))
 	equal(t, read.String() == content, true)
 	must(app.Git(&GitOptions{Stdin: &read, Stdout: &hashed}, "hash-object", "--stdin"))
+	is(t, errorOf(app.Git(nil, "config", "x.y", "z")), ErrFailedPrecondition)
+	must(app.Git(&GitOptions{DiscardChanges: true}, "config", "x.y", "z"))
 	equal(t, hashed.String(), string(blob)+"\n")
 	endless := GitOptions{Settings: []string{"alias.endless=!yes"}, Stdout: writerFunc(cancel)}
 	is(t, errorOf(app.Git(&endless, "endless")), context.Canceled)

@@ -26,6 +26,7 @@
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
 #include "txn/capture.h"
+#include "txn/staging/write_directories.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::testing {
@@ -174,6 +175,8 @@ class GitWorld {
     RunSteps(steps, [&](const GitStep& step) {
       objects::GitCommand command = WithIdentity(snapshot.Command(id, step.arguments));
       command.settings = step.settings;
+      // Run() refuses maintenance, whose results a capture meets all the same if a script has hidden it.
+      if (!txn::CheckIsNotMaintenance(step.arguments).ok()) return Output(objects::RunGit(command, objects::TextSource(step.input), {}));
       return Output(snapshot.Run(command, step.input));
     });
   }

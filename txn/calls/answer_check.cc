@@ -37,6 +37,14 @@ absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes) {
   return changes.write_snapshots.empty() ? absl::OkStatus() : changes.life->CheckNotEnded();
 }
 
+absl::Status CheckWriteSnapshotsAreStaged(const StagedChanges& changes) {
+  for (const auto& directories : changes.write_snapshots) {
+    REPOTXN_RETURN_IF_ERROR(directories->CheckUnchanged(
+        "call Capture() after the last change in a write snapshot, or Discard()"));
+  }
+  return absl::OkStatus();
+}
+
 CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,
                                  RequestFreshness* freshness, absl::string_view request_id,
                                  const TransactionId& id) {

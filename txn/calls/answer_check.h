@@ -24,6 +24,9 @@ absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validato
 // held, so whatever the host's own Git process has concluded there may be false.
 absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes);
 
+// kFailedPrecondition if a commit would lack changes that Git has made in a write snapshot.
+absl::Status CheckWriteSnapshotsAreStaged(const StagedChanges& changes);
+
 // "Not committed" speaks for every call with the same ids, and another owner may have committed
 // one. Returns that outcome then, or kUnknown if this node cannot tell. Any argument may be empty.
 CommitResult ConfirmNotCommitted(CommitResult result, OutcomeTable& outcomes,

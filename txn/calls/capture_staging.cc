@@ -19,6 +19,7 @@
 #include "absl/strings/str_cat.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_reader.h"
+#include "storage/base/status_payload.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
@@ -306,11 +307,7 @@ class WriteSnapshotHandle final : public WriteSnapshot {
   const storage::StorePath& path(const RepositoryId& id) const override { return PathsOf(id).first; }
 
   objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const override {
-    if (!changes_->has_ended && paths_.contains(id)) {
-      // The embedder may start the command without Run().
-      directories_->WarnOfMaintenance(arguments);
-      return directories_->Command(id, std::move(arguments));
-    }
+    if (!changes_->has_ended && paths_.contains(id)) return directories_->Command(id, std::move(arguments));
     // Nothing can run this, since the directory does not exist.
     objects::GitCommand command;
     command.repository = absolute_path(id);
@@ -339,6 +336,13 @@ class WriteSnapshotHandle final : public WriteSnapshot {
   std::map<RepositoryId, Paths> paths_;
   const Paths no_paths_;
 };
+
+absl::StatusOr<WriteDirectories*> DirectoriesOf(const StagedChanges& changes, const WriteSnapshot* snapshot) {
+  for (const auto& directories : changes.write_snapshots) {
+    if (directories->handle() == snapshot) return directories.get();
+  }
+  return absl::InvalidArgumentError("write snapshot belongs to another transaction");
+}
 
 }  // namespace
 
@@ -375,15 +379,19 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
 absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot* snapshot) {
   return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<CapturedChanges>> {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
-                                  [snapshot](const auto& each) { return each->handle() == snapshot; });
-    if (own == changes_->write_snapshots.end()) {
-      return absl::InvalidArgumentError("write snapshot belongs to another transaction");
-    }
-    WriteDirectories& directories = **own;
-    if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was already captured");
+    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*changes_, snapshot));
+    if (directories->is_settled()) return absl::FailedPreconditionError("write snapshot was already captured or discarded");
     const TransactionParts parts{this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
-    return CaptureDirectories(parts, &directories);
+    return CaptureDirectories(parts, directories);
+  });
+}
+
+absl::Status Transaction::Discard(WriteSnapshot* snapshot) {
+  return Call([&](const ActiveCall& call) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*changes_, snapshot));
+    directories->Discard();
+    return absl::OkStatus();
   });
 }
 
@@ -403,10 +411,11 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const Transactio
     REPOTXN_RETURN_IF_ERROR(CompareValues(fs, changes->snapshot_lsn, &found, &foreign));
   }
   if (!foreign.empty()) {
+    absl::Status error = ForeignChangesError(foreign);
+    if (foreign.front().kind != ForeignKind::kObjectFile) return error;
     // A script or an alias hides its commands, but such a file usually comes from maintenance.
-    const bool is_object_file = foreign.front().kind == ForeignKind::kObjectFile;
-    return directories->WithAdvice(ForeignChangesError(foreign),
-                                   is_object_file ? "to repack or index objects, call Store::RunHousekeeping()" : "");
+    return storage::WithPayloadsOf(
+        {error.code(), absl::StrCat(error.message(), "; to repack or index objects, call Store::RunHousekeeping()")}, error);
   }
 
   std::vector<StagedRepository> staged_before;
@@ -417,9 +426,13 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const Transactio
     for (const StagedRepository& before : staged_before) changes->repositories.at(before.id) = before;
     return staged;
   }
-  directories->set_captured();
   std::vector<CapturedChanges> captured;
-  for (FoundChanges& found : all) captured.push_back(std::move(found.changes));
+  std::vector<DirectoryState> states;
+  for (FoundChanges& found : all) {
+    captured.push_back(std::move(found.changes));
+    states.push_back(std::move(found.after));
+  }
+  directories->NoteCaptured(std::move(states));
   return captured;
 }
 

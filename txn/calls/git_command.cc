@@ -40,7 +40,6 @@ class CommandRun {
     REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(aside_));
     REPOTXN_ASSIGN_OR_RETURN(objects::InputSource input, SaveInput());
     REPOTXN_RETURN_IF_ERROR(MakeView());
-    view_->WarnOfMaintenance(arguments);
     const FileHold listed = view_->HoldListedPacks(arguments);
     objects::GitCommand command = Command(std::move(arguments));
     if (options_.checkout.empty()) {
@@ -58,17 +57,24 @@ class CommandRun {
         const objects::GitResult result,
         AwaitGit(parts_, id_, options_.stages_changes, command, std::move(input), options_.timeout,
                  options_.output ? options_.output : collect));
-    if (!options_.allows_failure)
-      REPOTXN_RETURN_IF_ERROR(view_->WithAdvice(CheckGitSucceeded(command, result)));
+    if (!options_.allows_failure) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
     run.exit_code = result.exit_code;
     run.errors = result.errors;
     if (options_.stages_changes && result.exit_code == 0) {
       REPOTXN_ASSIGN_OR_RETURN(run.changes, Capture());
+    } else if (use() == ViewUse::kRead) {
+      REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
+      REPOTXN_RETURN_IF_ERROR(view_->CheckUnchanged("set stages_changes or discards_changes"));
     }
     return run;
   }
 
  private:
+  ViewUse use() const {
+    if (options_.stages_changes) return ViewUse::kCapture;
+    return options_.discards_changes ? ViewUse::kScratch : ViewUse::kRead;
+  }
+
   // The child is fed by another thread, where the embedder's source must not run.
   absl::StatusOr<objects::InputSource> SaveInput() {
     if (!options_.input) return objects::InputSource();
@@ -97,8 +103,8 @@ class CommandRun {
     if (options_.tracking == ReadTracking::kWholeRepository && repository.live != nullptr)
       REPOTXN_RETURN_IF_ERROR(parts_.transaction->ReadWholeRepository(id_));
     REPOTXN_ASSIGN_OR_RETURN(
-        view_, WriteDirectories::MakeView(parts_.state, parts_.snapshots, changes, repository,
-                                          options_.stages_changes));
+        view_, 
+        WriteDirectories::MakeView(parts_.state, parts_.snapshots, changes, repository, use()));
     return absl::OkStatus();
   }
 
@@ -155,14 +161,17 @@ class CommandRun {
     command->repository = WorkTree();
   }
 
+  absl::Status RemoveWorkTreeState() const {
+    if (options_.checkout.empty()) return absl::OkStatus();
+    const WriteDirectories::Part& part = view_->parts().front();
+    const std::string made = part.before.contains("worktrees") ? WorkTreeState() : "worktrees";
+    return storage::RemoveTree(fs_, part.path / made);
+  }
+
   absl::StatusOr<CapturedChanges> Capture() {
     if (parts_.changes->has_ended || parts_.changes->snapshot_lsn != view_->lsn())
       return absl::FailedPreconditionError("a callback has ended or extended the transaction");
-    if (!options_.checkout.empty()) {
-      const WriteDirectories::Part& part = view_->parts().front();
-      const std::string made = part.before.contains("worktrees") ? WorkTreeState() : "worktrees";
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, part.path / made));
-    }
+    REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
     REPOTXN_ASSIGN_OR_RETURN(auto captured, CaptureDirectories(parts_, view_.get()));
     return std::move(captured.front());
   }
@@ -184,6 +193,9 @@ absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<GitRun> {
     REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
+    if (options.stages_changes && options.discards_changes)
+      return absl::InvalidArgumentError("expected stages_changes or discards_changes, not both");
+    if (!options.discards_changes) REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(arguments));
     return CommandRun(parts, id, options).Run(std::move(arguments));
   });
 }

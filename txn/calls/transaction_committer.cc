@@ -140,8 +140,12 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     if (*recorded) return AsRepeat(**std::move(recorded));
   }
   const bool is_empty = ChangesNothing(*changes) && changes->request_id.empty();
-  std::optional<CommitResult> ended =
-      is_empty ? CommitNothing(*changes) : ReserveEntry(changes, commit, cleanup);
+  std::optional<CommitResult> ended;
+  if (absl::Status whole = CheckWriteSnapshotsAreStaged(*changes); !whole.ok()) {
+    ended = NotCommitted(changes->id, std::move(whole));
+  } else {
+    ended = is_empty ? CommitNothing(*changes) : ReserveEntry(changes, commit, cleanup);
+  }
   if (ended && !ended->committed()) {
     ended->status = validator_->ReportRefusedCommit(
         ConfirmRefusal(ended->status, *validator_, *changes, /*holds_snapshot=*/true), changes);

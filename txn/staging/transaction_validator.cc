@@ -215,7 +215,7 @@ void TransactionValidator::MoveSnapshot(StagedChanges* changes, const ScopedSnap
   // A capture is validated from the LSN of its directories, so the history since then has to stay.
   const bool awaits_capture =
       std::any_of(changes->write_snapshots.begin(), changes->write_snapshots.end(),
-                  [](const auto& directories) { return !directories->is_captured(); });
+                  [](const auto& directories) { return !directories->is_settled(); });
   if (!awaits_capture) state_->registry()->Move(changes->life.get(), snapshot);
   changes->snapshot_lsn = snapshot.lsn();
 }
@@ -224,7 +224,7 @@ absl::Status TransactionValidator::RunWithMovableSnapshot(StagedChanges* changes
                                                           absl::FunctionRef<void()> step) {
   // What a write snapshot changes is not known before its capture, so it cannot be validated yet.
   if (!absl::c_all_of(changes->write_snapshots,
-                      [](const auto& each) { return each->is_captured(); })) {
+                      [](const auto& each) { return each->is_settled(); })) {
     step();
     return absl::OkStatus();
   }

@@ -6,11 +6,11 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
-#include "storage/base/status_payload.h"
-#include "storage/log.h"
+#include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -49,14 +49,28 @@ class Latches {
   const std::vector<WriteDirectories::Part>& parts_;
 };
 
-bool HasDifferences(const DirectoryDifference& difference) {
-  return !difference.put_files.empty() || !difference.removed_files.empty() || !difference.made_directories.empty() ||
-         !difference.removed_directories.empty() || !difference.touched_refs.empty() || difference.packed_refs_touched ||
-         !difference.loose_objects.empty() || !difference.packs.empty() || !difference.foreign.empty();
+// A path that differs, or an empty string.
+std::string FirstDifference(const DirectoryDifference& difference, bool counts_objects) {
+  if (!difference.touched_refs.empty()) return *difference.touched_refs.begin();
+  if (difference.packed_refs_touched) return "packed-refs";
+  for (const auto* paths : {&difference.put_files, &difference.removed_files, &difference.made_directories,
+                            &difference.removed_directories}) {
+    if (!paths->empty()) return paths->front();
+  }
+  if (!difference.foreign.empty()) return difference.foreign.front().path;
+  return counts_objects && (!difference.loose_objects.empty() || !difference.packs.empty()) ? "objects" : "";
 }
 
-// Names the library's call for `git <arguments>`. It is empty unless that is maintenance.
-std::string MaintenanceAdvice(const std::vector<std::string>& arguments) {
+bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
+  return absl::c_any_of(ids, [&changes](const RepositoryId& id) {
+    const StagedRepository* const staged = changes.Find(id);
+    return staged != nullptr && (staged->has_operation<wal::UnlinkAlternate>() || !staged->removed_objects.empty());
+  });
+}
+
+}  // namespace
+
+absl::Status CheckIsNotMaintenance(const std::vector<std::string>& arguments) {
   static constexpr struct {
     absl::string_view command;
     absl::string_view subcommand;  // An empty one matches all.
@@ -74,25 +88,14 @@ std::string MaintenanceAdvice(const std::vector<std::string>& arguments) {
       {"multi-pack-index", "write", "Transaction::WriteDerivedIndexes"},
       {"commit-graph", "write", "Transaction::WriteDerivedIndexes"},
   };
-  if (arguments.empty()) return "";
   for (const auto& row : kRows) {
-    if (arguments.front() != row.command) continue;
+    if (arguments.empty() || arguments.front() != row.command) continue;
     if (!row.subcommand.empty() && !absl::c_linear_search(arguments, row.subcommand)) continue;
-    return absl::StrCat("`git ", row.command,
-                        "` in a snapshot does not maintain the repository: call ", row.call,
-                        "() instead");
+    return absl::FailedPreconditionError(absl::StrCat(
+        "`git ", row.command, "` in a snapshot does not maintain the repository: call ", row.call, "() instead"));
   }
-  return "";
+  return absl::OkStatus();
 }
-
-bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
-  return absl::c_any_of(ids, [&changes](const RepositoryId& id) {
-    const StagedRepository* const staged = changes.Find(id);
-    return staged != nullptr && (staged->has_operation<wal::UnlinkAlternate>() || !staged->removed_objects.empty());
-  });
-}
-
-}  // namespace
 
 absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
   for (const char* name : {"config", "config.worktree"}) {
@@ -133,7 +136,8 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
 absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(CommittedState* state, SnapshotMaker* snapshots,
                                                                              StagedChanges* changes,
                                                                              const StagedRepository& repository,
-                                                                             bool is_for_capture) {
+                                                                             ViewUse use) {
+  const bool is_for_capture = use == ViewUse::kCapture;
   std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, nullptr, snapshots, changes));
   REPOTXN_RETURN_IF_ERROR(made->AddPart(repository));
   Part& part = made->parts_.front();
@@ -150,6 +154,10 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(Com
   REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(*state, *changes, {part.id}));
   // A command that only reads pays for the links only if its own transaction has taken objects away.
   if (is_for_capture || HasStagedLoss(*changes, visible)) REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
+  if (use == ViewUse::kScratch) made->Discard();
+  if (use == ViewUse::kRead) {
+    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*state->file_system(), part.path));
+  }
   if (!is_for_capture) return made;
   REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
   REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
@@ -206,20 +214,28 @@ WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* 
       changes_(changes) {}
 
 WriteDirectories::~WriteDirectories() {
-  // Only a commit that passed its conflict check leaves the record admitted.
-  if (handle_ != nullptr && !is_captured_ && changes_->record->phase() == TransactionRecord::Phase::kAdmitted) {
-    WarnOfLostChanges();
-  }
   for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
 }
 
-void WriteDirectories::WarnOfLostChanges() const {
+absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy) const {
+  if (fate_ == Fate::kDiscarded) return absl::OkStatus();
+  // A reader may compute with temporary objects, because it cannot store anything that names them.
+  const bool counts_objects = changes_->access != Access::kReadOnly;
   for (const Part& part : parts_) {
-    const absl::StatusOr<DirectoryState> after = ReadDirectoryState(*state_->file_system(), part.path);
-    if (!after.ok() || !HasDifferences(DiffDirectories(part.before, *after, part.format))) continue;
-    storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), " commits without the changes in its write snapshot of ",
-                                     "repository ", part.id.ToHex(), ", because Capture() did not stage them"));
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
+    const std::string path = FirstDifference(DiffDirectories(part.before, after, part.format), counts_objects);
+    if (path.empty()) continue;
+    const absl::Status lost = absl::FailedPreconditionError(
+        absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
+    return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", part.id.ToHex(), ")"));
   }
+  return absl::OkStatus();
+}
+
+void WriteDirectories::NoteCaptured(std::vector<DirectoryState> captured) {
+  REPOTXN_DCHECK(!is_settled() && captured.size() == parts_.size());
+  fate_ = Fate::kCaptured;
+  for (size_t i = 0; i < parts_.size(); ++i) parts_[i].before = std::move(captured[i]);
 }
 
 absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
@@ -276,13 +292,6 @@ objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
   return command;
 }
 
-void WriteDirectories::WarnOfMaintenance(const std::vector<std::string>& arguments) {
-  std::string advice = MaintenanceAdvice(arguments);
-  if (advice.empty() || advice == advice_) return;
-  advice_ = std::move(advice);
-  storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), ": ", advice_));
-}
-
 FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& arguments) const {
   static constexpr absl::string_view kWords[] = {"fsck", "fsck-objects", "--batch-all-objects", "pack-redundant"};
   if (absl::c_find_first_of(arguments, kWords) == arguments.end()) return FileHold();
@@ -295,12 +304,6 @@ FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& argum
     }
   }
   return hold;
-}
-
-absl::Status WriteDirectories::WithAdvice(const absl::Status& status, absl::string_view fallback) const {
-  const absl::string_view advice = advice_.empty() ? fallback : absl::string_view(advice_);
-  if (status.ok() || advice.empty()) return status;
-  return storage::WithPayloadsOf({status.code(), absl::StrCat(status.message(), "; ", advice)}, status);
 }
 
 absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitCommand& command,
@@ -316,7 +319,7 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
     return absl::InvalidArgumentError("command runs outside of the write snapshot");
   }
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
-  WarnOfMaintenance(command.arguments);
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(command.arguments));
   const FileHold listed = HoldListedPacks(command.arguments);
   // A transaction is not idle while its child works.
   state_->registry()->EnterChild(changes_->id);

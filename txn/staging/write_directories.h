@@ -36,6 +36,9 @@ class TransactionValidator;
 struct StagedChanges;
 struct StagedRepository;
 
+// What becomes of the changes that Git makes in a view: they are an error, are discarded, or are staged.
+enum class ViewUse : uint8_t { kRead, kScratch, kCapture };
+
 class WriteDirectories final : public WriteSnapshot {
  public:
   // One repository.
@@ -58,11 +61,10 @@ class WriteDirectories final : public WriteSnapshot {
                                                                 const std::vector<StagedRepository*>& repositories,
                                                                 const WriteSnapshotOptions& options);
   // One repository at the transaction's snapshot, which stays where it is, for Git alone: the files that hold most refs remain
-  // hard links. Unless `is_for_capture`, all files do.
+  // hard links. Unless it is for a capture, all files do.
   static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(CommittedState* state, SnapshotMaker* snapshots,
                                                                     StagedChanges* changes, const StagedRepository& repository,
-                                                                    bool is_for_capture);
-  // Logs a warning if the transaction has committed without changes that children left behind a handle.
+                                                                    ViewUse use);
   ~WriteDirectories() override;
 
   wal::Lsn lsn() const override { return lsn_; }
@@ -73,22 +75,25 @@ class WriteDirectories final : public WriteSnapshot {
   absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input,
                                          const objects::RunLimits& limits) override;
 
-  // Logs a warning if the embedder's command is one of Git's for maintenance, unless it repeats the last such command.
-  void WarnOfMaintenance(const std::vector<std::string>& arguments);
   // Git gets over a pack that goes while it runs, unless the command visits each pack that it has listed. For such a command this
   // keeps the replaced packs too. Doing so for all would keep a busy repository from ever deleting one.
   FileHold HoldListedPacks(const std::vector<std::string>& arguments) const;
-  // Adds the last such warning to an error, or else `fallback`. Other results stay as they are.
-  absl::Status WithAdvice(const absl::Status& status, absl::string_view fallback = "") const;
+  // kFailedPrecondition, with `remedy`, if the directories have changes that were neither captured nor discarded.
+  absl::Status CheckUnchanged(absl::string_view remedy) const;
 
   const std::vector<Part>& parts() const { return parts_; }
-  bool is_captured() const { return is_captured_; }
-  void set_captured() { is_captured_ = true; }
+  // Whether no capture can follow.
+  bool is_settled() const { return fate_ != Fate::kOpen; }
+  // `captured` is what the capture has found in each part.
+  void NoteCaptured(std::vector<DirectoryState> captured);
+  void Discard() { fate_ = Fate::kDiscarded; }
   // What Transaction::OpenWriteSnapshot() has returned for these directories; null for a view.
   const WriteSnapshot* handle() const { return handle_; }
   void set_handle(const WriteSnapshot* handle) { handle_ = handle; }
 
  private:
+  enum class Fate : uint8_t { kOpen, kCaptured, kDiscarded };
+
   WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
                    const StagedChanges* changes);
 
@@ -104,7 +109,6 @@ class WriteDirectories final : public WriteSnapshot {
   absl::Status HideLostObjects(StagedChanges* changes, Part* part);
   // The end of step 7.
   absl::Status TakeFirstLook(Part* part);
-  void WarnOfLostChanges() const;
 
   CommittedState* const state_;
   TransactionValidator* const validator_;  // null for a view
@@ -114,10 +118,13 @@ class WriteDirectories final : public WriteSnapshot {
   std::vector<Part> parts_;  // sorted by id
   std::vector<RepositoryId> ids_;
   wal::Lsn lsn_;
-  bool is_captured_ = false;
+  Fate fate_ = Fate::kOpen;
   const WriteSnapshot* handle_ = nullptr;
-  std::string advice_;
 };
+
+// kFailedPrecondition, which names the call to use instead, if `git <arguments>` is maintenance. Git only borrows the objects
+// in a snapshot, so it would report success without pruning or packing any.
+absl::Status CheckIsNotMaintenance(const std::vector<std::string>& arguments);
 
 // Whether the configuration files in a directory may be used by our children; errors of objects::CheckRepositoryConfig.
 absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory);

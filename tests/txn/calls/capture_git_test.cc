@@ -404,6 +404,7 @@ TEST_F(CaptureFormatsTest, RefusesACopyWhoseRefsCannotBeTrusted) {
                 ::testing::ElementsAre(::testing::Field(&txn::ForeignChange::kind, kind)))
         << captured.status();
     const wal::Lsn newest = world_.store().committed_lsn();
+    EXPECT_OK(txn_->Discard(snapshot));
     EXPECT_OK(txn_->Commit().status);
     EXPECT_EQ(world_.store().committed_lsn(), newest);
   };

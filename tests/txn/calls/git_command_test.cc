@@ -58,7 +58,7 @@ TEST_P(GitCommandTest, GitSeesStagedRefsFilesAndObjects) {
 
   // What was staged before is no change of the snapshot, even if Git rewrites all refs.
   EXPECT_EQ(InSnapshot(*snapshot, {"update-ref", "refs/heads/main", "old"}), "");
-  EXPECT_EQ(InSnapshot(*snapshot, {"pack-refs", "--all"}), "");
+  EXPECT_OK(objects::RunGit(snapshot->Command(id_, {"pack-refs", "--all"}), nullptr, {}));
   ASSERT_OK_AND_ASSIGN(const auto captured, t_->Capture(snapshot));
   txn::CapturedChanges expected;
   expected.id = id_;
@@ -164,7 +164,7 @@ TEST_P(GitCommandTest, ACheckedOutFileSetsNoThreads) {
 }
 
 TEST_P(GitCommandTest, StagesNothingUnlessAskedAndSuccessful) {
-  EXPECT_EQ(Git({"branch", "dropped", "main"}), "");
+  EXPECT_EQ(Git({"branch", "dropped", "main"}, {.discards_changes = true}), "");
   const std::string script = "git branch half main; echo why >&2; exit 3";
   const absl::Status failed = Shell(script, Staging()).status();
   EXPECT_THAT(failed, StatusIs(Code::kFailedPrecondition));
@@ -282,34 +282,62 @@ TEST_P(GitCommandTest, DeadlineAndCancellationEndGit) {
   EXPECT_THAT(snapshot->Run(command), StatusIs(Code::kDeadlineExceeded));
 }
 
-TEST_P(GitCommandTest, ACommitWarnsOfChangesThatWereNotCaptured) {
-  std::vector<std::string> warnings;
-  storage::SetLogLevel(storage::LogLevel::kWarning);
-  storage::SetLogSink(
-      [&](storage::LogLevel, absl::string_view line) { warnings.emplace_back(line); });
+TEST_P(GitCommandTest, AChangeThatIsNeitherStagedNorDiscardedFailsTheCall) {
+  Point("refs/heads/topic", Commit(base_, {Edit::Put("c", "c\n")}));
+  for (int i = 0; i < 100; ++i) Point(absl::StrCat("refs/tags/", i), base_);
+  CommitAndBegin();
+  const auto is_lost = ::testing::AllOf(StatusIs(Code::kFailedPrecondition),
+                                        ::testing::Property(&absl::Status::message,
+                                                            HasSubstr("would be lost")));
+  const std::string writes_object = "echo text | git hash-object -w --stdin";
+  for (const std::string& script :
+       {std::string("git branch archive topic"), std::string("git tag -d 7"),
+        std::string("git symbolic-ref HEAD refs/heads/topic"), std::string("git config x.y z"),
+        std::string("git branch half main; false"), writes_object}) {
+    EXPECT_THAT(Shell(script, {.allows_failure = true}).status(), is_lost) << script;
+    EXPECT_OK(Shell(script, {.allows_failure = true, .discards_changes = true})) << script;
+  }
+  EXPECT_THAT(
+      txn::RunGit(*t_, id_, {"reset", "--hard", "main"}, {.checkout = "refs/heads/topic"}).status(),
+      is_lost);
+  EXPECT_EQ(Git({"status", "--short"}, {.checkout = "refs/heads/topic"}), "");
+  EXPECT_THAT(txn::RunGit(*t_, id_, {"log"}, {.stages_changes = true, .discards_changes = true}),
+              StatusIs(Code::kInvalidArgument));
+  EXPECT_EQ(t_->Commit().lsn, wal::Lsn::Zero());
+
+  BeginReadOnly();
+  EXPECT_OK(Shell(writes_object));
+  EXPECT_THAT(Shell("git branch archive topic").status(), is_lost);
+}
+
+TEST_P(GitCommandTest, ACommitFailsIfItWouldLackAChangeInAWriteSnapshot) {
   const auto run = [&](std::vector<std::string> arguments) {
     Begin();
+    EXPECT_OK(t_->PutFile(id_, "description", {arguments.back()}));
     txn::WriteSnapshot* const snapshot = t_->OpenWriteSnapshot({id_}, {}).value();
     InSnapshot(*snapshot, std::move(arguments));
     return snapshot;
   };
   run({"log"});
   EXPECT_OK(t_->Commit().status);
-  run({"branch", "aborted", "main"});
-  t_->Abort();
-  txn::WriteSnapshot* const captured = run({"branch", "captured", "main"});
-  EXPECT_OK(t_->Capture(captured));
+  txn::WriteSnapshot* snapshot = run({"branch", "captured"});
+  EXPECT_OK(t_->Capture(snapshot));
   EXPECT_OK(t_->Commit().status);
-  EXPECT_THAT(warnings, ElementsAre());
-  run({"branch", "lost", "main"});
+  snapshot = run({"branch", "discarded"});
+  EXPECT_OK(t_->Discard(snapshot));
+  EXPECT_THAT(t_->Capture(snapshot), StatusIs(Code::kFailedPrecondition));
   EXPECT_OK(t_->Commit().status);
-  storage::SetLogSink(nullptr);
-  storage::SetLogLevel(storage::LogLevel::kNone);
 
-  EXPECT_THAT(warnings,
-              ElementsAre(HasSubstr("commits without the changes in its write snapshot")));
+  run({"branch", "forgotten"});
+  EXPECT_THAT(t_->Commit().status, StatusIs(Code::kFailedPrecondition));
+  snapshot = run({"branch", "early"});
+  EXPECT_OK(t_->Capture(snapshot));
+  InSnapshot(*snapshot, {"branch", "late"});
+  EXPECT_THAT(t_->Commit().status, StatusIs(Code::kFailedPrecondition));
+
   Begin();
   EXPECT_EQ(RefNames(), "refs/heads/captured\nrefs/heads/main");
+  EXPECT_EQ(t_->ReadFile(id_, "description")->content, "discarded");
 }
 
 TEST_P(GitCommandTest, HandlesFailAfterTheirTransactionOrStore) {
@@ -378,35 +406,18 @@ TEST_P(GitCommandTest, AnExceptionFromThePackSourceReachesTheCaller) {
   EXPECT_FALSE(staging->has_pack());
 }
 
-TEST_P(GitCommandTest, MaintenanceCommandsSucceedButNameTheCallToUse) {
+TEST_P(GitCommandTest, MaintenanceIsRefusedWithTheCallToUse) {
   CommitAndBegin();
-  ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
-  std::vector<std::string> warnings;
-  storage::SetLogLevel(storage::LogLevel::kWarning);
-  storage::SetLogSink(
-      [&](storage::LogLevel, absl::string_view line) { warnings.emplace_back(line); });
   EXPECT_OK(txn::RunGit(*t_, id_, {"commit-graph", "verify"}));
-  EXPECT_OK(txn::RunGit(*t_, id_, {"prune"}));
-  EXPECT_EQ(InSnapshot(*snapshot, {"pack-refs", "--all"}), "");
-  EXPECT_OK(t_->Capture(snapshot));
-  storage::SetLogSink(nullptr);
-  storage::SetLogLevel(storage::LogLevel::kNone);
-
-  EXPECT_THAT(warnings, ElementsAre(HasSubstr("RepackObjects()"), HasSubstr("RunHousekeeping()")));
-}
-
-TEST_P(GitCommandTest, MaintenanceThatCannotBeCapturedNamesTheCallToUse) {
-  CommitAndBegin();
-  const auto expect_advice = [](const absl::Status& status, const std::string& call) {
-    EXPECT_THAT(std::string(status.message()), HasSubstr(call));
-    EXPECT_FALSE(txn::ForeignChangesOf(status).empty());
-  };
-  expect_advice(txn::RunGit(*t_, id_, {"repack", "-adq"}, {.stages_changes = true}).status(),
-                "RepackObjects()");
-  expect_advice(Shell("git repack -adq", {.stages_changes = true}).status(), "RunHousekeeping()");
+  EXPECT_THAT(Git({"prune"}), HasSubstr("RepackObjects()"));
+  EXPECT_THAT(Git({"repack", "-adq"}, Staging()), HasSubstr("RepackObjects()"));
+  EXPECT_EQ(Git({"prune", "--dry-run"}, {.discards_changes = true}), "");
   ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
-  InSnapshot(*snapshot, {"repack", "-adq"});
-  expect_advice(t_->Capture(snapshot).status(), "RepackObjects()");
+  EXPECT_THAT(InSnapshot(*snapshot, {"pack-refs", "--all"}), HasSubstr("RunHousekeeping()"));
+
+  const absl::Status hidden = Shell("git repack -adq", {.stages_changes = true}).status();
+  EXPECT_THAT(std::string(hidden.message()), HasSubstr("RunHousekeeping()"));
+  EXPECT_FALSE(txn::ForeignChangesOf(hidden).empty());
 }
 
 }  // namespace
