@@ -65,6 +65,7 @@ extern "C" repotxn_error* repotxn_git(repotxn_tx* tx, repotxn_id repository,
                         .settings = in.Strings("settings", given.settings),
                         .allows_failure = given.allows_failure,
                         .discards_changes = given.discards_changes};
+    if (given.tracks_command) how.tracking = txn::ReadTracking::kCommand;
     how.timeout = in.Timeout(given.timeout_ms, how.timeout);
     for (const std::string& variable : in.Strings("environment", given.environment)) {
       const size_t equals = variable.find('=');

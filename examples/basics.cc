@@ -28,8 +28,6 @@ txn::CommitResult Configure(txn::Store& store, const txn::RepositoryPath& path) 
   return store.Run({}, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto id, transaction.OpenRepository(path));
     REPOTXN_ASSIGN_OR_RETURN(auto* snapshot, transaction.OpenWriteSnapshot({id}, {}));
-    // The store cannot see what Git reads, so read the command's input here.
-    REPOTXN_RETURN_IF_ERROR(transaction.ReadFile(id, "config").status());
     const auto command = snapshot->Command(id, {"config", "receive.denyDeletes", "true"});
     REPOTXN_ASSIGN_OR_RETURN(const auto git, snapshot->Run(command));
     if (git.exit_code != 0) return absl::FailedPreconditionError("git config failed");

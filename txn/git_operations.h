@@ -54,9 +54,9 @@ struct GitOptions {
   // name, or any other revision with a detached HEAD. Empty: the repository is bare and the index
   // is empty. The work tree, its HEAD and the index are never staged.
   std::string checkout = {};
-  // The store cannot see what Git reads. With kCommand, read the refs and files that the result
-  // depends on through the transaction. What the command changes is always declared.
-  ReadTracking tracking = ReadTracking::kCommand;
+  // The store cannot see what Git reads, so the whole repository counts as read. With kCommand only
+  // what the command changes does; read the refs and files that it uses through the transaction.
+  ReadTracking tracking = ReadTracking::kWholeRepository;
 
   // Standard input, such as objects::TextSource(text). It is read to its end before Git starts.
   ByteSource input = nullptr;

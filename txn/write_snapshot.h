@@ -14,9 +14,9 @@
 // and loose objects instead, as a local clone does. You must not write to those, or change their mode or owner.
 // Hooks do not run unless Command()'s hooks_path says so.
 //
-// Reads. What a child reads is not seen. ReadTracking::kCommand: the caller declares what the command is known to
-// depend on, by reading it through the transaction (ReadRef, ListRefs, ReadFile). Refs and files that the child changed
-// are declared by the capture. kWholeRepository: everything in the repository counts as read.
+// Reads. The store cannot see what a child reads, so everything in the repositories counts as read. That aborts only a transaction
+// that writes or moves its snapshot. With ReadTracking::kCommand, only the refs and files that the child changed count, and the
+// caller declares the rest by reading it through the transaction (ReadRef, ListRefs, ReadFile).
 //
 // Durability: none before the transaction commits. The commit fails with kFailedPrecondition if the directories have a change
 // that Capture() has not staged, unless Transaction::Discard() was called. New objects do not count in a read-only transaction.
@@ -41,7 +41,7 @@ namespace repotxn::txn {
 enum class ReadTracking : uint8_t { kCommand, kWholeRepository };
 
 struct WriteSnapshotOptions {
-  ReadTracking tracking = ReadTracking::kCommand;
+  ReadTracking tracking = ReadTracking::kWholeRepository;
   // Copies of logs/ and FETCH_HEAD, which Git writes in place; without it there are none. A reflog that a child writes
   // makes the capture fail.
   bool with_copied_logs = false;

@@ -92,6 +92,7 @@ type GitOptions struct {
 	Stdout       io.Writer // Without it, up to 16 MiB of output are returned.
 
 	DiscardChanges bool // Drops what the command changes, instead of failing.
+	TrackCommand   bool // Only what the command changes, and what you read yourself, counts as read.
 }
 
 // A GitResult is what a Git command returned.
@@ -100,8 +101,8 @@ type GitResult struct {
 	Stdout, Stderr []byte
 }
 
-// Git runs a command on the transaction's view. What Git reads is not checked at the commit, so
-// read the refs that matter yourself. Put names that users chose behind "--end-of-options".
+// Git runs a command on the transaction's view. The whole repository counts as read, so a commit
+// that writes conflicts with any change of it. Put names that users chose behind "--end-of-options".
 func (r *Repository) Git(options *GitOptions, arguments ...string) (GitResult, error) {
 	o := orZero(options)
 	var result *C.repotxn_git_result
@@ -118,6 +119,7 @@ func (r *Repository) Git(options *GitOptions, arguments ...string) (GitResult, e
 			context:        a.context(b),
 
 			discards_changes: C.bool(o.DiscardChanges),
+			tracks_command:   C.bool(o.TrackCommand),
 		}
 		if o.Stdin != nil {
 			how.input = C.repotxn_read_fn(C.repotxnGoRead)

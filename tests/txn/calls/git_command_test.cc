@@ -199,11 +199,24 @@ TEST_P(GitCommandTest, ConflictsWithWhatItChangedOrDeclared) {
     Meanwhile([&] { Point("refs/heads/raced", Commit(base_, {}, branch)); });
     return t_->Commit().status;
   };
-  txn::GitOptions whole = Staging();
-  whole.tracking = txn::ReadTracking::kWholeRepository;
-  EXPECT_OK(race(Staging(), "other"));
-  EXPECT_THAT(race(Staging(), "raced"), StatusIs(Code::kAborted));
-  EXPECT_THAT(race(whole, "third"), StatusIs(Code::kAborted));
+  txn::GitOptions command = Staging();
+  command.tracking = txn::ReadTracking::kCommand;
+  EXPECT_OK(race(command, "other"));
+  EXPECT_THAT(race(command, "raced"), StatusIs(Code::kAborted));
+  EXPECT_THAT(race(Staging(), "third"), StatusIs(Code::kAborted));
+}
+
+TEST_P(GitCommandTest, WhatGitReadsAbortsOnlyATransactionThatWrites) {
+  for (const bool writes : {true, false}) {
+    for (const bool uses_snapshot : {true, false}) {
+      Begin();
+      EXPECT_OK(uses_snapshot ? t_->OpenWriteSnapshot({id_}, {}).status()
+                              : txn::RunGit(*t_, id_, {"branch", "--contains", "main"}).status());
+      if (writes) Point("refs/heads/main", ObjectId());
+      Meanwhile([&] { Point(absl::StrCat("refs/heads/new", writes, uses_snapshot), base_); });
+      EXPECT_EQ(t_->Commit().status.code(), writes ? Code::kAborted : Code::kOk);
+    }
+  }
 }
 
 TEST_P(GitCommandTest, DoesNotCopyPackedRefs) {
