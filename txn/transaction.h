@@ -369,11 +369,17 @@ class Transaction {
 
   // Runs `action` at most once in a call of Store::Run, however often the body is played again, and gives the same
   // result, errors included, to every later call with the same `step`. For what reaches outside: asking a policy server,
-  // running a hook. `action` returns absl::Status or an absl::StatusOr of something that can be copied, and may use the
-  // transaction; what it reads there is declared in this play alone, so read again what the decision rests on. If the
-  // memory limit ends the attempt, the step keeps its Git processes and write snapshots, but its calls of the transaction fail.
-  // After such a failure Run returns kAborted instead of retrying. Outside of Run: once a transaction, and the limit kills those
-  // processes. kInvalidArgument: the step had a result of another type.
+  // running a hook. `action` returns absl::Status or an absl::StatusOr of something that can be copied. It may read through the
+  // transaction, but a call that would stage a change fails with kFailedPrecondition.
+  //
+  // If what the step has read changes before a retry asks for its result, that call and Run fail with kAborted. A step that reads
+  // the transaction's own changes depends on all that the transaction had read by then. To run a step again for another input,
+  // put the input into `step`. No retry follows a step that sets the actor or the push options, or after which a write snapshot
+  // has uncaptured changes.
+  //
+  // If the memory limit ends the attempt, the step keeps its Git processes and write snapshots, but its calls of the transaction
+  // fail, and its reads count as changed. After such a failure Run returns kAborted instead of retrying. Outside of Run: once a
+  // transaction, and the limit kills those processes. kInvalidArgument: the step had a result of another type.
   template <typename Action>
   std::invoke_result_t<Action&> RunOnce(absl::string_view step, Action&& action) {
     using Result = std::invoke_result_t<Action&>;

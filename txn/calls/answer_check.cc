@@ -16,7 +16,7 @@ absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& 
   // old. But the owner knows what its own entries have changed.
   if (changes.freshness->has_kept_log() && holds_snapshot) return validator.Validate(changes);
   // A retry would replay what a step of RunOnce() has decided on this snapshot.
-  const bool has_run_step = changes.memo != nullptr && !changes.memo->results.empty();
+  const bool has_run_step = changes.memo != nullptr && !changes.memo->steps.empty();
   return {has_run_step ? absl::StatusCode::kUnavailable : absl::StatusCode::kAborted,
           "the transaction's snapshot was behind the cluster"};
 }

@@ -70,10 +70,8 @@ absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool 
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, transaction.Describe(id));
   if (!read_only && locks::IsNetworkPool(id, info.path))
     return absl::FailedPreconditionError("the pool of a fork network is always read-only");
+  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckWritable(transaction));
   StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
-  if (changes.access == Access::kReadOnly) {
-    return absl::PermissionDeniedError("cannot write in a read-only transaction");
-  }
   REPOTXN_ASSIGN_OR_RETURN(const bool was_read_only, IsReadOnly(transaction, id));
   changes.repositories.at(id).is_made_read_only = read_only;
   if (was_read_only == read_only) return absl::OkStatus();

@@ -40,15 +40,10 @@ absl::Status AwaitCallback(const TransactionParts& parts,
 
 absl::Status AwaitStep(SnapshotRegistry* registry, OutcomeTable* outcomes, StagedChanges* changes,
                        absl::FunctionRef<void()> step) {
-  REPOTXN_DCHECK(changes->memo != nullptr);
   const auto wait = std::make_shared<SnapshotRegistry::GitWait>(
       SnapshotRegistry::GitWait{changes->life.get(), changes->record, {}});
   registry->AddGitWait(wait);
-  ++changes->memo->running_steps;
-  const absl::Cleanup leave = [&, memo = changes->memo] {
-    --memo->running_steps;
-    registry->RemoveGitWait(wait);
-  };
+  const absl::Cleanup leave = [&] { registry->RemoveGitWait(wait); };
   const HostWait waiting(outcomes, changes, /*needs_snapshot=*/!changes->is_attempt);
   step();
   const bool has_kept_holds = changes->is_attempt && changes->record->CheckNotAborted().ok();

@@ -48,9 +48,9 @@ absl::StatusOr<refs::RefValue> ReadSnapshotRef(StagedChanges* changes, const Sta
     REPOTXN_ASSIGN_OR_RETURN(refs::RefName target, refs::RefName::Parse(repository.created->head_target));
     return refs::RefValue::Symbolic(std::move(target));
   }
-  // An update reads its ref more than once.
+  // An update reads its ref more than once. A step needs its own list of reads.
   std::vector<locks::DeclaredReads::OfRepository>& read = changes->reads.refs;
-  if (read.empty() || read.back().id != repository.id || read.back().name != name.text()) {
+  if (read.empty() || read.back().id != repository.id || read.back().name != name.text() || changes->is_in_step()) {
     read.push_back({repository.id, name.text()});
   }
   return repository.live->ReadRef(name, changes->snapshot_lsn);
@@ -149,6 +149,8 @@ absl::StatusOr<FileState> ReadStagedFile(StagedChanges* changes, const StagedRep
                                          const std::string& path) {
   if (repository.live != nullptr && !repository.files.contains(path)) {
     changes->reads.files.push_back({repository.id, path});
+  } else {
+    ++changes->reads_of_staged;
   }
   return PeekFile(*changes, repository, path);
 }
@@ -244,7 +246,10 @@ absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, cons
   return Call([&](const ActiveCall& call) -> absl::StatusOr<refs::RefValue> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
+    if (auto staged = repository->refs.Staged(name)) {
+      ++changes_->reads_of_staged;
+      return *std::move(staged);
+    }
     absl::StatusOr<refs::RefValue> value = ReadSnapshotRef(changes_.get(), *repository, name);
     // A caller may copy the result to another ref.
     if (value.ok() && value->is_unset()) *value = refs::RefValue::Absent();
@@ -559,12 +564,14 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
 }
 
 void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
+  if (changes_->is_in_step()) changes_->memo->steps.ForbidRetry();
   changes_->actor = std::string(actor.data(), actor.size());
   changes_->origin = std::string(origin.data(), origin.size());
   changes_->record->SetActor(actor, origin);
 }
 
 void Transaction::SetPushOptions(std::vector<std::string> options) {
+  if (changes_->is_in_step()) changes_->memo->steps.ForbidRetry();
   changes_->push_options = std::move(options);
 }
 
@@ -573,16 +580,15 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
-    std::map<std::string, std::any>& results = changes_->memo->results;
-    const std::string key(step.data(), step.size());
-    auto it = results.find(key);
-    // The action may have steps of its own, so nothing is held over it.
-    if (it == results.end()) {
-      const auto run = [&] { it = results.insert_or_assign(key, action()).first; };
+    RecordedSteps& steps = changes_->memo->steps;
+    const std::string name(step.data(), step.size());
+    if (!steps.Has(name)) {
+      const auto run = [&] { steps.Record(name, action, changes_.get()); };
       REPOTXN_RETURN_IF_ERROR(AwaitStep(state_->registry(), outcomes_, changes_.get(), run));
+      // The step may have changed a write snapshot, which a retry would capture without that change.
+      if (!CheckWriteSnapshotsAreStaged(*changes_).ok()) steps.ForbidRetry();
     }
-    *result = it->second;
-    return absl::OkStatus();
+    return steps.Use(name, result);
   });
 }
 

@@ -20,6 +20,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/usability.h"
@@ -141,7 +142,9 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   }
   const bool is_empty = ChangesNothing(*changes) && changes->request_id.empty();
   std::optional<CommitResult> ended;
-  if (absl::Status whole = CheckWriteSnapshotsAreStaged(*changes); !whole.ok()) {
+  absl::Status whole = changes->memo != nullptr ? changes->memo->steps.refusal() : absl::OkStatus();
+  if (whole.ok()) whole = CheckWriteSnapshotsAreStaged(*changes);
+  if (!whole.ok()) {
     ended = NotCommitted(changes->id, std::move(whole));
   } else {
     ended = is_empty ? CommitNothing(*changes) : ReserveEntry(changes, commit, cleanup);
@@ -301,6 +304,15 @@ void TransactionCommitter::NoteLoss(const PendingCommit& commit, const locks::Lo
 }
 
 void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
+  if (changes->is_attempt && changes->memo != nullptr && !changes->memo->steps.empty()) {
+    const ActiveCall call(outcomes_, changes);
+    const auto check = [&](const locks::DeclaredReads& reads, wal::Lsn since) -> absl::Status {
+      // The history since the snapshot is gone if the store has ended the attempt.
+      REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+      return validator_->CheckReadsSince(reads, since);
+    };
+    changes->memo->steps.EndAttempt(state_->registry(), changes->snapshot_lsn, check);
+  }
   changes->has_ended = true;
   // The caller may have started Git by itself, and the directories are about to go.
   for (const auto& snapshot : changes->write_snapshots) {

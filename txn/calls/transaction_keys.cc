@@ -114,7 +114,10 @@ absl::StatusOr<std::optional<std::string>> Transaction::GetKey(const KeySpace& s
     REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
     const std::string name = place.Of(key);
     const auto staged = changes_->keys.find({place.partition, name});
-    if (staged != changes_->keys.end()) return staged->second;
+    if (staged != changes_->keys.end()) {
+      ++changes_->reads_of_staged;
+      return staged->second;
+    }
     changes_->reads.keys.push_back({place.partition, name});
     REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row,
                              state_->rows()->Get(KeyOfKeySpace(place.partition, name), changes_->snapshot_lsn));

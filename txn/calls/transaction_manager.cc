@@ -160,7 +160,7 @@ CommitResult TransactionManager::RunWithRetries(
       result.status = std::move(aborted);
       return result;
     }
-    if (call.memo != nullptr && call.memo->has_spoiled_step) return result;
+    if (call.memo != nullptr && !call.memo->steps.allows_retry()) return result;
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
       if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
@@ -250,6 +250,10 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   StagedChanges* const changes = (*transaction)->changes_.get();
   changes->previous_conflict = call->previous_conflict;
   if (!REPOTXN_PLANT("check.run_once")) changes->memo = call->memo;
+  if (changes->memo != nullptr) {
+    changes->memo->steps.BeginAttempt(
+        std::bind_front(&TransactionValidator::CheckReadsSince, &validator_), &changes->reads);
+  }
   changes->has_retry = call->retries_left != 0;
   changes->has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
   // What the body expects may not hold any more because the request was committed: that comes
@@ -345,6 +349,10 @@ absl::Status TransactionManager::ReportRefusal(Transaction& transaction,
 
 absl::Status TransactionManager::CheckOpen(Transaction& transaction) {
   return transaction.Call([](const ActiveCall& call) { return call.CheckOpen(); });
+}
+
+absl::Status TransactionManager::CheckWritable(Transaction& transaction) {
+  return transaction.Call([](const ActiveCall& call) { return call.CheckWritable(); });
 }
 
 void TransactionManager::AddTo(StoreMetrics* metrics) const {

@@ -43,6 +43,8 @@ class TransactionManager {
   static absl::Status ReportError(Transaction& transaction, const absl::Status& error);
   // Fails as a call of the transaction would: once it has ended, or the store is closed.
   static absl::Status CheckOpen(Transaction& transaction);
+  // Fails as a call that stages a change would.
+  static absl::Status CheckWritable(Transaction& transaction);
   CommitPipeline* pipeline() { return pipeline_; }
   ObjectStager* stager() { return &stager_; }
   void AddTo(StoreMetrics* metrics) const;

@@ -3,7 +3,6 @@
 #define REPOTXN_TXN_STAGED_CHANGES_H_
 
 #include <algorithm>
-#include <any>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "storage/wait_limit.h"
 #include "txn/commit/conflict_log.h"
 #include "txn/format/entry_effects.h"
+#include "txn/staging/recorded_steps.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/staging/write_directories.h"
 #include "txn/state/pack_gate.h"
@@ -120,9 +120,9 @@ struct StagedRepository {
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }
 };
 
-// Results of the steps of Transaction::RunOnce: one for all plays of a body.
+// What the attempts of one Store::Run() share.
 struct RunMemo {
-  std::map<std::string, std::any> results;
+  RecordedSteps steps;
   // The repositories whose packs are held. A replay, which may have a turn, thus downloads nothing again.
   std::map<RepositoryId, PackHold> pack_holds = {};
   // The last conflict, in case the deadline leaves no time for the retry.
@@ -131,10 +131,6 @@ struct RunMemo {
   std::shared_ptr<EmptyKeyRanges> empty_keys = {};
   // See txn/commit/pack_jobs.h. They outlast an attempt, so that no merge begins before the next one.
   std::vector<std::shared_ptr<const void>> pack_claims = {};
-  int running_steps = 0;
-  // A call of a step failed because the store had ended the attempt. The step's result may rest on that failure, and the step
-  // cannot be repeated, so no retry may follow.
-  bool has_spoiled_step = false;
 };
 
 struct StagedChanges {
@@ -143,9 +139,10 @@ struct StagedChanges {
 
   // Null if the transaction has not touched it.
   const StagedRepository* Find(const RepositoryId& repository) const;
-  // See RunMemo::has_spoiled_step.
+  bool is_in_step() const { return memo != nullptr && memo->steps.is_running(); }
+  // If the store has ended the attempt, the result of a running step may rest on that failure, so no retry may use it.
   void NoteFailedCall() const {
-    if (memo != nullptr && memo->running_steps > 0 && !has_ended && !life->CheckNotEnded().ok()) memo->has_spoiled_step = true;
+    if (is_in_step() && !has_ended && !life->CheckNotEnded().ok()) memo->steps.ForbidRetry();
   }
 
   TransactionId id;
@@ -199,6 +196,8 @@ struct StagedChanges {
 
   locks::DeclaredReads reads;
   absl::btree_set<RepositoryId> alternates_read;  // among `reads` already
+  // Counts the reads of a single ref, file or key that its own changes have answered. Those are not among `reads`.
+  int64_t reads_of_staged = 0;
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;

@@ -77,9 +77,10 @@ HostWait::~HostWait() {
 absl::Status ActiveCall::CheckWritable() const {
   REPOTXN_RETURN_IF_ERROR(entered_);
   MarkAsDeciding();
-  return changes_->access == Access::kReadOnly
-             ? absl::PermissionDeniedError("cannot write in a read-only transaction")
-             : absl::OkStatus();
+  if (changes_->access == Access::kReadOnly) return absl::PermissionDeniedError("cannot write in a read-only transaction");
+  if (!changes_->is_in_step()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "cannot write in a step of RunOnce(), which a retry skips: return the value from the step, and write it afterwards");
 }
 
 void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row) {

@@ -29,7 +29,7 @@ class ActiveCall {
 
   // kFailedPrecondition once the transaction has ended, or why it was ended.
   const absl::Status& CheckOpen() const { return entered_; }
-  // The same, and kPermissionDenied for a write in a read-only one.
+  // The same, and kPermissionDenied for a write in a read-only one, or kFailedPrecondition in a step of RunOnce().
   absl::Status CheckWritable() const;
   // Says that a host is likely to answer its client with this call's refusal. CheckWritable() implies it.
   void MarkAsDeciding() const { is_deciding_ = true; }

@@ -1,5 +1,6 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/world.h"
+#include "txn/read_only.h"
 
 REPOTXN_LABEL("RunOnceTest.*", kAlsoWithoutIntentQueue);
 
@@ -102,6 +103,85 @@ TEST_F(RunOnceTest, RefusesAResultOfAnotherTypeAndATransactionThatHasEnded) {
                            }),
               StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_FALSE(was_run);
+}
+
+TEST_F(RunOnceTest, RefusesEveryWriteInAStep) {
+  const CommitResult result = world_.store().Run({}, [&](Transaction& txn) {
+    return txn.RunOnce("pay", [&] {
+      for (const absl::Status& write : {Stage(txn, 1), txn.PutFile(id_, "description", {"text"}), txn::SetReadOnly(txn, id_, true),
+                                        txn.Objects(id_).value()->WriteBlob("blob").status(), txn.DeleteRepository(id_)}) {
+        EXPECT_THAT(write, StatusIs(absl::StatusCode::kFailedPrecondition));
+      }
+      return txn.PutKey(txn::KeySpace::OfStore(), "receipt", "4711");
+    });
+  });
+
+  EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_EQ(result.attempts, 1);
+}
+
+TEST_F(RunOnceTest, UsesAResultOnlyWhileWhatTheStepHasReadIsUnchanged) {
+  const txn::KeySpace keys = txn::KeySpace::OfStore();
+  const auto write_input = [&] {
+    EXPECT_OK(world_.store().Run({}, [&](Transaction& other) { return other.PutKey(keys, "input", "new"); }).status);
+  };
+  // The attempt during which the input changes. Attempts 1 and 2 lose on the branch in any case.
+  for (const int changed_in : {0, 1, 2, 3}) {
+    int played = 0, asked = 0;
+    const CommitResult result = world_.store().Run({.retries_max = 9}, [&](Transaction& txn) {
+      ++played;
+      // Run must fail even if the body goes on without the result.
+      txn.RunOnce("policy", [&] { return ++asked, txn.GetKey(keys, "input"); }).IgnoreError();
+      if (played == changed_in) write_input();
+      if (played < 3) Disturb(played);
+      // This trims the conflict history as far as it may.
+      EXPECT_OK(world_.store().RunBackgroundWork());
+      return Stage(txn, 5);
+    });
+
+    EXPECT_EQ(asked, 1);
+    EXPECT_EQ(result.status.code(), changed_in == 0 ? absl::StatusCode::kOk : absl::StatusCode::kAborted) << changed_in;
+    EXPECT_EQ(played, changed_in == 0 ? 3 : changed_in + 1);
+  }
+}
+
+TEST_F(RunOnceTest, AStepDependsOnAReadThatTheBodyHasMadeOrOverwrittenBefore) {
+  for (const bool is_overwritten : {false, true}) {
+    int played = 0;
+    const CommitResult result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+      REPOTXN_RETURN_IF_ERROR(is_overwritten ? Stage(txn, 5) : txn.ReadRef(id_, Branch("main")).status());
+      REPOTXN_RETURN_IF_ERROR(txn.RunOnce("tell", [&] { return txn.ReadRef(id_, Branch("main")); }).status());
+      if (++played == 1) Disturb(is_overwritten ? 1 : 2);
+      return Stage(txn, 6);
+    });
+
+    EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
+    EXPECT_EQ(result.attempts, 2);
+  }
+}
+
+TEST_F(RunOnceTest, AStepThatIsNamedAfterItsInputRunsAgainForANewOne) {
+  int asked = 0;
+  const CommitResult result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue tip, txn.ReadRef(id_, Branch("main")));
+    REPOTXN_RETURN_IF_ERROR(txn.RunOnce(tip.ToString(), [&] { return ++asked, txn.ReadRef(id_, Branch("main")); }).status());
+    if (asked == 1) Disturb(1);
+    return Stage(txn, 2);
+  });
+
+  EXPECT_OK(result.status);
+  EXPECT_EQ(asked, 2);
+}
+
+TEST_F(RunOnceTest, NoRetryFollowsAStepThatSetsTheActor) {
+  const CommitResult result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.RunOnce("login", [&] { return txn.SetActor("ann", ""), absl::OkStatus(); }));
+    Disturb(1);
+    return Stage(txn, 2);
+  });
+
+  EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
+  EXPECT_EQ(result.attempts, 1);
 }
 
 }  // namespace
