@@ -29,7 +29,6 @@ class OpenStore {
   virtual txn::Store& store() = 0;
   virtual absl::Status CheckWritable() = 0;
   virtual absl::Status Write(repotxn_route_fn route, void* context) = 0;
-  virtual absl::Status CatchUp(absl::Duration timeout) = 0;
   // Runs `call` unless the store is closed. The role is null outside a cluster.
   virtual absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) = 0;
 

@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/time/clock.h"
 #include "capi/arguments.h"
 #include "capi/handles.h"
 #include "capi/results.h"
@@ -54,15 +53,6 @@ class NodeStore final : public OpenStore {
     };
     REPOTXN_RETURN_IF_ERROR(WhileOpen([&] { return router_->Write(serve, forward); }));
     return reply;
-  }
-
-  absl::Status CatchUp(absl::Duration timeout) override {
-    const absl::Time deadline = absl::Now() + timeout;
-    return WhileOpen([&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(const cluster::ReadPoint point, node_->reads()->Locate(timeout));
-      if (node_->reads()->AwaitApplied(point.lsn, deadline - absl::Now())) return absl::OkStatus();
-      return absl::UnavailableError("this node has not caught up with the cluster in time");
-    });
   }
 
   absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) override {

@@ -4,12 +4,14 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "capi/arguments.h"
 #include "capi/handles.h"
 #include "capi/results.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::capi {
 namespace {
@@ -28,7 +30,6 @@ class SingleStore final : public OpenStore {
     bool unreachable = false;
     return TakeError(route(context, nullptr, &unreachable));
   }
-  absl::Status CatchUp(absl::Duration) override { return CheckOpen(); }
   absl::Status WithRole(absl::FunctionRef<absl::Status(daemon::ClusterRole*)> call) override {
     REPOTXN_RETURN_IF_ERROR(CheckOpen());
     return call(nullptr);
@@ -115,11 +116,14 @@ extern "C" repotxn_error* repotxn_node_write(repotxn_store* store, repotxn_route
 }
 
 extern "C" repotxn_error* repotxn_node_catch_up(repotxn_store* store, int64_t timeout_ms) {
-  return Call({{"store", store}}, [&] {
+  return Call({{"store", store}}, [&]() -> absl::Status {
     Input in;
     const absl::Duration timeout = in.Timeout(timeout_ms, kCatchUpTimeout);
     REPOTXN_RETURN_IF_ERROR(in.status());
-    return store->open->CatchUp(timeout);
+    REPOTXN_RETURN_IF_ERROR(store->open->CheckOpen());
+    absl::Status current = txn::CatchUpForRead(store->open->store(), absl::Now() + timeout);
+    if (!absl::IsDeadlineExceeded(current)) return current;
+    return absl::UnavailableError("this node has not caught up with the cluster in time");
   });
 }
 

@@ -34,6 +34,7 @@ absl::StatusOr<TransactionSettings> SettingsOf(const repotxn_tx_options* options
   run.begin.request_id = in.Text("request id", given.request_id);
   run.begin.transaction_id = TransactionId(std::to_array(given.transaction_id.bytes));
   run.begin.at_least = wal::Lsn(given.at_least_lsn);
+  run.begin.allows_stale_reads = given.allows_stale_reads;
   REPOTXN_RETURN_IF_ERROR(in.status());
   return settings;
 }

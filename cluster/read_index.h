@@ -74,6 +74,8 @@ class ReadIndex {
   friend class Node;
   // A txn::Freshness::Source.
   absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient);
+  // A txn::Freshness::ReadSource.
+  absl::Status CatchUpForRead(const storage::WaitLimit& limit);
 
   class Impl;
   const std::unique_ptr<Impl> impl_;

@@ -122,14 +122,6 @@ bool Relay(int client, int owner, const std::string& start, absl::FunctionRef<bo
   return has_replied;
 }
 
-// Afterwards, reads on this node see every write that any node acknowledged before the call.
-// Without etcd they see what the reachable nodes have.
-absl::Status CatchUp(cluster::Node& node) {
-  REPOTXN_ASSIGN_OR_RETURN(const cluster::ReadPoint point, node.reads()->Locate(kTimeout));
-  if (node.reads()->AwaitApplied(point.lsn, kTimeout)) return absl::OkStatus();
-  return absl::UnavailableError("this node lags behind; ask another one");
-}
-
 // The reply is stored with the repository, so that any later owner can give it again.
 absl::StatusOr<std::string> Create(txn::Store& store, const std::string& request_id,
                                    const std::string& name, repotxn::ObjectFormat format) {
@@ -187,7 +179,6 @@ class Session {
         return Forward(owner, protocol::EncodeGitRequest(request));
       });
     }
-    REPOTXN_RETURN_IF_ERROR(CatchUp(node_));
     serve();
     return absl::OkStatus();
   }

@@ -78,6 +78,8 @@ struct UploadPackOptions {
   // The most that all requests of more than 1 MiB may have together; at least one is always
   // admitted. Others wait for up to a minute, and then fail with kResourceExhausted.
   size_t request_bytes_total_max = 128 << 20;
+  // As in txn::ReadOptions.
+  bool allows_stale_reads = false;
 };
 
 struct ServerOptions {

@@ -11,6 +11,7 @@
 //                        or one of its settings has an invalid value.
 //   kPermissionDenied    http.uploadpack or http.receivepack forbids a stateless request.
 //   kResourceExhausted   The request exceeds a limit, or the repository's quota (txn/quota.h).
+//   kUnavailable         A cluster node cannot catch up for a fetch (txn::ReadOptions).
 //   kDeadlineExceeded    Request::deadline passed.
 //   kCancelled           Request::cancellation was triggered, or the push was aborted.
 //   kUnknown, kInternal  `git upload-pack` refused the request or could not read the repository,
@@ -66,7 +67,9 @@ class Server {
 
   absl::Status Admit(const Request& request) const;
 
+  txn::Store* const store_;
   const std::function<absl::Status(const Request&)> authorize_;
+  const bool allows_stale_reads_;
   const std::unique_ptr<ReceivePack> receive_pack_;
   const std::unique_ptr<UploadPack> upload_pack_;
 };

@@ -28,6 +28,8 @@ class Store;
 struct ExportOptions {
   storage::ProgressCallback progress{};
   storage::CancellationToken cancellation{};
+  // Exports what this cluster node has. Otherwise it first catches up, which needs etcd.
+  bool allows_stale_reads = false;
 };
 
 // Keeps the repository's packs on disk while it lives. Must not outlive its Store.

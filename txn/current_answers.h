@@ -20,8 +20,21 @@ class RequestFreshness;
 absl::Status CatchUpWithCluster(Store& store, absl::Time deadline = absl::InfiniteFuture(),
                                 const storage::CancellationToken& cancellation = {});
 
-// The same for a request that writes nothing, and so has to be answered without etcd too. Returns
-// whether the node is current.
+// Waits as ReadOptions says. Thread-safe.
+absl::Status CatchUpForRead(Store& store, absl::Time deadline = absl::InfiniteFuture(),
+                            const storage::CancellationToken& cancellation = {});
+// For the library's own reads: their request has caught up already or is confirmed later, or they
+// concern only this node.
+inline constexpr ReadOptions kLocalRead = {.allows_stale_reads = true};
+inline BeginOptions LocalReading() {
+  BeginOptions begin;
+  begin.access = Access::kReadOnly;
+  begin.allows_stale_reads = true;
+  return begin;
+}
+
+// CatchUpWithCluster() for a request that writes nothing, and so has to be answered without etcd
+// too. Returns whether the node is current.
 bool TryToCatchUpWithCluster(Store& store, absl::Time deadline = absl::InfiniteFuture(),
                              const storage::CancellationToken& cancellation = {});
 // The warning for its answer if not.

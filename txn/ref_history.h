@@ -20,8 +20,10 @@
 #define REPOTXN_TXN_REF_HISTORY_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -65,6 +67,7 @@ struct RefLogQuery {
   std::optional<refs::RefName> ref{};  // unset: all refs and HEAD
   RefLogCursor from{};
   int limit = 100;  // positive, or the call returns kInvalidArgument
+  bool allows_stale_reads = false;  // as in ReadOptions (txn/store.h)
 };
 
 // The oldest point that can be restored. The history has every change after it.
@@ -99,7 +102,9 @@ struct RefRestoreOptions {
 
 class RefHistory {
  public:
-  RefHistory(CommittedState* state, HistoryTable* table) : state_(state), table_(table) {}
+  // Use Store::ref_history().
+  RefHistory(CommittedState* state, HistoryTable* table, std::function<absl::Status()> catch_up)
+      : state_(state), table_(table), catch_up_(std::move(catch_up)) {}
 
   // Lists changes. The repository may be deleted but not purged.
   absl::StatusOr<RefLogPage> Log(const RepositoryId& id, const RefLogQuery& query) const;
@@ -127,6 +132,7 @@ class RefHistory {
  private:
   CommittedState* const state_;
   HistoryTable* const table_;
+  const std::function<absl::Status()> catch_up_;
 };
 
 // RFC 3339 in UTC with microseconds, the precision of the history.

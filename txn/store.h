@@ -203,6 +203,16 @@ struct BeginOptions {
   // From Store::NewTransactionId; zero: drawn at begin. kFailedPrecondition for an id that committed, that OutcomeOf() has
   // answered for, or that is older than both outcome_retention and an hour. After an abort the id may be used again.
   TransactionId transaction_id;
+  // As in ReadOptions, for a read-only transaction.
+  bool allows_stale_reads = false;
+};
+
+// On a cluster node, a read first waits until the node shows every write that was acknowledged before the call. While no node
+// reaches etcd, it shows those of the nodes that answer. kUnavailable: the node cannot catch up, or reaches neither etcd nor
+// another node.
+struct ReadOptions {
+  // Reads what this node has, at once.
+  bool allows_stale_reads = false;
 };
 
 struct RunOptions {
@@ -296,7 +306,8 @@ class Store {
   // kFailedPrecondition. Nothing else of the store or its handles may be used there.
   ~Store();
 
-  // On a cluster node that does not own the log, a transaction that is not read-only first tries to catch up.
+  // On a cluster node, a read-only transaction first catches up as ReadOptions says. Any other one tries to, unless the node owns
+  // the log.
   absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options);
 
   // Runs `body` in a transaction and commits, replaying the body against a fresh snapshot on kAborted: retries_max
@@ -328,7 +339,7 @@ class Store {
 
   // A shared directory that shows the repository at the newest committed LSN or later. kNotFound when absent.
   // While the pointer is held, the files of the repository and its pools stay on disk as with KeepFilesOf().
-  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
   // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
   // held and the store is open.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
@@ -339,14 +350,14 @@ class Store {
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesById(const RepositoryId& id);
   // As ReadSnapshot() and KeepFilesOf(), but they keep the objects and not the files: a pack that was only merged may go. On a
   // busy repository that is thousands of packs a minute. Use them between requests, and add KeepFilesOf() while Git reads.
-  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path);
 
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,
-                                                              int limit);
+                                                              int limit, const ReadOptions& options = {});
   // Deleted repositories that are not purged yet, oldest first, each with the path it had. Their directories still exist.
-  absl::StatusOr<std::vector<RepositoryInfo>> ListDeletedRepositories();
+  absl::StatusOr<std::vector<RepositoryInfo>> ListDeletedRepositories(const ReadOptions& options = {});
   // Removes a deleted repository for good, without waiting for undelete_retention, and frees its space. Durable when it returns
   // OK. Works on a full disk. Transactions that still read it are aborted.
   //

@@ -16,6 +16,7 @@
 #include "locks/verdict.h"
 #include "protocol/session/staged_pushes.h"
 #include "storage/base/checksum.h"
+#include "txn/current_answers.h"
 #include "txn/format/request_stamp.h"
 
 namespace repotxn::admin {
@@ -182,7 +183,7 @@ Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, 
   // A body that fails looks the id up without recording it.
   txn::RunOptions look;
   // A scrub must work without etcd, and it runs again whatever the outcome was.
-  if (on_repeat == OnRepeat::kRunAgain) look.begin.access = txn::Access::kReadOnly;
+  if (on_repeat == OnRepeat::kRunAgain) look.begin = txn::LocalReading();
   const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); }, look);
   if (!earlier) return KeyReusedReply();
   if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return CallReply(store, call, *earlier, 200);
@@ -193,8 +194,7 @@ Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, 
 }
 
 absl::StatusOr<std::unique_ptr<txn::Transaction>> BeginRead(txn::Store& store, const Call& call) {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = call.deadline;
   return store.Begin(begin);
 }

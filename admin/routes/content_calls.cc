@@ -24,6 +24,7 @@
 #include "objects/read/object_graph.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::admin {
 namespace {
@@ -289,8 +290,7 @@ template <auto kRead, bool kIsTimed = false>
 absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, TreePathOf(matched.call, "path"));
   const Call& call = matched.call;
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = call.deadline;
   if (kIsTimed) begin.deadline = std::min(begin.deadline, absl::Now() + kContentGitTimeout);
   // A download may wait for its client for long, and an abort has to reach it there.

@@ -12,6 +12,7 @@
 #include "storage/base/clean_text.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::admin {
 namespace {
@@ -66,7 +67,7 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
   if (!objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git, "").ok()) return;
   // Unlike Store::Materialize(), this neither waits for other repositories nor reports their
   // faults.
-  const absl::Status converted = matched.store.PinSnapshot(path).status();
+  const absl::Status converted = matched.store.PinSnapshot(path, txn::kLocalRead).status();
   if (converted.ok() || absl::IsNotFound(converted)) return;
   reply.body["warning"] = storage::CleanLine(
       absl::StrCat("the change is committed, but its directory is not ready for Git yet: ",

@@ -92,7 +92,7 @@ absl::StatusOr<RefTransitions> RefChangesAt(const Matched& matched, wal::Lsn lsn
   std::optional<txn::RefLogCursor> next = txn::RefLogCursor{lsn};
   while (next && next->lsn == lsn) {
     REPOTXN_ASSIGN_OR_RETURN(txn::RefLogPage page,
-                             matched.store.ref_history()->Log(id, {.from = *next, .limit = 1000}));
+                             matched.store.ref_history()->Log(id, {.from = *next, .limit = 1000, .allows_stale_reads = true}));
     for (txn::RefLogEntry& entry : page.entries) {
       if (entry.lsn == lsn) changes.push_back(std::move(entry.change));
     }
@@ -102,9 +102,10 @@ absl::StatusOr<RefTransitions> RefChangesAt(const Matched& matched, wal::Lsn lsn
 }
 
 absl::StatusOr<Reply> ListRefLog(const Matched& matched) {
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RefLogQuery query, ReadRefLogQuery(matched.call));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefLogQuery query, ReadRefLogQuery(matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
+  query.allows_stale_reads = true;
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefLogPage page, matched.store.ref_history()->Log(id, query));
   Json changes = Json::array();
   for (const txn::RefLogEntry& entry : page.entries) {

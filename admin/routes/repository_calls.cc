@@ -14,6 +14,7 @@
 #include "admin/routes/routes.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/fork_network.h"
 #include "txn/read_only.h"
 
@@ -47,7 +48,7 @@ absl::Status WithBorrowers(const absl::Status& refusal, txn::Transaction& transa
 
 // A deleted repository belongs to the path that it had last.
 absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCoveredDeleted(const Matched& matched) {
-  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories(txn::kLocalRead));
   std::erase_if(rows, [&](const txn::RepositoryInfo& row) {
     // An unused pool is among them until its last reader has gone.
     return !matched.call.prefix.Covers(row.path) || row.path == absl::StrCat(txn::kNetworkPoolPrefix, row.id.ToHex());
@@ -261,13 +262,13 @@ absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matc
   const PathPrefix& prefix = matched.call.prefix;
   const std::string below = prefix.path() + "/";
   if (prefix.is_whole_store() || absl::StartsWith(begins_with, below)) {
-    return matched.store.ListRepositories(begins_with, after, limit);
+    return matched.store.ListRepositories(begins_with, after, limit, txn::kLocalRead);
   }
   if (!absl::StartsWith(below, begins_with)) return std::vector<txn::RepositoryInfo>();
   // The prefix is either one repository or a group. Paths such as "team-b" sort between "team" and "team/".
-  REPOTXN_ASSIGN_OR_RETURN(auto first, matched.store.ListRepositories(prefix.path(), after, 1));
+  REPOTXN_ASSIGN_OR_RETURN(auto first, matched.store.ListRepositories(prefix.path(), after, 1, txn::kLocalRead));
   if (!first.empty() && first.front().path == prefix.path()) return first;
-  return matched.store.ListRepositories(below, after, limit);
+  return matched.store.ListRepositories(below, after, limit, txn::kLocalRead);
 }
 
 void AddRow(const txn::RepositoryInfo& row, Json& body) {

@@ -22,8 +22,7 @@ const (
 )
 
 // ServeHTTP serves Git's smart protocol at /PATH.git and /PATH. Use http.StripPrefix to mount it
-// elsewhere. In a cluster, it forwards a push with its headers to the same URI on the owner, and
-// calls Store.CatchUp before a fetch.
+// elsewhere. In a cluster, it forwards a push with its headers to the same URI on the owner.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if t, ok := parseTarget(w, r); ok {
 		s.handle(w, r, s.options.Authenticate, t)
@@ -56,13 +55,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, authenticate fun
 	if client.Origin == "" {
 		client.Origin = r.RemoteAddr
 	}
-	if t.command == uploadPack {
-		err = s.store.CatchUp(r.Context())
-	}
-	if err == nil {
-		err = s.respond(w, r, client, t)
-	}
-	if err != nil {
+	if err := s.respond(w, r, client, t); err != nil {
 		// Only the host's callbacks return errors without a code.
 		replyError(w, err, ErrPermissionDenied)
 	}

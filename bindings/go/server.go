@@ -43,6 +43,7 @@ type ServerOptions struct {
 	HooksDirectory  string            // An absolute directory of hooks for every repository.
 	Transport       http.RoundTripper // Forwards requests to other nodes of a cluster.
 	BackupDirectory string            // An absolute directory for the backups that Admin makes.
+	AllowStaleReads bool              // A fetch from a cluster node does not catch up.
 }
 
 // A Server serves pushes and fetches. A push is one transaction, and is durable before the client
@@ -72,6 +73,8 @@ func (s *Store) NewServer(options *ServerOptions) (*Server, error) {
 			pack_bytes_max:   C.int64_t(o.MaxPackBytes),
 			hooks_directory:  a.text(o.HooksDirectory),
 			backup_directory: a.text(o.BackupDirectory),
+
+			allows_stale_reads: C.bool(o.AllowStaleReads),
 		}
 		if o.Authorize != nil {
 			how.authorize = C.repotxn_authorize_fn(C.repotxnGoAuthorize)

@@ -17,6 +17,8 @@ type TxOptions struct {
 	Transaction   ID     // From Store.NewTransactionID.
 	AtLeastLSN    uint64 // Begins once this entry is visible on this node.
 	Retries       int    // The least that RunWith allows. The default is 3, and -1 is none.
+
+	AllowStaleReads bool // A read-only transaction on a cluster node does not catch up.
 }
 
 func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
@@ -30,6 +32,8 @@ func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
 		request_id:     a.text(o.RequestID),
 		transaction_id: cID(o.Transaction),
 		at_least_lsn:   C.uint64_t(o.AtLeastLSN),
+
+		allows_stale_reads: C.bool(o.AllowStaleReads),
 	}
 }
 
@@ -57,7 +61,7 @@ func (s *Store) Begin(ctx context.Context, options *TxOptions) (*Tx, error) {
 
 func (s *Store) begin(ctx context.Context, options *TxOptions, isFirstAttempt bool) (*Tx, error) {
 	// A wait for an LSN has no bound, so it must not keep others from beginning.
-	if o := orZero(options); !o.ReadOnly && o.AtLeastLSN == 0 {
+	if o := orZero(options); !(o.ReadOnly && o.AllowStaleReads) && o.AtLeastLSN == 0 {
 		if !s.enterConfirm(ctx) {
 			return nil, contextError(ctx)
 		}

@@ -116,6 +116,7 @@ class Node::Impl {
     reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease,
                                          [this] { return positions_->Newest(); });
     store_->replica()->freshness()->SetSource(std::bind_front(&ReadIndex::CatchUp, reads_.get()));
+    store_->replica()->freshness()->SetReadSource(std::bind_front(&ReadIndex::CatchUpForRead, reads_.get()));
     hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
     rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), link_.get(), subscription_.get(),

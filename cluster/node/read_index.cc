@@ -20,6 +20,7 @@
 #include "storage/base/worker.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
@@ -36,6 +37,9 @@ constexpr absl::Duration kSourceRetryPause = absl::Milliseconds(50);
 constexpr absl::Duration kCallOverrunMax = absl::Milliseconds(250);
 // An entry normally arrives through the follower's watch within this time.
 constexpr absl::Duration kPullAfter = absl::Milliseconds(10);
+
+// A read without a deadline waits this long for etcd, and as long again for the entries.
+constexpr absl::Duration kReadPatience = absl::Seconds(10);
 
 // A call that one thread repeats on demand. Rounds are numbered from 1.
 struct IndexSource {
@@ -135,8 +139,7 @@ class ReadIndex::Impl {
          step = kSourceRetryPause) {
       const absl::Duration left = until - storage::MonotonicNow();
       if (left <= absl::ZeroDuration()) return false;
-      txn::BeginOptions begin;
-      begin.access = txn::Access::kReadOnly;
+      txn::BeginOptions begin = txn::LocalReading();
       begin.at_least = lsn;
       begin.deadline = storage::Clock::System()->Now() + std::min(left, step);
       if (!absl::IsDeadlineExceeded(store_->Begin(begin).status())) break;
@@ -164,18 +167,22 @@ class ReadIndex::Impl {
     // The log also looks empty while the node that has the store has yet to found it.
     if (point->lsn == wal::Lsn::Zero() && !replica_->log()->record())
       return absl::UnavailableError("cluster is not initialized yet");
-    const absl::Duration until = storage::MonotonicNow() + patience;
-    while (!AwaitApplied(point->lsn, kSourceRetryPause)) {
-      REPOTXN_RETURN_IF_ERROR(limit.Check());
-      const bool gives_up = storage::MonotonicNow() >= until || !store_->Health().ok() ||
-                            (!is_patient && !CanCatchUp());
-      const storage::MutexLock lock(&mutex_);
-      if (gives_up || is_stopped_) return absl::UnavailableError("this node is behind the cluster");
-      // After a failed append, AwaitApplied() returns at once until the node follows again.
-      Request(TicketFor(&puller_));
-      finished_.WaitFor(&mutex_, kPullAfter);
-    }
+    REPOTXN_RETURN_IF_ERROR(Reach(point->lsn, limit, patience, is_patient));
     return point->lsn;
+  }
+
+  absl::Status CatchUpForRead(const storage::WaitLimit& limit) {
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
+    const absl::Duration patience = limit.clock != nullptr && limit.deadline != absl::InfiniteFuture()
+                                        ? limit.deadline - limit.clock->Now()
+                                        : std::max(kReadPatience, 2 * lease_);
+    const absl::StatusOr<ReadPoint> point = Locate(patience, limit.cancellation);
+    if (!point.ok()) REPOTXN_RETURN_IF_ERROR(limit.Check());
+    REPOTXN_RETURN_IF_ERROR(point.status());
+    // The others may be committing without this node, and a read has no way to say so.
+    if (point->is_isolated)
+      return absl::UnavailableError("the node reaches neither etcd nor another node");
+    return Reach(point->lsn, limit, patience, /*outwaits_faults=*/false);
   }
 
   bool CanCatchUp() const {
@@ -203,6 +210,22 @@ class ReadIndex::Impl {
 
     bool IsAnswered() const { return source->answered >= round; }
   };
+
+  absl::Status Reach(wal::Lsn lsn, const storage::WaitLimit& limit, absl::Duration patience,
+                     bool outwaits_faults) {
+    const absl::Duration until = storage::MonotonicNow() + patience;
+    while (!AwaitApplied(lsn, kSourceRetryPause)) {
+      REPOTXN_RETURN_IF_ERROR(limit.Check());
+      const bool gives_up = storage::MonotonicNow() >= until || !store_->Health().ok() ||
+                            (!outwaits_faults && !CanCatchUp());
+      const storage::MutexLock lock(&mutex_);
+      if (gives_up || is_stopped_) return absl::UnavailableError("this node is behind the cluster");
+      // After a failed append, AwaitApplied() returns at once until the node follows again.
+      Request(TicketFor(&puller_));
+      finished_.WaitFor(&mutex_, kPullAfter);
+    }
+    return absl::OkStatus();
+  }
 
   absl::Duration OutageLength() const {
     const storage::MutexLock lock(&mutex_);
@@ -396,6 +419,9 @@ bool ReadIndex::AwaitApplied(wal::Lsn lsn, absl::Duration timeout) {
 }
 absl::StatusOr<wal::Lsn> ReadIndex::CatchUp(const storage::WaitLimit& limit, bool is_patient) {
   return impl_->CatchUp(limit, is_patient);
+}
+absl::Status ReadIndex::CatchUpForRead(const storage::WaitLimit& limit) {
+  return impl_->CatchUpForRead(limit);
 }
 bool ReadIndex::CanCatchUp() const { return impl_->CanCatchUp(); }
 std::vector<wal::NodeName> ReadIndex::Peers() const { return impl_->Peers(); }

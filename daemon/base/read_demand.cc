@@ -5,6 +5,7 @@
 #include "absl/time/clock.h"
 #include "admin/base/position.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::daemon {
 
@@ -28,8 +29,7 @@ absl::Time ReadDeadline(const HttpRequest& request, absl::Duration lease) {
 
 absl::Status AwaitCommitted(txn::Store& store, wal::Lsn lsn, absl::Time deadline) {
   if (lsn <= store.committed_lsn()) return absl::OkStatus();
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = deadline;
   begin.at_least = lsn;
   return store.Begin(begin).status();

@@ -13,6 +13,7 @@
 #include "daemon/cluster/cluster_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::daemon {
@@ -161,10 +162,8 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string confirmed, fields.StringOr("confirm", ""));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::AcceptedLoss loss, node->recovery()->AcceptLoss(gone, confirmed));
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
   // The loss may be accepted by now, so nothing here may fail the request.
-  const auto reading = node->store()->Begin(begin).value_or(nullptr);
+  const auto reading = node->store()->Begin(txn::LocalReading()).value_or(nullptr);
   Json json = {{"accepted", loss.is_accepted}, {"nodes", Json::array()}, {"entries", Json::array()}};
   std::string text = absl::StrCat(loss.is_accepted ? "lost" : "would be lost", ": nodes ", Names(loss.nodes), "; ",
                                   loss.entries.size() + loss.trimmed_entries, " committed entries\n");

@@ -5,6 +5,7 @@
 
 #include "absl/time/clock.h"
 #include "services/bucket_cache.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -48,9 +49,7 @@ bool DamageHints::IsSuspect(const txn::RepositoryPath& path) {
 bool DamageHints::IsDamaged(const txn::RepositoryPath& path) {
   const txn::ScrubOverview scrub = store_->ScrubStatus();
   if (scrub.damaged.empty()) return false;
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  const auto transaction = store_->Begin(begin);
+  const auto transaction = store_->Begin(txn::LocalReading());
   if (!transaction.ok()) return false;
   const auto id = (*transaction)->OpenRepository(path);
   if (!id.ok()) return false;

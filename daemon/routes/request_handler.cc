@@ -52,15 +52,18 @@ class WatchedWriter final : public ResponseFilter {
   int status_ = 500;
 };
 
-protocol::ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
-  protocol::ReceivePackOptions receive = options.push;
+protocol::ServerOptions GitOptionsOf(const ServerOptions& options) {
+  protocol::ServerOptions git = {.push = options.push, .fetch = options.fetch};
+  // The router has chosen the node that answers a fetch, as the request's headers demand.
+  git.fetch.allows_stale_reads = true;
+  protocol::ReceivePackOptions& receive = git.push;
   receive.pack_bytes_max = options.http.body_bytes_max;
   protocol::PushRequestLimits& limits = receive.request_limits;
   const size_t bytes_per_ref = limits.bytes_max / limits.commands_max;
   limits.commands_max = static_cast<size_t>(options.push_refs_max);
   limits.bytes_max = std::min(std::max(limits.bytes_max, bytes_per_ref * limits.commands_max),
                               static_cast<size_t>(options.http.body_bytes_max));
-  return receive;
+  return git;
 }
 
 // A forwarded push is counted by the owner, and 401 is how a client learns to send its token.
@@ -81,7 +84,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       body_bytes_max_(options.http.body_bytes_max),
       packing_timeout_(options.packing_timeout),
       append_metrics_(std::move(append_metrics)),
-      git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster),
+      git_(store, GitOptionsOf(options), cluster),
       rest_(store, git_.server(), BackupHostOf(options.backup_directory, options.store, cluster),
             cluster) {}
 

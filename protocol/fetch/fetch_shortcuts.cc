@@ -16,6 +16,7 @@
 #include "storage/clock.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
 #include "txn/stored_objects.h"
@@ -126,8 +127,7 @@ FetchShortcuts::FetchShortcuts(txn::Store* store, storage::Clock* clock,
       cache_(clock, PackCacheLimits(options)) {}
 
 absl::StatusOr<FetchShortcuts::View> FetchShortcuts::OpenView(const txn::RepositoryPath& path) {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   View view;
   REPOTXN_ASSIGN_OR_RETURN(view.transaction, store_->Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(view.id, view.transaction->OpenRepository(path));

@@ -14,6 +14,7 @@
 #include "protocol/wire/ref_completer.h"
 #include "services/bucket_cache.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
 
@@ -151,7 +152,7 @@ absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& requ
   const std::string key =
       (is_v2 ? "2 " : "0 ") + CapabilityCache::KeyOf(reading.format, reading.config);
   if (std::optional<std::string> known = capabilities_.Find(key)) return *std::move(known);
-  REPOTXN_ASSIGN_OR_RETURN(const auto snapshot, store_->PinSnapshot(request.path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto snapshot, store_->PinSnapshot(request.path, txn::kLocalRead));
   // Proves that the directory has the settings that the transaction has read.
   REPOTXN_RETURN_IF_ERROR(reading.txn->Extend());
   objects::GitCommand git;
@@ -177,8 +178,7 @@ absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& requ
 absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
     const Request& request, std::optional<absl::string_view> command, bool is_stateless) {
   Reading reading;
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = request.deadline;
   REPOTXN_ASSIGN_OR_RETURN(reading.txn, store_->Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(reading.id, reading.txn->OpenRepository(request.path));

@@ -24,6 +24,7 @@
 #include "storage/clock.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/repository_settings.h"
 
 namespace repotxn::protocol {
@@ -166,9 +167,7 @@ void UploadPack::Forget(const std::vector<txn::RepositoryInfo>& network) {
   for (const txn::RepositoryInfo& repository : network) pins_.Drop(repository.id.ToHex(), repository.path);
   // A fork that was purged or moved is not in the list by that name, but its pins still hold the packs that it borrowed.
   const auto [repositories, paths] = pins_.Keys();
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  if (const auto reader = store_->Begin(begin); reader.ok()) {
+  if (const auto reader = store_->Begin(txn::LocalReading()); reader.ok()) {
     for (const std::string& hex : repositories) {
       const auto id = RepositoryId::FromHex(hex);
       if (id.ok() && absl::IsNotFound((*reader)->Describe(*id).status())) pins_.Drop(hex, "");
@@ -183,9 +182,7 @@ void UploadPack::Forget(const std::vector<txn::RepositoryInfo>& network) {
 }
 
 absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request) {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store_->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store_->Begin(txn::LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn->OpenRepository(request.path));
   // Other errors are damage, which taking the snapshot reports.
   if (absl::Status served = CheckRefFormatIsServed(*txn, id); absl::IsFailedPrecondition(served)) {
@@ -193,7 +190,7 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
   }
   absl::StatusOr<objects::ParsedConfig> config = txn::ReadSettings(*txn, id);
   txn.reset();
-  auto snapshot = store_->PinSnapshot(request.path);
+  auto snapshot = store_->PinSnapshot(request.path, txn::kLocalRead);
   if (snapshot.ok() && !(config.ok() && config->CheckIsComplete().ok())) {
     // Transactions refuse such a file, but an older store may hold one that Git can read.
     config = ListSettings(**snapshot, store_->lock_descriptor());

@@ -12,6 +12,7 @@
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -251,9 +252,7 @@ void PushHooks::CloseWorkspace() {
 absl::Status PushHooks::OpenAfterCommit(const RepositoryId& repository) {
   turn_ = std::make_shared<HookTurns::Turn>(
       context_.turns, repository, HookTurns::Phase::kAfterCommit, context_.client->deadline);
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, context_.store->Begin(txn::LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, reader->Describe(repository));
   path_ = info.path;
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(path_));

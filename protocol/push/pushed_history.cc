@@ -8,6 +8,7 @@
 #include "protocol/push/push_judge.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/ref_selection.h"
 #include "txn/staged_pack.h"
 #include "txn/stored_objects.h"
@@ -39,9 +40,7 @@ absl::StatusOr<std::unique_ptr<PushedHistory>> PushedHistory::Open(Context conte
 }
 
 absl::Status PushedHistory::OpenRepository() {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(reader_, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(reader_, context_.store->Begin(txn::LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored,
                            txn::StoredObjects::Of(*reader_, *context_.pushed->repository));
   REPOTXN_ASSIGN_OR_RETURN(stored_, stored->LookupFor(context_.push->id()));

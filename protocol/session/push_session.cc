@@ -14,6 +14,7 @@
 #include "storage/log.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/ref_selection.h"
 #include "txn/refused_request.h"
 #include "txn/shallow_push.h"
@@ -78,8 +79,7 @@ absl::Status PushSession::ConfirmRefusals() {
 }
 
 absl::Status PushSession::PrepareAtNewSnapshot() {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = context_.client->deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, context_.store->Begin(begin));
   began_at_ = txn->snapshot_lsn();
@@ -292,9 +292,7 @@ absl::Status PushSession::Receive(const txn::ByteSource& pack) {
 
 absl::Status PushSession::JudgeForUpdateHook() {
   if (!objects_.repository) return absl::OkStatus();
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto txn, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, context_.store->Begin(txn::LocalReading()));
   const absl::Status judged =
       judge_.Judge(*txn, *objects_.repository, terms_.policy, &settled_, PushJudge::Pass::kBeforeUpdateHook);
   if (absl::IsNotFound(judged)) return RepositoryReplaced();

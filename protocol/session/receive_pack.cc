@@ -45,8 +45,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
   REPOTXN_RETURN_IF_ERROR(txn::CatchUpWithCluster(*store, request.deadline, request.cancellation));
   Advertised shown;
   shown.format = options.create_format;
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
+  txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = request.deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store->Begin(begin));
   absl::StatusOr<RepositoryId> id = txn->OpenRepository(request.path);

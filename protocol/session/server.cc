@@ -9,6 +9,7 @@
 #include "protocol/session/request_check.h"
 #include "protocol/wire/host_calls.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -81,7 +82,9 @@ class SessionStream final : public Stream {
 }  // namespace
 
 Server::Server(txn::Store* store, const ServerOptions& options)
-    : authorize_(options.authorize),
+    : store_(store),
+      authorize_(options.authorize),
+      allows_stale_reads_(options.fetch.allows_stale_reads),
       receive_pack_(std::make_unique<ReceivePack>(store, options.push)),
       upload_pack_(std::make_unique<UploadPack>(
           store, options.clock != nullptr ? options.clock : storage::Clock::System(),
@@ -95,8 +98,13 @@ absl::Status Server::Admit(const Request& request) const {
   }
   REPOTXN_RETURN_IF_ERROR(CheckStillWanted(request));
   REPOTXN_RETURN_IF_ERROR(CheckHostAdditions(request));
-  if (!authorize_) return absl::OkStatus();
-  return CallHost("the authorize callback", [&] { return authorize_(request); });
+  if (authorize_) {
+    REPOTXN_RETURN_IF_ERROR(
+        CallHost("the authorize callback", [&] { return authorize_(request); }));
+  }
+  // The answers to a push are confirmed in its session.
+  if (request.service == Service::kReceivePack || allows_stale_reads_) return absl::OkStatus();
+  return txn::CatchUpForRead(*store_, request.deadline, request.cancellation);
 }
 
 Result Server::Serve(const Request& request, Stream& stream) {

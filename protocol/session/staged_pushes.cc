@@ -10,6 +10,7 @@
 #include "protocol/session/receive_pack.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/staged_pack.h"
 #include "txn/written_objects.h"
 
@@ -199,9 +200,7 @@ absl::Status StagedPushes::BeginPassage(txn::Transaction& txn, const RepositoryI
         absl::StrAppend(&messages_, text.substr(0, kPushMessageBytesMax - messages_.size()));
       });
   // Hooks run in a copy of the committed repository, which lacks the transaction's own files.
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto stored, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto stored, context_.store->Begin(txn::LocalReading()));
   if (!absl::IsNotFound(stored->Describe(id).status())) passage->objects.repository = id;
   txn::Transaction& reader = passage->objects.repository ? *stored : txn;
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, reader.Describe(id));

@@ -97,9 +97,7 @@ class ScratchStoreRepository final : public BackedUpRepository {
 
  private:
   absl::Status ReadKeys(const RepositoryPath& path) {
-    BeginOptions begin;
-    begin.access = Access::kReadOnly;
-    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store_->Begin(begin));
+    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store_->Begin(LocalReading()));
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction->OpenRepository(path));
     REPOTXN_ASSIGN_OR_RETURN(keys_, EncodeRestoredKeys(*transaction, id));
     return absl::OkStatus();
@@ -116,9 +114,7 @@ class ScratchStoreRepository final : public BackedUpRepository {
 };
 
 absl::Status CheckPathIsFreeHere(Store& store, const RepositoryPath& path) {
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(LocalReading()));
   const absl::Status found = transaction->OpenRepository(path).status();
   if (found.ok()) return RestorePathTaken(path);
   return absl::IsNotFound(found) ? absl::OkStatus() : found;

@@ -16,6 +16,13 @@ absl::Status CatchUpWithCluster(Store& store, absl::Time deadline,
       .status();
 }
 
+absl::Status CatchUpForRead(Store& store, absl::Time deadline,
+                            const storage::CancellationToken& cancellation) {
+  if (store.replica() == nullptr) return absl::OkStatus();
+  return store.replica()->freshness()->CatchUpForRead(
+      {storage::Clock::System(), deadline, cancellation});
+}
+
 bool TryToCatchUpWithCluster(Store& store, absl::Time deadline,
                              const storage::CancellationToken& cancellation) {
   if (store.replica() == nullptr) return true;

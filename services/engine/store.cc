@@ -13,6 +13,7 @@
 #include "storage/os/host_checks.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
 #include "txn/staging/staged_changes.h"
@@ -100,6 +101,15 @@ absl::Status CheckOptions(const StoreOptions& options) {
   return ranges.status();
 }
 
+absl::Status CatchUpToBegin(Store& store, const BeginOptions& options) {
+  if (options.access != Access::kReadOnly || options.allows_stale_reads) return absl::OkStatus();
+  return CatchUpForRead(store, options.deadline, options.cancellation);
+}
+
+absl::Status CatchUpAsAsked(Store& store, const ReadOptions& options) {
+  return options.allows_stale_reads ? absl::OkStatus() : CatchUpForRead(store);
+}
+
 // Returns a pointer to the same object that also keeps the parts of the store in memory, because
 // the handle points to them and the host may destroy the store first.
 template <typename Handle>
@@ -161,6 +171,7 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(const Environment& environmen
 
 absl::StatusOr<std::unique_ptr<Transaction>> Store::Begin(const BeginOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->CheckSameProcess());
+  REPOTXN_RETURN_IF_ERROR(CatchUpToBegin(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto transaction, impl_->transactions().Begin(options));
   TransactionManager::ChangesOf(*transaction)->life->Keep(impl_);
   return transaction;
@@ -170,6 +181,13 @@ CommitResult Store::Run(const RunOptions& options,
                         absl::FunctionRef<absl::Status(Transaction&)> body) {
   if (absl::Status same = impl_->CheckSameProcess(); !same.ok()) {
     return NotCommitted(options.begin.transaction_id, std::move(same));
+  }
+  if (absl::Status current = CatchUpToBegin(*this, options.begin); !current.ok()) {
+    CommitResult result = NotCommitted(options.begin.transaction_id, std::move(current));
+    // Another node may have committed an earlier call with the same id.
+    const bool is_id_used = !options.begin.transaction_id.IsZero() && !options.is_id_new;
+    if (is_id_used || !options.begin.request_id.empty()) result.outcome = CommitOutcome::kUnknown;
+    return result;
   }
   return impl_->transactions().Run(options, body);
 }
@@ -188,9 +206,9 @@ absl::StatusOr<std::shared_ptr<ObjectStaging>> Store::StageObjects(const Transac
   return KeepingStore<ObjectStaging>(impl_, std::move(staged));
 }
 
-absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
-    const RepositoryPath& path) {
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(const RepositoryPath& path, const ReadOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, HoldStrength::kOnDisk));
   return KeepingStore(impl_, std::move(snapshot));
 }
@@ -214,8 +232,9 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesById(const Repos
   return KeepingStore(impl_, std::move(hold).Share());
 }
 
-absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(const RepositoryPath& path) {
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(const RepositoryPath& path, const ReadOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, HoldStrength::kObjects));
   return KeepingStore(impl_, std::move(snapshot));
 }
@@ -228,8 +247,9 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::PinObjectsOf(const Reposi
 
 absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
                                                                    absl::string_view after,
-                                                                   int limit) {
+                                                                   int limit, const ReadOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   return impl_->state().ListRepositories(prefix, after, limit);
 }
 
@@ -447,10 +467,9 @@ absl::StatusOr<ReconcileReport> Store::Reconcile(const ReconcileOptions& options
 
 absl::Status Store::PurgeRepository(const RepositoryId& id) { return impl_->maintenance().purger.PurgeNow(id); }
 
-absl::StatusOr<std::vector<RepositoryInfo>> Store::ListDeletedRepositories() {
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<Transaction> reader, Begin(begin));
+absl::StatusOr<std::vector<RepositoryInfo>> Store::ListDeletedRepositories(const ReadOptions& options) {
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<Transaction> reader, Begin(LocalReading()));
   return impl_->state().ListDeleted(reader->snapshot_lsn());
 }
 

@@ -126,7 +126,10 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
   state_->rows()->outcomes()->set_may_write_blocks(
       [this] { return root_.format_level() >= wal::kCompactFormatLevel; });
   history_ = std::make_unique<HistoryTable>(&root_, state_->metadata());
-  ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get());
+  ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get(), [this] {
+    Freshness* const freshness = pipeline_->freshness();
+    return freshness == nullptr ? absl::OkStatus() : freshness->CatchUpForRead({});
+  });
   state_->set_entry_observer([this](const EntryEffects& effects, wal::Lsn lsn) {
     history_->Record(effects, lsn);
     if (state_->gate() != nullptr) cache_->NoteEntry(effects, lsn);

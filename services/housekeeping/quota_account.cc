@@ -8,6 +8,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
+#include "txn/current_answers.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -29,9 +30,7 @@ OpenQuotaAccounts& AllQuotaAccounts() {
 
 // The packs in the newest committed state of the repository.
 absl::StatusOr<PackBytes> MeasureOwnPacks(Store& store, const RepositoryId& id) {
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(LocalReading()));
   REPOTXN_RETURN_IF_ERROR(reader->Objects(id).status());  // This opens the repository.
   const StagedRepository* const repository = TransactionManager::ChangesOf(*reader)->Find(id);
   REPOTXN_DCHECK(repository != nullptr && repository->live != nullptr);

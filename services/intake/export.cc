@@ -20,6 +20,7 @@
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 #include "txn/format/layout.h"
 #include "txn/store.h"
 
@@ -230,7 +231,10 @@ class StagedExportDirectory final : public ExportDirectory {
 absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenExport(Store& store,
                                                              const RepositoryPath& path,
                                                              const ExportOptions& options) {
-  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, store.ReadSnapshot(path));
+  // The source of an export may be deleted next, so it is not answered without etcd.
+  if (!options.allows_stale_reads)
+    REPOTXN_RETURN_IF_ERROR(CatchUpWithCluster(store, absl::InfiniteFuture(), options.cancellation));
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, store.ReadSnapshot(path, kLocalRead));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(snapshot->absolute_path()));
   auto exported = std::make_unique<SnapshotExport>(std::move(snapshot), std::move(fs),
                                                    store.lock_descriptor(), options);
@@ -244,9 +248,7 @@ absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenStoredExport(Store& store,
                                                                    const RepositoryPath& path,
                                                                    const ExportOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(auto exported, OpenExport(store, path, options));
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction->OpenRepository(path));
   REPOTXN_ASSIGN_OR_RETURN(auto staging,
                            store.StageObjects(store.NewTransactionId(), path, ObjectFormat::kSha1));

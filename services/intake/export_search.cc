@@ -9,6 +9,7 @@
 #include "objects/repack/path_hints.h"
 #include "services/intake/streamed_pack.h"
 #include "txn/calls/transaction_parts.h"
+#include "txn/current_answers.h"
 #include "txn/staged_pack.h"
 #include "txn/staging/live_objects.h"
 
@@ -16,9 +17,7 @@ namespace repotxn::txn {
 
 absl::StatusOr<std::optional<ExportSearch>> ExportSearch::Plan(Store& store,
                                                                const RepositoryPath& path) {
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, reader->OpenRepository(path));
   ExportSearch search;
   REPOTXN_ASSIGN_OR_RETURN(search.packs_, ListPackDeltas(*reader, id));

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/current_answers.h"
 
 namespace repotxn::txn::verify {
 
@@ -19,7 +20,7 @@ absl::StatusOr<RepositoryList> ListAllRepositories(Store& store, const storage::
     for (std::string after;; after = list.live.back().path) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
       REPOTXN_ASSIGN_OR_RETURN(const auto page,
-                               store.ListRepositories(prefix, after, kRowsPerPage));
+                               store.ListRepositories(prefix, after, kRowsPerPage, kLocalRead));
       list.live.insert(list.live.end(), page.begin(), page.end());
       if (std::ssize(page) < kRowsPerPage) break;
     }
@@ -29,7 +30,7 @@ absl::StatusOr<RepositoryList> ListAllRepositories(Store& store, const storage::
   list.live.erase(std::unique(list.live.begin(), list.live.end(),
                               [](const auto& a, const auto& b) { return a.path == b.path; }),
                   list.live.end());
-  REPOTXN_ASSIGN_OR_RETURN(list.deleted, store.ListDeletedRepositories());
+  REPOTXN_ASSIGN_OR_RETURN(list.deleted, store.ListDeletedRepositories(kLocalRead));
   for (RepositoryInfo& row : list.deleted) row.path = DeletedName(row.path, row.id);
   return list;
 }

@@ -8,6 +8,7 @@
 #include "txn/calls/transaction_parts.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/lost_objects.h"
+#include "txn/current_answers.h"
 #include "txn/ref_history.h"
 #include "txn/staging/visible_objects.h"
 
@@ -24,7 +25,7 @@ std::optional<LostRace> FindMovedRef(Store& store, const RefusedRequest& request
                     locks::LockKey::Ref(request.repository, name)};
   };
   const std::set<std::string> names(request.refs.begin(), request.refs.end());
-  const auto page = store.ref_history()->Log(request.repository, {.limit = kSearchedRefChangesMax});
+  const auto page = store.ref_history()->Log(request.repository, {.limit = kSearchedRefChangesMax, .allows_stale_reads = true});
   if (page.ok()) {
     for (const RefLogEntry& entry : page->entries) {
       if (entry.lsn <= request.began_at) return std::nullopt;
@@ -43,9 +44,7 @@ std::optional<LostRace> FindMovedRef(Store& store, const RefusedRequest& request
 
 absl::Status ReportIfLostRace(Store& store, const RefusedRequest& request) {
   if (request.refs.empty() && request.objects.empty()) return absl::OkStatus();
-  BeginOptions begin;
-  begin.access = Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(LocalReading()));
   REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts,
                            TransactionParts::Of(*reader, request.repository));
   return parts.Call(request.repository, [&](const ActiveCall& call) -> absl::Status {

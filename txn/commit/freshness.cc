@@ -13,6 +13,11 @@ void Freshness::SetSource(Source source) {
   source_ = std::move(source);
 }
 
+void Freshness::SetReadSource(ReadSource source) {
+  const storage::MutexLock lock(&mutex_);
+  read_source_ = std::move(source);
+}
+
 std::optional<Freshness::Term> Freshness::CurrentTerm() const {
   const uint64_t epoch = epoch_.load();
   if (!queue_->refusal().ok()) return std::nullopt;
@@ -33,6 +38,16 @@ absl::StatusOr<wal::Lsn> Freshness::CatchUp(const storage::WaitLimit& limit, boo
   }
   if (source == nullptr) return absl::UnavailableError("the store is still being opened");
   return source(limit, is_patient);
+}
+
+absl::Status Freshness::CatchUpForRead(const storage::WaitLimit& limit) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  ReadSource source;
+  {
+    const storage::MutexLock lock(&mutex_);
+    source = read_source_;
+  }
+  return source == nullptr ? absl::OkStatus() : source(limit);
 }
 
 RequestFreshness::RequestFreshness(Freshness* freshness, storage::WaitLimit limit)

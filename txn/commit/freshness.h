@@ -33,6 +33,9 @@ class Freshness {
   using Source =
       std::function<absl::StatusOr<wal::Lsn>(const storage::WaitLimit&, bool is_patient)>;
 
+  // Waits as ReadOptions in txn/store.h says, and has its errors and those of the limit.
+  using ReadSource = std::function<absl::Status(const storage::WaitLimit&)>;
+
   // One period in which this node owns the log.
   struct Term {
     uint64_t epoch = 0;
@@ -43,6 +46,8 @@ class Freshness {
 
   // `source` must stay usable until the store is closed.
   void SetSource(Source source) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same for reads, which do not wait without one.
+  void SetReadSource(ReadSource source) ABSL_LOCKS_EXCLUDED(mutex_);
   // Call it before the queue takes entries of `epoch`.
   void BeginTerm(uint64_t epoch) { epoch_.store(epoch); }
   // Nothing unless this node believes that it owns the log.
@@ -50,6 +55,7 @@ class Freshness {
   // Calls the source.
   absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient = true)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status CatchUpForRead(const storage::WaitLimit& limit) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   const StoreRoot* const root_;
@@ -57,6 +63,7 @@ class Freshness {
   std::atomic<uint64_t> epoch_{0};
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   Source source_ ABSL_GUARDED_BY(mutex_);
+  ReadSource read_source_ ABSL_GUARDED_BY(mutex_);
 };
 
 // What one request knows. Construct it before the request's first snapshot. Thread-compatible.

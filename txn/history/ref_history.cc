@@ -216,6 +216,7 @@ std::string FormatRefLogTime(absl::Time time) {
 absl::StatusOr<RefLogPage> RefHistory::Log(const RepositoryId& id, const RefLogQuery& query) const {
   REPOTXN_RETURN_IF_ERROR(CheckHistoryIsOn(*state_, *table_));
   if (query.limit < 1) return absl::InvalidArgumentError("invalid limit: expected at least 1");
+  if (!query.allows_stale_reads) REPOTXN_RETURN_IF_ERROR(catch_up_());
   // The rows of a copied node can be ahead of what it has applied.
   RefLogCursor from = query.from;
   if (const wal::Lsn committed = state_->committed_lsn(); from.lsn > committed) from = {committed};

@@ -13,12 +13,14 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/export.h"
 #include "services/shared/peer_methods.h"
 #include "storage/base/errno_status.h"
 #include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+#include "txn/ref_history.h"
 
 REPOTXN_LABEL("*", kThreads);
 
@@ -221,6 +223,43 @@ TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {
     EXPECT_THAT(Node::Open(directory_.path(), {}, options, [] {}), invalid);
   }
   EXPECT_THAT(Node::Open(directory_.path(), {}, options_, nullptr), invalid);
+}
+
+TEST_F(WriteRouterTest, EveryReadOnAFollowerHasTheAcknowledgedWrite) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  for (Node* node : {a.get(), b.get()}) ASSERT_EQ(node->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  txn::Store& follower = *b->store();
+  txn::RunOptions reading;
+  reading.begin.access = txn::Access::kReadOnly;
+  txn::RepositoryPath path;
+  RepositoryId id;
+  const auto open = [&](txn::Transaction& t) { return t.OpenRepository(path).status(); };
+  const std::function<bool()> reads[] = {
+      [&] { return open(*follower.Begin(reading.begin).value()).ok(); },
+      [&] { return follower.Run(reading, open).committed(); },
+      [&] { return follower.ReadSnapshot(path).ok(); },
+      [&] { return follower.PinSnapshot(path).ok(); },
+      [&] { return !follower.ListRepositories(path.text(), "", 1).value().empty(); },
+      [&] { return !follower.ref_history()->Log(id, {}).value().entries.empty(); },
+      [&] { return txn::OpenExport(follower, path, {}).ok(); }};
+  for (size_t i = 0; i < 5 * std::size(reads); ++i) {
+    path = *txn::RepositoryPath::Parse(absl::StrCat("r", i, "x"));
+    const auto create = [&](txn::Transaction& t) {
+      id = t.CreateRepository(path, {}).value();
+      const auto other = refs::RefValue::Symbolic(refs::RefName::Literal("refs/heads/other"));
+      return t.UpdateRef(id, {.name = refs::RefName::Head(), .value = other});
+    };
+    ASSERT_OK(a->store()->Run({}, create).status);
+    EXPECT_TRUE(reads[i % std::size(reads)]()) << i;
+  }
+
+  // Once the node can ask nobody, it reads only for a caller that allows a stale answer.
+  b->reads()->Stop();
+  EXPECT_TRUE(absl::IsUnavailable(follower.Run(reading, open).status));
+  reading.begin.allows_stale_reads = true;
+  EXPECT_OK(follower.Run(reading, open).status);
+  EXPECT_OK(follower.ListRepositories("", "", 1, {.allows_stale_reads = true}));
 }
 
 }  // namespace
