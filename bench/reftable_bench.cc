@@ -155,6 +155,7 @@ class StoreSubject final : public RefsSubject {
     REPOTXN_RETURN_IF_ERROR(Close());
     REPOTXN_ASSIGN_OR_RETURN(ours_.store, txn::Store::Open(root_, Options()));
     protocol::ServerOptions options;
+    options.push.allows_anonymous = true;
     options.fetch.cache_bytes_max = 0;
     server_ = std::make_unique<protocol::Server>(ours_.store.get(), options);
     return absl::OkStatus();

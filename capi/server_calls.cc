@@ -173,6 +173,7 @@ extern "C" repotxn_error* repotxn_server_new(repotxn_store* store,
     how.push.hooks_directory = in.Text("hooks directory", given.hooks_directory);
     how.push.policy = PushCallbackOf(given.policy);
     how.push.before_commit = PushCallbackOf(given.before_commit);
+    how.push.allows_anonymous = given.allows_anonymous_pushes;
     how.fetch.allows_stale_reads = given.allows_stale_reads;
     if (given.authorize != nullptr) {
       how.authorize = [authorize = given.authorize](const protocol::Request& request) {

@@ -43,6 +43,7 @@ static absl::Status ServeConnection(protocol::Server& server, int connection) {
 static void AcceptConnections(txn::Store* store) {
   protocol::ServerOptions options;
   options.push.create_on_push = true;
+  options.push.allows_anonymous = true;
   options.push.policy = ProtectTags;
   protocol::Server server(store, options);
 

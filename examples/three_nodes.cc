@@ -263,7 +263,7 @@ class Session {
 
 // Returns when the listener is shut down and the last session has ended.
 void AcceptConnections(int listener, cluster::Node& node, cluster::WriteRouter& router) {
-  protocol::Server git(node.store());
+  protocol::Server git(node.store(), {.push = {.allows_anonymous = true}});
   std::list<std::future<void>> sessions;
   while (true) {
     const int client = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);

@@ -61,6 +61,8 @@ struct ReceivePackOptions {
   // and at most this many copies. The jobs themselves are never killed.
   absl::Duration hook_job_timeout = absl::Hours(1);
   size_t hook_jobs_max = 128;
+  // Lets everybody push. Otherwise a push needs a Request::actor or ServerOptions::authorize.
+  bool allows_anonymous = false;
 };
 
 struct UploadPackOptions {
@@ -83,7 +85,8 @@ struct UploadPackOptions {
 };
 
 struct ServerOptions {
-  // Runs first in every call, before the repository is looked up. Unset, everything is allowed.
+  // Runs first in every call, before the repository is looked up. Unset, everybody may fetch, and
+  // every request that names an actor may push.
   std::function<absl::Status(const Request&)> authorize = nullptr;
   ReceivePackOptions push = {};
   UploadPackOptions fetch = {};

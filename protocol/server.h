@@ -9,7 +9,8 @@
 //                        or Request::settings or Request::hook_variables is invalid.
 //   kFailedPrecondition  The pack needs a missing object, the repository was replaced meanwhile,
 //                        or one of its settings has an invalid value.
-//   kPermissionDenied    http.uploadpack or http.receivepack forbids a stateless request.
+//   kPermissionDenied    A push names no actor (ReceivePackOptions::allows_anonymous), or
+//                        http.uploadpack or http.receivepack forbids a stateless request.
 //   kResourceExhausted   The request exceeds a limit, or the repository's quota (txn/quota.h).
 //   kUnavailable         A cluster node cannot catch up for a fetch (txn::ReadOptions).
 //   kDeadlineExceeded    Request::deadline passed.
@@ -69,6 +70,7 @@ class Server {
 
   txn::Store* const store_;
   const std::function<absl::Status(const Request&)> authorize_;
+  const bool allows_anonymous_pushes_;
   const bool allows_stale_reads_;
   const std::unique_ptr<ReceivePack> receive_pack_;
   const std::unique_ptr<UploadPack> upload_pack_;

@@ -43,7 +43,7 @@ func TestEveryNodeTakesPushesAndServesThem(t *testing.T) {
 		defer func() { ok(t, node.Close()) }()
 		nodes = append(nodes, node)
 		server := must(node.NewServer(&ServerOptions{
-			CreateOnPush: true, BackupDirectory: backups, Transport: &transport,
+			CreateOnPush: true, AllowAnonymousPushes: true, BackupDirectory: backups, Transport: &transport,
 			Authenticate: func(r *http.Request) (Client, error) {
 				return Client{Origin: fmt.Sprint(r.Context().Value(http.LocalAddrContextKey))}, nil
 			},

@@ -22,9 +22,9 @@ type Request struct {
 	Actor, Origin string
 }
 
-// ServerOptions configure a Server. Without callbacks, everyone may read and write. An error of a
-// callback refuses the request, and Git shows its text. Over HTTP, ErrUnauthenticated makes Git ask
-// for a password.
+// ServerOptions configure a Server. Without Authorize, everyone may fetch, and every Client with an
+// Actor may push. An error of a callback refuses the request, and Git shows its text. Over HTTP,
+// ErrUnauthenticated makes Git ask for a password.
 type ServerOptions struct {
 	// Authenticate identifies the sender of an HTTP request. The default Origin is its address.
 	Authenticate func(r *http.Request) (Client, error)
@@ -44,6 +44,8 @@ type ServerOptions struct {
 	Transport       http.RoundTripper // Forwards requests to other nodes of a cluster.
 	BackupDirectory string            // An absolute directory for the backups that Admin makes.
 	AllowStaleReads bool              // A fetch from a cluster node does not catch up.
+
+	AllowAnonymousPushes bool // Without Authorize, a push needs this or an Actor.
 }
 
 // A Server serves pushes and fetches. A push is one transaction, and is durable before the client
@@ -74,7 +76,8 @@ func (s *Store) NewServer(options *ServerOptions) (*Server, error) {
 			hooks_directory:  a.text(o.HooksDirectory),
 			backup_directory: a.text(o.BackupDirectory),
 
-			allows_stale_reads: C.bool(o.AllowStaleReads),
+			allows_stale_reads:      C.bool(o.AllowStaleReads),
+			allows_anonymous_pushes: C.bool(o.AllowAnonymousPushes),
 		}
 		if o.Authorize != nil {
 			how.authorize = C.repotxn_authorize_fn(C.repotxnGoAuthorize)

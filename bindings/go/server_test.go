@@ -71,9 +71,10 @@ func TestLargePushIsClonedOrRefusedWithAReason(t *testing.T) {
 	ok(t, os.WriteFile(work.directory+"/noise", noise, 0o644))
 	work.git("add", "noise")
 	work.git("commit", "-m", "Noise")
-	limited := host(t, must(store.NewServer(&ServerOptions{CreateOnPush: true, MaxPackBytes: 1000})))
+	limited := host(t, must(store.NewServer(&ServerOptions{CreateOnPush: true, AllowAnonymousPushes: true, MaxPackBytes: 1000})))
 	contains(t, work.fails("push", limited, "main"), "remote rejected")
-	url := host(t, must(store.NewServer(&ServerOptions{CreateOnPush: true})))
+	contains(t, work.fails("push", host(t, must(store.NewServer(&ServerOptions{CreateOnPush: true}))), "main"), "no anonymous pushes")
+	url := host(t, must(store.NewServer(&ServerOptions{CreateOnPush: true, AllowAnonymousPushes: true})))
 	work.git("push", url, "main")
 	for _, version := range []string{"0", "2"} {
 		work.git("-c", "protocol.version="+version, "clone", url, version)
@@ -84,8 +85,8 @@ func TestLargePushIsClonedOrRefusedWithAReason(t *testing.T) {
 func TestPanicInAPolicyRefusesThePushAndReachesTheCaller(t *testing.T) {
 	store := newStore(t)
 	server := must(store.NewServer(&ServerOptions{
-		CreateOnPush: true,
-		Policy:       func(context.Context, *Push) error { panic(7) },
+		CreateOnPush: true, AllowAnonymousPushes: true,
+		Policy: func(context.Context, *Push) error { panic(7) },
 	}))
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer listener.Close()
@@ -110,7 +111,7 @@ func TestGitIsToldOfAPanicOrAnAbortOverHTTP(t *testing.T) {
 		"remote rejected": {Policy: func(context.Context, *Push) error { panic(7) }},
 		"has ended":       {Policy: func(_ context.Context, push *Push) error { push.Tx.Abort(); return nil }},
 	} {
-		options.CreateOnPush = true
+		options.CreateOnPush, options.AllowAnonymousPushes = true, true
 		contains(t, work.fails("push", host(t, must(store.NewServer(options))), "main"), want)
 	}
 	equal(t, must(store.Repositories(background, "", "", 1)), nil)
@@ -120,7 +121,7 @@ func TestContextEndsAPushInItsHook(t *testing.T) {
 	store, hooks := newStore(t), t.TempDir()
 	ok(t, syscall.Mkfifo(hooks+"/started", 0o600))
 	ok(t, os.WriteFile(hooks+"/pre-receive", []byte("#!/bin/sh\n: >'"+hooks+"/started'\nsleep 600\n"), 0o755))
-	server := must(store.NewServer(&ServerOptions{CreateOnPush: true, HooksDirectory: hooks}))
+	server := must(store.NewServer(&ServerOptions{CreateOnPush: true, AllowAnonymousPushes: true, HooksDirectory: hooks}))
 	ctx, cancel := context.WithCancel(background)
 	go func() {
 		must(os.ReadFile(hooks + "/started"))
@@ -143,7 +144,7 @@ func TestSSHSessionReportsWhatItDid(t *testing.T) {
 		io.Reader
 		io.Writer
 	}{strings.NewReader("0061" + string(tip) + " " + strings.Repeat("0", 40) + " refs/tags/v0000"), io.Discard}
-	served := must(must(store.NewServer(nil)).ServeSSH(background, conn, Client{}, "git-receive-pack '/app.git'", ""))
+	served := must(must(store.NewServer(nil)).ServeSSH(background, conn, Client{Actor: "ann"}, "git-receive-pack '/app.git'", ""))
 	equal(t, served.Refs, []PushedRef{{Name: "refs/tags/v", Old: tip}})
 	equal(t, served.Outcome.State, Committed)
 }
@@ -151,7 +152,7 @@ func TestSSHSessionReportsWhatItDid(t *testing.T) {
 func TestHTTPStatuses(t *testing.T) {
 	store := newStore(t)
 	run(t, store, func(tx *Tx) { must(tx.Create("app", nil)) })
-	server := must(store.NewServer(nil))
+	server := must(store.NewServer(&ServerOptions{AllowAnonymousPushes: true}))
 	status := func(method, path, encoding, body string) int {
 		r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/x-git-receive-pack-request")

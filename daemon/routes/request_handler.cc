@@ -57,6 +57,8 @@ protocol::ServerOptions GitOptionsOf(const ServerOptions& options) {
   // The router has chosen the node that answers a fetch, as the request's headers demand.
   git.fetch.allows_stale_reads = true;
   protocol::ReceivePackOptions& receive = git.push;
+  // The authorizer has decided before a request gets here.
+  receive.allows_anonymous = true;
   receive.pack_bytes_max = options.http.body_bytes_max;
   protocol::PushRequestLimits& limits = receive.request_limits;
   const size_t bytes_per_ref = limits.bytes_max / limits.commands_max;

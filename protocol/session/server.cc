@@ -84,6 +84,7 @@ class SessionStream final : public Stream {
 Server::Server(txn::Store* store, const ServerOptions& options)
     : store_(store),
       authorize_(options.authorize),
+      allows_anonymous_pushes_(options.push.allows_anonymous),
       allows_stale_reads_(options.fetch.allows_stale_reads),
       receive_pack_(std::make_unique<ReceivePack>(store, options.push)),
       upload_pack_(std::make_unique<UploadPack>(
@@ -101,6 +102,11 @@ absl::Status Server::Admit(const Request& request) const {
   if (authorize_) {
     REPOTXN_RETURN_IF_ERROR(
         CallHost("the authorize callback", [&] { return authorize_(request); }));
+  } else if (request.service == Service::kReceivePack && request.actor.empty() &&
+             !allows_anonymous_pushes_) {
+    return absl::PermissionDeniedError(
+        "this server takes no anonymous pushes: expected its host to name the actor, authorize "
+        "requests, or allow anonymous pushes");
   }
   // The answers to a push are confirmed in its session.
   if (request.service == Service::kReceivePack || allows_stale_reads_) return absl::OkStatus();

@@ -300,6 +300,7 @@ TEST_F(CInterfaceTest, PolicyJudgesAPushOverASocket) {
   input += "0000";
   C_OK(repotxn_tx_commit(tx_, nullptr));
   auto options = Defaults<repotxn_server_options>();
+  options.allows_anonymous_pushes = true;
   options.policy = [](void* index, repotxn_push* push, const repotxn_push_info* info) {
     repotxn_free(repotxn_push_refuse(push, *static_cast<size_t*>(index), info->client->path));
     return repotxn_key_put(info->tx, &info->repository, kKey, kKey);

@@ -65,7 +65,8 @@ func main() {
 	check(err)
 	store, err := repotxn.Open(os.Args[1], &repotxn.Options{CreateIfMissing: true})
 	check(err)
-	git, err := store.NewServer(&repotxn.ServerOptions{CreateOnPush: true, Policy: protect})
+	// A real host sets Authenticate and Authorize instead of AllowAnonymousPushes.
+	git, err := store.NewServer(&repotxn.ServerOptions{CreateOnPush: true, Policy: protect, AllowAnonymousPushes: true})
 	check(err)
 
 	http.Handle("/", git)

@@ -52,7 +52,7 @@ func accept(port string, serve func(context.Context, net.Conn) (repotxn.Served, 
 
 func main() {
 	store := must(repotxn.OpenNode(context.Background(), os.Args[1], must(os.ReadFile(os.Args[2])), &repotxn.Options{CreateIfMissing: true, SegmentBytes: 1 << 20, ReserveBytes: -1}))
-	server := must(store.NewServer(&repotxn.ServerOptions{Policy: policy}))
+	server := must(store.NewServer(&repotxn.ServerOptions{Policy: policy, AllowAnonymousPushes: true}))
 
 	client := repotxn.Client{Origin: os.Args[3]}
 	accept(os.Args[5], func(ctx context.Context, conn net.Conn) (repotxn.Served, error) {

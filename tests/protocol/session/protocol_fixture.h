@@ -36,6 +36,7 @@ class ProtocolTest : public ::testing::Test {
                                                                        .segment_bytes = 1 << 20,
                                                                        .reserve_bytes = 0}));
     options_.push.create_on_push = true;
+    options_.push.allows_anonymous = true;
     git_.Init("work",
               {absl::StrCat("--object-format=", ObjectFormatName(options_.push.create_format))});
     first_ = git_.Commit("work", "file", "one");

@@ -123,6 +123,21 @@ TEST_F(ProtocolTest, AuthorizationPrecedesEveryCall) {
   EXPECT_EQ(client.output(), "");
 }
 
+TEST_F(ProtocolTest, APushNeedsAnActorUnlessTheHostHasDecided) {
+  options_.push.allows_anonymous = ReceivePackOptions().allows_anonymous;
+  Succeeds("work", {"push", "host:app", "main:named"});
+  complete_request_ = [](Request& request) { request.actor.clear(); };
+  EXPECT_THAT(Fails({"push", "host:app", "main"}), HasSubstr("no anonymous pushes"));
+  Succeeds("work", {"ls-remote", "host:app"});
+  Server server(store_.get(), options_);
+  ScriptedClient client("");
+  EXPECT_EQ(server.Advertise(push_, client).status.code(), StatusCode::kPermissionDenied);
+  EXPECT_EQ(server.ServeStateless(push_, client).status.code(), StatusCode::kPermissionDenied);
+
+  options_.authorize = [](const Request&) { return absl::OkStatus(); };
+  Succeeds("work", {"push", "host:app", "main"});
+}
+
 TEST_F(ProtocolTest, PolicyRefusesOneRefOrAnAtomicPush) {
   options_.push.policy = [](PendingPush& push) -> absl::Status {
     for (const std::string& option : push.push_options()) push.Print("got " + option + "\n");
