@@ -81,8 +81,7 @@ absl::Status Run(txn::Store& store) {
   const auto none = repotxn::ObjectId::Zero(tagged.format());
   REPOTXN_RETURN_IF_ERROR(deletion->UpdateRef(app, Tag("v1", none)));
   const txn::HousekeepingRun pack_refs{.tasks = {txn::HousekeepingTask::kPackRefs}};
-  REPOTXN_ASSIGN_OR_RETURN(const auto packed, store.RunHousekeeping(app_path, pack_refs));
-  REPOTXN_RETURN_IF_ERROR(packed.front().status);
+  REPOTXN_RETURN_IF_ERROR(store.RunHousekeeping(app_path, pack_refs).status());
   const txn::CommitResult deleted = deletion->Commit();
   std::cout << deleted.status << " at LSN " << deleted.lsn << "\n";
 

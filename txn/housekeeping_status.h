@@ -46,7 +46,7 @@ struct TaskResult {
 };
 
 struct HousekeepingRun {
-  // What is done, in the order of the tasks; empty: what is needed.
+  // What is done, in the order of the tasks; empty: what is needed. With `grace` or `expire_now`, a list must have kRepack.
   std::vector<HousekeepingTask> tasks{};
   // Every task, needed or not, and wholly: all refs are packed, all packs are rewritten. `tasks` is empty then.
   // Otherwise large packs and their indexes stay where possible (docs/internals/packs.md).
@@ -63,6 +63,8 @@ struct HousekeepingRun {
   std::vector<ObjectId> expire_now{};
   // As in RepackOptions. It needs `all`.
   bool aggressive = false;
+  // Returns the results even if a task has failed, or something stood in its way. Otherwise the call fails with its status.
+  bool allows_failure = false;
 };
 
 struct HousekeepingPlan {

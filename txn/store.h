@@ -504,8 +504,9 @@ class Store {
   absl::Status RunHousekeeping();
   // Looks what a repository needs.
   absl::StatusOr<HousekeepingPlan> PlanHousekeeping(const RepositoryPath& path);
-  // Does tasks here and now, paused or not; one result each, look at all of them. A task that is under way already is
-  // kAborted in its result; other tasks of the repository may run beside this. kInvalidArgument: the run contradicts itself.
+  // Does tasks here and now, paused or not, and returns a result for each. If one does not succeed, the others still run, and
+  // the call fails with its status. A task that is under way already is kAborted; other tasks of the repository may run beside
+  // this. kInvalidArgument: the run contradicts itself.
   absl::StatusOr<std::vector<TaskResult>> RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run);
   absl::StatusOr<RepositoryHousekeeping> HousekeepingStatus(const RepositoryPath& path);
   HousekeepingOverview HousekeepingStatus();

@@ -104,6 +104,7 @@ absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& cal
   run.deadline = call.deadline;
   run.cancellation = call.cancellation;
   run.progress = call.progress;
+  run.allows_failure = true;  // The reply lists each task beside the first error.
   REPOTXN_ASSIGN_OR_RETURN(const auto names, fields.OptionalStrings("tasks"));
   if (names && names->empty()) {
     return FieldError("empty task list: expected at least one task", "tasks");

@@ -352,7 +352,15 @@ absl::StatusOr<HousekeepingPlan> Store::PlanHousekeeping(const RepositoryPath& p
 absl::StatusOr<std::vector<TaskResult>> Store::RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run) {
   REPOTXN_RETURN_IF_ERROR(impl_->pipeline().CatchUp(run.cancellation));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
-  return impl_->maintenance().housekeeper.Run(id, run);
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<TaskResult> results, impl_->maintenance().housekeeper.Run(id, run));
+  if (run.allows_failure) return results;
+  // A fault says more than a task that it has kept from its work.
+  for (const TaskOutcome outcome : {TaskOutcome::kFailed, TaskOutcome::kStoodInTheWay}) {
+    for (const TaskResult& result : results) {
+      if (result.outcome() == outcome) return result.status;
+    }
+  }
+  return results;
 }
 absl::StatusOr<RepositoryHousekeeping> Store::HousekeepingStatus(const RepositoryPath& path) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));

@@ -473,6 +473,9 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
     return absl::InvalidArgumentError("invalid grace period: expected zero or more");
   }
   const bool prunes = run.grace || !run.expire_now.empty();
+  if (prunes && !run.tasks.empty() && std::ranges::count(run.tasks, HousekeepingTask::kRepack) == 0) {
+    return absl::InvalidArgumentError("invalid task selection: only a repack prunes objects, so expected it among the tasks");
+  }
   const auto room = prunes || root_->space()->is_full() ? root_->space()->PrepareToFree() : nullptr;
   if (run.all) return RunAll(id, run);
   if (run.aggressive) return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");

@@ -67,7 +67,8 @@ class HousekeepingTest : public ::testing::Test {
     EXPECT_THAT(plan, IsOk());
     return *std::move(plan);
   }
-  std::vector<TaskResult> Run(const HousekeepingRun& run) {
+  std::vector<TaskResult> Run(HousekeepingRun run) {
+    run.allows_failure = true;
     auto results = store().RunHousekeeping(Path("r"), run);
     EXPECT_THAT(results, IsOk());
     return *std::move(results);
@@ -152,8 +153,16 @@ TEST_F(HousekeepingTest, ATaskThatFailsKeepsNoOtherFromBeingDone) {
   EXPECT_EQ(Outcomes({results[0], results[1]}), "pack-refs nothing to do, merge-packs stood in the way");
 }
 
+TEST_F(HousekeepingTest, FailsIfATaskDoesNotSucceed) {
+  CreateWithKeepFile();
+  EXPECT_THAT(store().RunHousekeeping(Path("r"), {.tasks = {Task::kPackRefs, Task::kMergePacks}}),
+              StatusIs(StatusCode::kFailedPrecondition));
+}
+
 TEST_F(HousekeepingTest, RefusesARunThatContradictsItself) {
   world_.Create("r");
+  EXPECT_THAT(store().RunHousekeeping(Path("r"), {.tasks = {Task::kMergePacks}, .grace = absl::ZeroDuration()}),
+              StatusIs(StatusCode::kInvalidArgument));
   EXPECT_THAT(store().RunHousekeeping(Path("r"), {.tasks = {Task::kRepack}, .all = true}),
               StatusIs(StatusCode::kInvalidArgument));
   EXPECT_THAT(store().RunHousekeeping(Path("r"), {.all = true, .grace = absl::Seconds(-1)}),
