@@ -294,6 +294,7 @@ class Store {
   //   kDataLoss            STORE, CLEAN, meta/ or the log is missing or damaged; nothing was changed but the note in LOCK.
   //   kPermissionDenied    the process runs as root and the store belongs to another user.
   //   kUnimplemented       written by a newer format level.
+  //   kFailedPrecondition  the kernel is older than Linux 5.8, or libgit2 does not detect SHA-1 collisions.
   // `replication`: when several nodes have the store; must outlive it.
   static absl::StatusOr<std::unique_ptr<Store>> Open(const std::string& root, const StoreOptions& options,
                                                      const Replication* replication = nullptr);

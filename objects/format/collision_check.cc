@@ -5,10 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <mutex>
 #include <string>
-
-#include "storage/log.h"
 
 namespace repotxn::objects {
 namespace {
@@ -60,15 +57,12 @@ bool LibraryDetectsCollisions(const char* literal) {
   return SegmentContains(segment, message.data(), message.size());
 }
 
-void WarnUnlessCollisionsAreDetected() {
-  static std::once_flag checked;
-  std::call_once(checked, [] {
-    if (LibraryDetectsCollisions(git_object_type2string(GIT_OBJECT_BLOB))) return;
-    storage::LogWarning(
-        "libgit2 was built without SHA-1 collision detection, so small pushes and objects written "
-        "through the library are not checked for collision attacks: use a libgit2 with its default "
-        "SHA-1 implementation");
-  });
+absl::Status CheckCollisionsAreDetected() {
+  static const bool kIsDetected = LibraryDetectsCollisions(git_object_type2string(GIT_OBJECT_BLOB));
+  if (kIsDetected) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "libgit2 was built without SHA-1 collision detection, so a forged object could pass: "
+      "expected a libgit2 with its default SHA-1 implementation");
 }
 
 }  // namespace repotxn::objects

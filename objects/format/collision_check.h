@@ -3,13 +3,15 @@
 #ifndef REPOTXN_OBJECTS_FORMAT_COLLISION_CHECK_H_
 #define REPOTXN_OBJECTS_FORMAT_COLLISION_CHECK_H_
 
+#include "absl/status/status.h"
+
 namespace repotxn::objects {
 
 // Whether the library to which the string literal `literal` belongs has libgit2's detection.
 bool LibraryDetectsCollisions(const char* literal);
 
-// Logs a warning, once in a process, unless the libgit2 that is loaded has it.
-void WarnUnlessCollisionsAreDetected();
+// kFailedPrecondition unless the libgit2 that is loaded has it.
+absl::Status CheckCollisionsAreDetected();
 
 }  // namespace repotxn::objects
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/collision_check.h"
 #include "services/repair/scrub_worker.h"
 #include "services/verify/open_store_verifier.h"
 #include "storage/log.h"
@@ -145,8 +146,9 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, cons
   // Each opening replaces this file, so it belongs to the user who runs the store.
   REPOTXN_RETURN_IF_ERROR(storage::CheckNotRootBeside(root + "/meta/CURRENT"));
   if (!storage::SyncfsReportsErrors()) {
-    storage::LogWarning("Linux 5.8 or later is required: on this kernel a checkpoint does not notice write errors");
+    return absl::FailedPreconditionError("on this kernel a checkpoint would not notice write errors: expected Linux 5.8 or later");
   }
+  REPOTXN_RETURN_IF_ERROR(objects::CheckCollisionsAreDetected());
   if (options.create_if_missing) REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(root));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(root));
   Environment environment;
@@ -161,6 +163,7 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, cons
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(const Environment& environment,
                                                    const StoreOptions& options) {
   REPOTXN_RETURN_IF_ERROR(CheckOptions(options));
+  REPOTXN_RETURN_IF_ERROR(objects::CheckCollisionsAreDetected());
   Environment complete = environment;
   if (complete.file_system == nullptr) return absl::InvalidArgumentError("no file system given");
   if (complete.clock == nullptr) complete.clock = storage::Clock::System();

@@ -7,7 +7,6 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/collision_check.h"
 #include "services/engine/store_open.h"
 #include "services/replica/node_directory.h"
 #include "storage/base/errno_status.h"
@@ -87,7 +86,6 @@ Store::Impl::~Impl() {
 absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     const Environment& environment, const std::shared_ptr<storage::FileSystem>& owned,
     const StoreOptions& options) {
-  objects::WarnUnlessCollisionsAreDetected();
   for (int attempt = 1;; ++attempt) {
     storage::StartupThreads threads;
     std::unique_ptr<Impl> store(new Impl(environment, owned, options));

@@ -9,6 +9,7 @@ namespace {
 
 TEST(CollisionCheckTest, FindsTheDetectionInLibgit2AndNotInAnotherLibrary) {
   EXPECT_TRUE(LibraryDetectsCollisions(git_object_type2string(GIT_OBJECT_BLOB)));
+  EXPECT_TRUE(CheckCollisionsAreDetected().ok());
   EXPECT_FALSE(LibraryDetectsCollisions(zlibVersion()));
   // The check's own copy of the message does not count.
   EXPECT_FALSE(LibraryDetectsCollisions("a literal of this program"));

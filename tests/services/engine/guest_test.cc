@@ -1,8 +1,10 @@
 // A store in somebody else's process: its Git children, its handles, exceptions, fork() and exit().
 #include <fcntl.h>
+#include <sys/personality.h>
 #include <sys/stat.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <iostream>
 #include <stdexcept>
 #include <thread>
@@ -11,6 +13,7 @@
 #include "services/backup.h"
 #include "tests/runner/labels.h"
 #include "tests/support/in_fork.h"
+#include "tests/support/temp_directory.h"
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
 
@@ -284,6 +287,17 @@ struct GlobalHost {
 TEST(GuestDeathTest, AStoreInAGlobalVariableWorksUntilItIsDestroyed) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_EXIT(ExitWithGlobalStore(), ::testing::ExitedWithCode(0), "commit OK, close OK");
+}
+
+TEST(OldKernelTest, NoStoreOpens) {
+  const TempDirectory directory;
+  // With this flag, the kernel tells the calling thread that it is Linux 2.6.
+  const int before = personality(UNAME26);
+  if (before < 0) GTEST_SKIP() << "personality() is not allowed here";
+  const auto store = txn::Store::Open(directory.path() + "/store", {.create_if_missing = true});
+  personality(static_cast<unsigned long>(before));
+  EXPECT_THAT(store, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_TRUE(std::filesystem::is_empty(directory.path()));
 }
 
 }  // namespace
