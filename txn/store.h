@@ -279,6 +279,8 @@ struct RecoveryReport {
   bool was_clean = false;
   uint64_t entries_redone = 0;
   int64_t torn_bytes_cut = 0;
+  // Unknown files that were in the way of a write since the opening, each as "PLACE -> NEW PLACE". Refs and files are written
+  // after Open() has returned, so call Materialize() first for a complete list.
   std::vector<std::string> lost_found;
   // Pack files of replayed entries that have no intact copy.
   std::vector<std::string> damage = {};
@@ -464,7 +466,7 @@ class Store {
   // plain copy of the directory keeps it. A cluster that accepts a loss gets a new one while it is open.
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
-  const RecoveryReport& recovery_report() const;
+  RecoveryReport recovery_report() const;
   // Descriptor of LOCK, which Git children inherit; -1 in memory. Close() kills those that the library has started.
   int lock_descriptor() const;
   // Not OK once the store takes no more writes (I3).

@@ -34,9 +34,10 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
   txn::RecoveryReport report;
   uint64_t committed = 0;
   Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
+    const absl::Status written = store.Materialize();
     report = store.recovery_report();
     committed = store.committed_lsn().value();
-    if (const absl::Status written = store.Materialize(); !written.ok()) {
+    if (!written.ok()) {
       report.damage.push_back(absl::StrCat(
           "committed changes are kept in meta/ but cannot be written: ", written.message()));
     }

@@ -265,7 +265,11 @@ BucketCache* Store::cache() { return &impl_->cache(); }
 Backups* Store::backups() { return &impl_->backups(); }
 absl::Status Store::CheckNotOutsideCluster() const { return impl_->role().CheckNotOutsideCluster(); }
 StoreId Store::incarnation() const { return impl_->root().incarnation(); }
-const RecoveryReport& Store::recovery_report() const { return impl_->recovery_report(); }
+RecoveryReport Store::recovery_report() const {
+  RecoveryReport report = impl_->recovery_report();
+  report.lost_found = impl_->applier().materializer()->lost_found();
+  return report;
+}
 int Store::lock_descriptor() const { return impl_->root().lock_descriptor(); }
 Replica* Store::replica() { return impl_->replica(); }
 absl::Status Store::Health() const { return impl_->pipeline().poison(); }

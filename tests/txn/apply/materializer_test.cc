@@ -449,6 +449,8 @@ TEST_F(MaterializerTest, MovesUnknownThingsInTheWayToLostFound) {
   EXPECT_THAT(found, ::testing::HasSubstr("what somebody put here"));
   EXPECT_THAT(fs.DumpTree(txn::layout::LostFound()), ::testing::HasSubstr("x.lock"));
   EXPECT_THAT(storage::ReadFile(fs, directory_ / "info/refs"), IsOkAndHolds("unknown"));
+  EXPECT_THAT(world_.store().recovery_report().lost_found,
+              ::testing::Contains(::testing::HasSubstr("refs/heads/a -> lost-found/a.")));
 }
 
 TEST_F(MaterializerTest, MakesRefDirectoriesOnlyWhereTheyMayBeMissing) {
