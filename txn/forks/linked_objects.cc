@@ -6,7 +6,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/format/pack_index.h"
@@ -68,6 +70,12 @@ class ObjectLinker {
   }
 
  private:
+  struct ChosenPack {
+    storage::StorePath directory;
+    std::string name;
+    PackOrigin origin;
+  };
+
   absl::Status Step(absl::FunctionRef<absl::Status()> step) {
     return request_.is_long_step ? validator_.RunLongStep(changes_, step) : step();
   }
@@ -90,12 +98,39 @@ class ObjectLinker {
     return held_->Holds(oid);
   }
 
-  absl::StatusOr<bool> IsPackHeld(const storage::StorePath& packs, const std::string& name) {
+  absl::StatusOr<std::string> ChecksumOf(const storage::StorePath& packs,
+                                         const std::string& name) const {
+    const storage::StorePath file =
+        packs / objects::PackFileName(name, objects::PathKind::kPackIndex);
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, to_->format()));
+    return index->PackChecksum();
+  }
+
+  // Releases before 0.8.0 adopted a pack under any name, so a name does not identify the content.
+  // The link is named after the checksum, unless it would then replace a different pack.
+  absl::StatusOr<std::string> NameOfLink(const std::string& checksum) const {
+    const std::string name = absl::StrCat("pack-", absl::BytesToHexString(checksum));
+    if (to_->live == nullptr) return name;
+    const auto there = ChecksumOf(to_->live->directory() / objects::kPackDirectory, name);
+    // A damaged pack can only gain from being replaced.
+    if (absl::IsNotFound(there.status()) || absl::IsDataLoss(there.status())) return name;
+    REPOTXN_RETURN_IF_ERROR(there.status());
+    if (*there == checksum) return name;
+    objects::Checksum other(to_->format());
+    other.Add(checksum);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, other.Digest());
+    return absl::StrCat("pack-", absl::BytesToHexString(digest));
+  }
+
+  absl::StatusOr<bool> IsPackHeld(const storage::StorePath& packs, const std::string& name,
+                                  const std::string& checksum) {
     if (excepted_.empty()) return false;
-    // A pack is named after its content, which spares most lookups.
+    // A copy nearly always has the same name, which spares most lookups.
     for (const storage::StorePath& directory : excepted_) {
       REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(directory / "pack"));
-      if (absl::c_linear_search(names, name)) return true;
+      if (absl::c_linear_search(names, name) &&
+          ChecksumOf(directory / "pack", name).value_or("") == checksum)
+        return true;
     }
     const storage::StorePath file =
         packs / objects::PackFileName(name, objects::PathKind::kPackIndex);
@@ -201,14 +236,16 @@ class ObjectLinker {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(packs));
     for (const std::string& name : names) {
-      if (IsStaged(name)) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name));
+      REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, ChecksumOf(packs, name));
+      REPOTXN_ASSIGN_OR_RETURN(const std::string link, NameOfLink(checksum));
+      if (IsStaged(link)) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name, checksum));
       if (is_held) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, TakeIfWanted(id, packs, name));
       if (!is_wanted) continue;
       const auto origin =
           row ? RecordedOrigin(committed_, *committed_.OpenState(id, *row), name) : std::nullopt;
-      chosen_.try_emplace(name, packs, origin.value_or(PackOrigin::kUnknown));
+      chosen_.try_emplace(link, ChosenPack{packs, name, origin.value_or(PackOrigin::kUnknown)});
     }
     return absl::OkStatus();
   }
@@ -232,21 +269,20 @@ class ObjectLinker {
 
   absl::Status LinkPacks() {
     const storage::StorePath target = to_->pooled_packs->directory() / objects::kPackDirectory;
-    for (const auto& [name, source] : chosen_) {
-      const auto& [packs, origin] = source;
-      REPOTXN_DCHECK(!IsStaged(name));
+    for (const auto& [link, source] : chosen_) {
+      REPOTXN_DCHECK(!IsStaged(link));
       wal::AddPack pack;
-      pack.name = name;
+      pack.name = link;
       for (const objects::PathKind kind : objects::kPackFiles) {
         REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
-        const std::string file = objects::PackFileName(name, kind);
+        const storage::StorePath file = source.directory / objects::PackFileName(source.name, kind);
         // The entry would give a damaged file a valid digest and carry it to every node.
-        REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs_, packs, name, kind));
+        REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs_, source.directory, source.name, kind));
         REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
-                                 changes_->payload->AddLinked(packs / file));
-        REPOTXN_RETURN_IF_ERROR(fs_.Link(packs / file, target / file));
+                                 changes_->payload->AddLinked(file));
+        REPOTXN_RETURN_IF_ERROR(fs_.Link(file, target / objects::PackFileName(link, kind)));
       }
-      StagePack(std::move(pack), origin, to_);
+      StagePack(std::move(pack), source.origin, to_);
     }
     return absl::OkStatus();
   }
@@ -288,8 +324,7 @@ class ObjectLinker {
   std::vector<storage::StorePath> sources_, excepted_;
   absl::flat_hash_set<ObjectId> unlinked_;    // Those of `only` that no chosen pack has.
   std::unique_ptr<objects::ObjectSet> held_;  // Those of `excepted_`, opened on demand.
-  // Packs to link, with their directories.
-  std::map<std::string, std::pair<storage::StorePath, PackOrigin>> chosen_;
+  std::map<std::string, ChosenPack> chosen_;  // By the name of the link.
 };
 
 }  // namespace

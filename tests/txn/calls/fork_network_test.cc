@@ -482,5 +482,41 @@ TEST_P(NetworkTest, VerificationFindsAHoleInAMemberWhosePoolIsIntact) {
 INSTANTIATE_TEST_SUITE_P(Formats, NetworkTest,
                          ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
 
+// Releases before 0.8.0 adopted a pack under any name.
+TEST_P(NetworkTest, TwoPacksOfOneNameLoseNoObjectInAForkOrAShare) {
+  txn::StoreOptions options = GitStore::Options();
+  options.keep_inventories = false;
+  world_.Close();
+  git().Run("rm -r store && mkdir store");
+  world_.Open(options);
+  const auto rename = [&](const RepositoryId& id, const std::string& name) {
+    world_.Close();
+    git().Run(absl::StrCat("cd ", GitStore::Directory(id), "/objects/pack && for file in pack-*; do mv $file ",
+                           name, ".${file#*.}; done"));
+    world_.Open(options);
+  };
+  const auto name_in = [&](const RepositoryId& id) {
+    world_.WritePacks();
+    return git().Line("basename " + GitStore::Directory(id) + "/objects/pack/*.pack .pack");
+  };
+  for (const bool is_pool_misnamed : {false, true}) {
+    const std::string path = is_pool_misnamed ? "b" : "a";
+    const RepositoryId founder = world_.Create(path);
+    Push(2, "refs/heads/main", -1, path);
+    const RepositoryId member = NetworkFork(founder, path + "-member");
+    Push(3, "refs/heads/main", 2, path + "-member");
+    const RepositoryId pool = PoolOf(founder).value();
+    is_pool_misnamed ? rename(pool, name_in(member)) : rename(member, name_in(pool));
+
+    const RepositoryId fork = Fork(member, path + "-fork");
+    Share(member);
+    ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.SharePacks(member).status(); }));
+    world_.Close();
+    for (const RepositoryId& id : {founder, member, fork}) EXPECT_EQ(world_.Fsck(id), "") << path;
+    EXPECT_EQ(Files("*.pack", pool), "2\n");
+    world_.Open(options);
+  }
+}
+
 }  // namespace fork_network_test
 }  // namespace repotxn::testing
