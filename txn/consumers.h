@@ -24,6 +24,10 @@
 // so (kOutOfRange) until its owner takes note with DropConsumer(). One that is stuck or fails delays no other consumer,
 // no commit and no checkpoint [B14].
 //
+// Loss. A restore from a backup, a rebuild of the catalogue and a node's new copy of the store keep no entries for a local consumer.
+// It is then dropped in the same way, and marked as lost. If the names of the consumers are unknown, as after a rebuild, each name
+// is presumed lost until DropConsumer() has removed it, or it is created with ConsumerStart::from.
+//
 // In a cluster. A consumer belongs to its node, unless it is ConsumerStart::is_replicated. Then every node has it and keeps
 // the log for it. An acknowledgement reaches the other nodes within a second or so, and at Close(); a reader on another node
 // continues from there. Store::ClaimConsumer() chooses one reader. Calls may wait for the sequencer and the other nodes. If
@@ -187,6 +191,7 @@ struct ConsumerInfo {
   int64_t lag_entries = 0;
   int64_t lag_bytes = 0;
   bool large_files = false;  // from ConsumerStart
+  bool is_lost = false;      // dropped by a copy, restore or rebuild of the store, and not for its lag
 };
 
 // 1 to 64 characters of [A-Za-z0-9._-]; kInvalidArgument otherwise.

@@ -384,7 +384,7 @@ class Store {
   // options.wait passed first. One call at a time for each consumer.
   //
   // Errors
-  //   kOutOfRange          it lagged too far and was dropped, durably; payload "acknowledged_lsn" tells where it stood.
+  //   kOutOfRange          it lagged too far or was lost, and is dropped; payload "acknowledged_lsn" tells where it stood.
   //   kNotFound            no such consumer, or removed meanwhile.
   //   kCancelled           InterruptConsumer().
   //   kUnavailable         the store closes, or takes no more entries after a fault, or only another node has the next one.

@@ -16,6 +16,11 @@ constexpr absl::Duration kClaimPeriod = absl::Milliseconds(250);
 // Another node can replace the consumer, and an interrupt that was meant for the old one is then lost.
 constexpr absl::Duration kGroupWaitMax = absl::Seconds(1);
 
+bool IsLost(const txn::Store& store, const std::string& name) {
+  return std::ranges::any_of(store.ListConsumers(),
+                             [&](const txn::ConsumerInfo& consumer) { return consumer.name == name && consumer.is_lost; });
+}
+
 bool IsAcknowledged(const txn::Store& store, const std::string& name, wal::Lsn lsn) {
   return std::ranges::any_of(store.ListConsumers(), [&](const txn::ConsumerInfo& consumer) {
     return consumer.name == name && consumer.acknowledged >= lsn;
@@ -33,8 +38,15 @@ absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options) {
 absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* store, const std::string& name,
                                                                     std::unique_ptr<EventSink> sink,
                                                                     const EventDeliveryOptions& options) {
-  REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
   std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, name, std::move(sink), options));
+  REPOTXN_RETURN_IF_ERROR(delivery->Join());
+  if (IsLost(*store, name)) {
+    // Waiting for an administrator would lose the new events too.
+    storage::LogWarning(absl::StrCat("the store was restored or rebuilt, so events that were waiting for ", name,
+                                     " are lost; delivery goes on with new ones"));
+    REPOTXN_RETURN_IF_ERROR(store->DropConsumer(name));
+    REPOTXN_RETURN_IF_ERROR(delivery->Join());
+  }
   REPOTXN_RETURN_IF_ERROR(delivery->worker_.Start([raw = delivery.get()] { raw->Run(); }));
   if (!options.group.empty()) {
     REPOTXN_RETURN_IF_ERROR(delivery->renewer_.Start([raw = delivery.get()] { raw->RenewDuringDeliveries(); }));

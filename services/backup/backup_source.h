@@ -29,6 +29,8 @@ inline constexpr absl::string_view kFamilyKey = "m/backup-family";
 // The files in meta/ in which a server notes its retention times for offline commands. A backup
 // holds each as a row with this prefix, which no copied row has.
 inline constexpr absl::string_view kRetentionRowPrefix = "m/backups/retention/";
+// A backup's row with the store's wal::Positions, from which a restore learns the consumers' names.
+inline constexpr absl::string_view kBackupConsumersKey = "m/backups/consumers";
 inline constexpr std::array<absl::string_view, 3> kRetentionFileNames = {
     "OUTCOME_RETENTION", "REF_HISTORY_OBJECTS", "UNREACHABLE_GRACE"};
 

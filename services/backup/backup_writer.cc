@@ -139,6 +139,11 @@ class BackupPass {
       return Count(std::ssize(key) + std::ssize(value));
     };
     REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "", add));
+    wal::Positions named = source_->positions()->positions();
+    std::erase_if(named.consumers, IsLogHold);
+    // Only the consumers are of use, and equal rows let an idle store's backups share their data.
+    named.applied = {};
+    REPOTXN_RETURN_IF_ERROR(add(kBackupConsumersKey, wal::EncodePositions(named)));
     for (const absl::string_view name : kRetentionFileNames) {
       const auto text = storage::ReadFile(*store_, layout::Metadata() / name);
       if (absl::IsNotFound(text.status())) continue;

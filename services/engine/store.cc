@@ -395,6 +395,11 @@ absl::Status Store::Close() {
 }
 
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
+  REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
+  if (!start.from && (!start.is_replicated || impl_->shared() == nullptr)) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, impl_->feed().table()->CreateIfPresumedLost(name));
+    if (is_lost) return absl::OkStatus();
+  }
   if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);
   return impl_->feed().CreateConsumer(name, start);
 }
@@ -402,7 +407,7 @@ absl::Status Store::JoinConsumer(absl::string_view name, absl::string_view group
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(group));
   if (impl_->shared() != nullptr) return impl_->shared()->JoinConsumer(name, group);
-  const absl::Status created = impl_->feed().CreateConsumer(name, {});
+  const absl::Status created = CreateConsumer(name, {});
   return absl::IsAlreadyExists(created) ? absl::OkStatus() : created;
 }
 absl::Status Store::ClaimConsumer(absl::string_view name, absl::Duration lease) {

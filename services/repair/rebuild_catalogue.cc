@@ -138,6 +138,7 @@ absl::Status WriteRebuiltMetadata(storage::FileSystem& fs, const RetainedLog& lo
   batch.Put(kForgottenKey, absl::StrCat(absl::ToUnixNanos(std::max(now, log.newest_time)) + 1));
   PutRebuildMark({log.end.lsn, now}, &batch);
   batch.Put(kPositionsKey, wal::EncodePositions({log.end, {}}));
+  batch.Put(kLostConsumersPrefix, "");
   REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
   return metadata->Close();
 }

@@ -25,6 +25,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/retention/consumer_table.h"
+#include "txn/retention/log_holds.h"
 #include "txn/state/stored_level.h"
 #include "wal/log/payload_journal.h"
 #include "wal/replicated/replica_rows.h"
@@ -77,6 +78,24 @@ absl::Status AddDisputesOf(CopySession* node, std::set<RepositoryId>* disputes) 
     if (id.ok()) disputes->insert(*id);
     return id.status();
   });
+}
+
+// Adds the consumers that the node's own meta/ has and that are not replicated, so that they learn of the entries that a copy skips.
+absl::Status AddLocalConsumersAsLost(storage::FileSystem& fs, wal::Positions* positions, storage::MetadataBatch* batch) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::OpenWith(&fs, layout::Metadata(), {.start_read_only = true}));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Positions old, ConsumerTable::Load(metadata.get()));
+  ConsumerTable consumers(metadata.get(), old);
+  SharedTable replicated(metadata.get(), &consumers, storage::Clock::System(), {}, [](bool) {});
+  REPOTXN_RETURN_IF_ERROR(replicated.Load());
+  for (const wal::ConsumerPosition& consumer : old.consumers) {
+    if (IsLogHold(consumer) || replicated.FindByConsumer(consumer.name)) continue;
+    wal::AddLostConsumer(positions, consumer.name, consumer.acknowledged.lsn);
+  }
+  return metadata->Scan(kLostConsumersPrefix, storage::PrefixEnd(kLostConsumersPrefix),
+                        [batch](absl::string_view key, absl::string_view value) {
+                          batch->Put(key, value);
+                          return true;
+                        });
 }
 
 class Receiver {
@@ -225,10 +244,11 @@ class Receiver {
     nodes.insert(nodes.begin(), from_);
     REPOTXN_ASSIGN_OR_RETURN(const ConsumerBacklog backlog,
                              CopyConsumerBacklog(fs_, random_, replication_, nodes, copied_.position, log));
-    if (backlog.rows.empty()) return absl::OkStatus();
     wal::Positions positions;
     storage::MetadataBatch batch;
     SharedTable::Seed(backlog.rows, backlog.log_start, &positions, &batch);
+    REPOTXN_ASSIGN_OR_RETURN(const bool had_store, storage::Exists(*fs_, layout::StoreFile()));
+    if (had_store && !AddLocalConsumersAsLost(*fs_, &positions, &batch).ok()) batch.Put(kLostConsumersPrefix, "");
     return ConsumerTable(metadata, std::move(positions)).AdvanceApplied(copied_.position, std::move(batch)).status();
   }
 

@@ -214,7 +214,9 @@ std::vector<HealthReason> CollectHealthReasons(Store& store,
     if (!consumer.is_dropped) continue;
     reasons.push_back({"consumer_dropped",
                        absl::StrCat("consumer ", consumer.name,
-                                    " lagged too far and has missed the entries after LSN ",
+                                    consumer.is_lost ? " was lost in a copy, restore or rebuild,"
+                                                     : " lagged too far",
+                                    " and has missed the entries after LSN ",
                                     consumer.acknowledged.value(), "; see `consumers drop`")});
   }
   CheckBucketHealth(store.cache()->Status(), reasons);

@@ -21,6 +21,8 @@
 //   i/...                     the inventories (txn/state/inventory_table.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
+//   m/lost-consumers/         empty value: consumers whose names are unknown may have been lost (txn/retention/consumer_table.h)
+//   m/lost-consumers/<name>   empty value: a consumer of this name was removed since
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
@@ -72,6 +74,7 @@ struct OutcomeRow {
 };
 
 inline constexpr absl::string_view kPositionsKey = "m/positions";
+inline constexpr absl::string_view kLostConsumersPrefix = "m/lost-consumers/";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
 inline constexpr absl::string_view kOwedPathPrefix = "m/owed/";
 inline constexpr absl::string_view kProbationKey = "m/probation";

@@ -108,7 +108,7 @@ std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
     const bool large_files = consumers_->WantsLargeFiles(consumer.name);
     list.push_back({consumer.name, lsn, consumer.dropped,
                     static_cast<int64_t>(committed - std::min(committed, lsn.value())),
-                    BytesHeldBy(lsn, large_files), large_files});
+                    BytesHeldBy(lsn, large_files), large_files, wal::IsLost(consumer)});
   }
   return list;
 }

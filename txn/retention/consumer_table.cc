@@ -17,8 +17,10 @@ namespace {
 constexpr absl::string_view kAcknowledgedUrl = "repotxn/acknowledged_lsn";
 
 absl::Status Dropped(const wal::ConsumerPosition& consumer) {
-  absl::Status status =
-      absl::OutOfRangeError("consumer exceeded its lag limit and was dropped");
+  absl::Status status = absl::OutOfRangeError(
+      wal::IsLost(consumer) ? "consumer may have missed entries, because the store was copied, restored or rebuilt: drop it, "
+                              "and create it again"
+                            : "consumer exceeded its lag limit and was dropped");
   storage::SetPayloadText(status, kAcknowledgedUrl, absl::StrCat(consumer.acknowledged.lsn.value()));
   return status;
 }
@@ -114,6 +116,23 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
   return absl::OkStatus();
 }
 
+absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name) {
+  const storage::MutexLock lock(&mutex_);
+  if (is_closed_ || wal::FindConsumer(positions_, name) != nullptr) return false;
+  const absl::Status marked = metadata_->Get(kLostConsumersPrefix).status();
+  if (absl::IsNotFound(marked)) return false;
+  REPOTXN_RETURN_IF_ERROR(marked);
+  const absl::Status told = metadata_->Get(absl::StrCat(kLostConsumersPrefix, name)).status();
+  if (told.ok()) return false;
+  if (!absl::IsNotFound(told)) return told;
+  wal::Positions next = positions_;
+  wal::AddLostConsumer(&next, name, wal::Lsn::Zero());
+  if (next == positions_) return false;
+  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));
+  positions_ = std::move(next);
+  return true;
+}
+
 absl::Status ConsumerTable::Remove(absl::string_view name) {
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
@@ -121,6 +140,8 @@ absl::Status ConsumerTable::Remove(absl::string_view name) {
   REPOTXN_RETURN_IF_ERROR(wal::RemoveConsumer(&next, name));
   storage::MetadataBatch batch;
   batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
+  // Whoever removes a consumer knows that its next one starts anew.
+  if (metadata_->Get(kLostConsumersPrefix).ok()) batch.Put(absl::StrCat(kLostConsumersPrefix, name), "");
   REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
   large_files_.erase(std::string(name));
   positions_ = std::move(next);

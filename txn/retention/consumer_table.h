@@ -69,6 +69,9 @@ class ConsumerTable {
   // Durable when it returns OK. kAlreadyExists; kOutOfRange `acknowledged` is below the low-water mark by now.
   absl::Status Create(absl::string_view name, const wal::LogPosition& acknowledged, bool large_files)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  // After a copy, restore or rebuild that could not tell which consumers there were, any name may be that of one. This then
+  // creates the consumer as a lost one, unless one of that name was removed since, and returns true. Durable when it does.
+  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   // Durable when it returns OK. kNotFound.
   absl::Status Remove(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   // Not synced. kNotFound; kOutOfRange it has been dropped; kFailedPrecondition `lsn` was not delivered (I2), changes

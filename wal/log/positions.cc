@@ -19,6 +19,12 @@ bool NameIsBelow(const ConsumerPosition& consumer, absl::string_view name) {
   return consumer.name < name;
 }
 
+ChainChecksum LostChain() {
+  ChainChecksum chain;
+  chain.bytes.fill(0xff);
+  return chain;
+}
+
 void AppendPosition(const LogPosition& position, std::string* out) {
   Append64(position.lsn.value(), out);
   AppendBytes(position.chain.view(), out);
@@ -84,6 +90,16 @@ std::vector<std::string> DropConsumers(Positions* positions,
     names.push_back(consumer.name);
   }
   return names;
+}
+
+void AddLostConsumer(Positions* positions, absl::string_view name, Lsn lsn) {
+  if (FindConsumer(*positions, name) != nullptr) return;
+  if (!Acknowledge(positions, name, {lsn, LostChain()}).ok()) return;
+  DropConsumers(positions, [name](const ConsumerPosition& each) { return each.name == name; });
+}
+
+bool IsLost(const ConsumerPosition& consumer) {
+  return consumer.dropped && consumer.acknowledged.chain == LostChain();
 }
 
 std::string EncodePositions(const Positions& positions) {

@@ -7,7 +7,9 @@
 // Replicator::Applied() [B15]: a mark taken from memory would let the log go where a consumer comes
 // back to after a crash.
 //
-// A consumer that lags past its limit is dropped, marked, and told so; it never fills the disk.
+// A consumer that lags past its limit is dropped, marked, and told so; it never fills the disk. So
+// is a lost one, whose entries went with a copy, a restore or a rebuild of the store. Its chain has
+// all bits set.
 //
 // Stored form, little-endian: level (4 bytes, 1), applied LSN (8), applied chain (16), number of
 // consumers (4); each consumer: name length (2), name, LSN (8), chain (16), flags (1; bit 0
@@ -65,6 +67,10 @@ absl::Status RemoveConsumer(Positions* positions, absl::string_view name);
 // Drops every consumer that `lags`, unless it has been dropped before; returns their names.
 std::vector<std::string> DropConsumers(Positions* positions,
                                        absl::FunctionRef<bool(const ConsumerPosition&)> lags);
+
+// Adds a lost consumer that had acknowledged `lsn`, unless the name is taken or there is no room.
+void AddLostConsumer(Positions* positions, absl::string_view name, Lsn lsn);
+bool IsLost(const ConsumerPosition& consumer);
 
 std::string EncodePositions(const Positions& positions);
 // Errors: kUnimplemented a newer level; kDataLoss anything else.
