@@ -31,14 +31,10 @@ repotxn_test(Install.GoPackagePassesAndHostsGit install/other_languages ${PROJEC
   LABELS install TIMEOUT 600 PROCESSORS 2)
 repotxn_test_files(install/check_headers install/strained_host.c)
 
-# A program written for each release, and the data that each stored.
-repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program program ${build} LABELS released)
-set(forge_build ${build})
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15 AND NOT REPOTXN_SANITIZE)
-  # The forge needs std::source_location.
-  set(forge_build ${PROJECT_BINARY_DIR} g++)
-endif()
-repotxn_test(Upgrade.ReleasedForgeBuildsAndRuns released/check-program forge ${forge_build} LABELS released)
+# Programs that follow the manual of the last release, and the data that each release stored.
+repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program c++ ${build} LABELS released)
+repotxn_test(Upgrade.ReleasedCProgramRuns released/check-program c ${PROJECT_BINARY_DIR} LABELS released)
+repotxn_test(Upgrade.ReleasedGoHostRuns released/check-program go ${PROJECT_BINARY_DIR} LABELS released TIMEOUT 600)
 repotxn_test(Upgrade.ReleasedStoresOpen released/check-stores LABELS released)
 repotxn_test_files(released/make-store-7)
 repotxn_test(Upgrade.ReleasedBackupsExportAndClusterOpen released/938f79d/check LABELS released)
@@ -49,8 +45,6 @@ repotxn_test(Upgrade.SamplesOfRelease050Open released/check-samples f37a202e LAB
 repotxn_test(Upgrade.SamplesOfRelease060Open released/check-samples 5e0b7599 LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease070Open released/check-samples e3ae5c43 LABELS released)
 repotxn_test(Upgrade.ForksShedTheirPoolLinks released/f37a202e/check-pool-links LABELS released)
-repotxn_test(Upgrade.ReleasedCAndGoProgramsRun released/75546c39/check-programs ${PROJECT_BINARY_DIR}
-  LABELS released TIMEOUT 600)
 set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
   Upgrade.SamplesOfRelease030Open Upgrade.SamplesOfRelease040Open Upgrade.SamplesOfRelease050Open
   Upgrade.SamplesOfRelease060Open Upgrade.SamplesOfRelease070Open
