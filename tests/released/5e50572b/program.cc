@@ -137,7 +137,8 @@ absl::Status CreateAndConflict() {
   const locks::ConflictDetail why = locks::ConflictDetailOf(lost.status).value();
   Expect(why.rule == locks::ConflictRule::kLinkWritten && !why.rule_text().empty());
   Expect(why.conflicting_lsn == won.lsn && why.conflicting_transaction == won.transaction_id);
-  std::cout << why << why.key << " " << why.snapshot_lsn << " " << app << " " << path << "\n";
+  std::cout << why << "\n"
+            << why.key << " " << why.snapshot_lsn << " " << app << " " << path << "\n";
   Expect(!txn::MessageForClient(lost.status).empty() && store->Metrics().conflicts > 0);
   Expect(!store->activity()->RecentConflicts(10).empty());
   using enum locks::ConflictRule;
@@ -178,15 +179,16 @@ void RetryAndAskForOutcomes() {
   const auto result = store->Run({.begin = begin, .retries_max = 3, .is_id_new = true}, body);
   Expect(result.outcome == txn::CommitOutcome::kCommitted && result.attempts == 2);
   Expect(!result.is_repeat && result.read_lsn >= result.lsn);
-  Expect(store->Run({.begin = {.request_id = "request"}}, body).is_repeat);
+  const auto drop = [&](Transaction& t) { return t.PutKey(keys, "dropped", "1"); };
+  Expect(store->Run({.begin = {.request_id = "request"}}, drop).is_repeat);
   Expect(store->OutcomeOf(id).lsn == result.lsn);
   Expect(store->OutcomeOfRequest("request", absl::Now()).lsn == result.lsn);
   Use(txn::CommitOutcome::kUnknown, txn::CommitOutcome::kPending, id.ToHex());
   source.request_stop();
-  Expect(absl::IsCancelled(store->Run({.begin = {.cancellation = token}}, body).status));
+  Expect(absl::IsCancelled(store->Run({.begin = {.cancellation = token}}, drop).status));
 
   const auto kept = Must(store->Begin({})), dropped = Must(store->Begin({}));
-  Must(dropped->PutKey(keys, "dropped", "1"));
+  Must(drop(*dropped));
   dropped->Abort();
   Must(kept->Extend());
   Must(kept->Confirm());
@@ -418,7 +420,7 @@ void ServeGit(const std::string& pack) {
   server.Shutdown();
 }
 
-void ManageRepositories() {
+void ManageRepositories(const std::string& root) {
   RepositoryId wide;
   Change([&](Transaction& t) {
     const txn::CreateOptions options{.format = ObjectFormat::kSha256,
@@ -455,6 +457,7 @@ void ManageRepositories() {
   const txn::AdoptionReport tried = Must(store->AdoptTree("outside", "new", adopt)).at(0);
   Expect(!tried.is_adopted() && tried.refusals.empty());
   wide = Must(store->Adopt("outside/wide.git", Path("new/adopted"), {})).id;
+  Expect(std::filesystem::remove(root + "/outside"));
   Change([&](Transaction& t) { Must(t.DeleteRepository(wide)); });
   Must(store->PurgeRepository(wide));
   Expect(Must(store->ListDeletedRepositories()).empty());
@@ -475,7 +478,8 @@ void ForkAndPool() {
     Must(t.UpdateRef(app, {.name = Ref("refs/pull/1/head"), .value = RefValue::Object(tip)}));
   });
   Change([&](Transaction& t) { Must(txn::SetReadOnly(t, fork, true)); });
-  Expect(absl::IsPermissionDenied(Must(store->Begin({}))->PutFile(fork, "description", {})));
+  const auto write = [&](Transaction& t) { return t.PutFile(fork, "note", {.content = "late"}); };
+  Expect(absl::IsPermissionDenied(store->Run({}, write).status));
   const RepositoryId member = Must(Reader()->OpenRepository(Path("team/imported")));
   Change([&](Transaction& t) { pool = Must(t.CreatePool(member, Path("team/shared"))); });
   Expect(Must(Reader()->ObjectExists(pool, second)));
@@ -686,7 +690,7 @@ int main(int argc, char** argv) {
   const auto pack = Must(txn::RunGit(*Reader(), app, {"pack-objects", "--revs", "--stdout"}, tips));
   ImportPack(pack.output);
   ServeGit(pack.output);
-  ManageRepositories();
+  ManageRepositories(root);
   ForkAndPool();
   Consume();
   KeepHouse();

@@ -220,8 +220,8 @@ func serve(store *repotxn.Store) {
 		io.Reader
 		io.Writer
 	}
-	client := repotxn.Client{Actor: "ann"}
-	must(server.ServeSSH(ctx, connection{strings.NewReader("0000"), &ssh}, client, "git-upload-pack 'team/app.git'", ""))
+	client, command := repotxn.Client{Actor: "ann"}, "git-upload-pack 'team/app.git'"
+	must(server.ServeSSH(ctx, connection{strings.NewReader("0000"), &ssh}, client, command, ""))
 	has(ssh.String(), tip)
 	line := "git-upload-pack /team/app.git\x00"
 	input := strings.NewReader(fmt.Sprintf("%04x%s0000", len(line)+4, line))
