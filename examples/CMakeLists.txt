@@ -28,11 +28,8 @@ foreach(source ${sources})
   if(name STREQUAL "three_nodes")
     target_link_libraries(example_${name} PRIVATE repotxn::cluster)
   elseif(name STREQUAL "forge")
-    # The program that tests the released forge tests this one too, with this header instead of its own.
-    set(driver ${PROJECT_SOURCE_DIR}/tests/released/938f79d/forge/main.cc)
-    target_sources(example_forge PRIVATE forge/ssh.cc ${driver})
-    set_source_files_properties(${driver} PROPERTIES COMPILE_DEFINITIONS FORGE_H_
-      COMPILE_OPTIONS "-w;-include;${CMAKE_CURRENT_SOURCE_DIR}/forge/forge.h")
+    target_sources(example_forge PRIVATE forge/ssh.cc forge/main.cc)
+    set_source_files_properties(forge/main.cc PROPERTIES COMPILE_OPTIONS -w)
   endif()
 
   if(repotxn_tests)
