@@ -524,6 +524,8 @@ absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const Obj
     REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
     if (objects == nullptr) return false;
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
+    // A purge on demand does not wait, and may have taken the directory away during the call.
+    if (!exists && repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(repository->live->CheckNotPurged());
     if (!exists) REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*state_, changes_.get(), *repository, oid));
     if (!exists || changes_->access == Access::kReadOnly) return exists;
     repository->found_objects.push_back(oid);

@@ -116,6 +116,14 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
 
 absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
                                           bool holds_snapshot, const RepositoryId* subject) {
+  // A purge on demand does not wait, so a call may have missed an object or a pool in its directory.
+  if (holds_snapshot && (absl::IsFailedPrecondition(error) || absl::IsDataLoss(error))) {
+    for (const auto& [id, repository] : changes->repositories) {
+      if (repository.live == nullptr) continue;
+      if (absl::Status purged = repository.live->CheckNotPurged(); !purged.ok())
+        return Record(std::move(purged), changes, holds_snapshot);
+    }
+  }
   // Git reports the objects at the far end of such a chain as missing.
   if (absl::IsDataLoss(error) && holds_snapshot && HasChainBeyondGit(*state_, *changes)) {
     return absl::FailedPreconditionError(

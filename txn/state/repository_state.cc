@@ -568,12 +568,12 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   options.open_packs = open_packs_;
   options.is_condemned = [condemned = condemned_](const storage::StorePath& file) { return condemned->Contains(file); };
   options.check_replaced = std::bind_front(&CondemnedFiles::CheckReplaced, condemned_);
-  REPOTXN_ASSIGN_OR_RETURN(auto opened,
-                           objects::ObjectLookup::Open(fs_, directory_ / "objects", options));
+  auto opened = objects::ObjectLookup::Open(fs_, directory_ / "objects", options);
+  if (!opened.ok()) return is_purged_.load() ? CheckNotPurged() : opened.status();
   const storage::MutexLock lock(&mutex_);
   // It may have read the chain before an unlink. That suits this caller, whose snapshot is older, but no later one.
   if (dropped != lookups_dropped_) return opened;
-  if (objects_ == nullptr) objects_ = std::move(opened);
+  if (objects_ == nullptr) objects_ = *std::move(opened);
   return objects_;
 }
 

@@ -57,8 +57,6 @@ bool ObjectSight::MayMiss(const RowView& view, const std::string& repository,
   for (const Rows* const state : states_) chains.insert(PeekChain(RowView(state), repository));
   for (const Rows* const rows : states_) {
     const RowView state(rows);
-    // A purge does not wait for snapshots.
-    if (state.Peek(repository + ":repository") == kDeletedRow) return true;
     for (const Names& chain : chains) {
       if (!RequiredObjects(state, chain).contains(object)) return true;
     }
