@@ -125,6 +125,7 @@ struct TransactionRecord {
   uint64_t lsn = 0;  // of its log entry; 0: none
   // Store::Run() has returned the error of this attempt's body, at `commit.ended`.
   bool has_failed_body = false;
+  bool ends_run = false;  // The result of its commit is that of Store::Run().
 };
 
 // A complete reading of the store, or of one snapshot directory.

@@ -44,13 +44,19 @@ std::optional<Finding> OutcomeCheck::Check(const History& history, const Restart
 std::optional<Finding> OutcomeCheck::CheckRepetition(const TransactionRecord& record) const {
   if (record.request.empty()) return std::nullopt;
   const Call& commit = record.commit;
-  const bool was_judged = record.has_failed_body || commit.lost_on_row ||
-                          commit.result == "refused" || commit.result == "read-only";
+  // A fault, or the end of its snapshot, can keep a commit from looking for the first outcome.
+  const bool has_lost = commit.result == "aborted" && (commit.lost_on_row || !commit.follows_fault);
+  const bool was_judged = record.has_failed_body || has_lost || commit.result == "refused" ||
+                          commit.result == "read-only";
   for (const Commit& first : commits_) {
     if (first.request != record.request ||
         commit.ended.clock >= first.begun.clock + kOutcomeRetention)
       continue;
-    if (first.lsn < record.lsn || (was_judged && first.lsn <= record.first_snapshot)) {
+    // Commit() may lose to a request that overlaps it, but Run() has to ask once more.
+    const bool has_run_lost = record.ends_run && has_lost && !commit.follows_fault &&
+                              first.lsn != 0 && first.lsn <= commit.conflict_lsn;
+    if (first.lsn < record.lsn || has_run_lost ||
+        (was_judged && first.lsn <= record.first_snapshot)) {
       return Finding{"two outcomes", commit.line,
                      absl::StrCat("request ", record.request, " was committed at LSN ", first.lsn,
                                   ", and its repetition has another result")};

@@ -3,6 +3,7 @@
 //   * Each id has one final outcome while that is kept.
 //   * "Committed" names a commit that was made with this id, and "fenced" follows a query.
 //   * A request that was committed before a transaction began decides the result of that one.
+//   * Store::Run() never reports a conflict with a commit of its own request, or with a later one.
 #ifndef REPOTXN_FUZZ_SCENARIO_OUTCOME_CHECK_H_
 #define REPOTXN_FUZZ_SCENARIO_OUTCOME_CHECK_H_
 

@@ -222,6 +222,7 @@ std::optional<std::string> Session::RunAttempts(const Call& commit, Attempt atte
       (result.committed() || WordOf(result.status) == "fenced"))
     record = &unrun;
   if (record != nullptr) {
+    record->ends_run = true;
     std::string verdict = RecordCommit(recorder_, record, result, commit);
     CheckConflictIsReported(result.status, result.transaction_id, &record->commit);
     return verdict;

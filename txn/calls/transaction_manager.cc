@@ -164,6 +164,16 @@ CommitResult TransactionManager::RunWithRetries(
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
       if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
+        // The winner may be another call of this request, and then its outcome is the answer.
+        if (!call.begin.request_id.empty()) {
+          if (const auto conflict = locks::ConflictDetailOf(result.status))
+            pipeline_->AwaitWinner(conflict->conflicting_lsn, call.limit);
+          auto first = outcomes_->RecordedRequest(call.begin.request_id, state_->committed_lsn());
+          if (first.ok() && *first && (*first)->committed()) {
+            (*first)->attempts = attempt;
+            return AsRepeat(**std::move(first));
+          }
+        }
         retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
         ExplainLastConflict(call, &result.status);
         return result;
