@@ -29,8 +29,13 @@
 #include "fuzz/scenario/search/deletion_crashes.h"
 #include "fuzz/scenario/search/enumeration.h"
 #include "fuzz/scenario/search/held_readers.h"
+#include "fuzz/scenario/search/nested_forks.h"
 #include "fuzz/scenario/search/own_writes.h"
+#include "fuzz/scenario/search/purged_calls.h"
+#include "fuzz/scenario/search/reader_ages.h"
 #include "fuzz/scenario/search/repeated_reads.h"
+#include "fuzz/scenario/search/repeated_requests.h"
+#include "fuzz/scenario/search/stored_refs.h"
 #include "fuzz/scenario/search/waiting_races.h"
 #include "fuzz/scenario/store/store_generator.h"
 #include "storage/status_macros.h"
@@ -282,9 +287,10 @@ int ListCommand(const std::vector<std::string>& words, uint64_t part, uint64_t p
     return CoreCommand(part, parts, absl::MakeSpan(words).subspan(3), suspect);
   const bool has_rivals = words[0] == "enumerate";
   std::vector<ListedRace> races = has_rivals ? ListSmallRaces() : ListCallPairs();
-  for (const auto list : has_rivals ? std::vector{&ListHeldReaders, &ListOwnWrites,
-                                                  &ListDeletionCrashes, &ListWaitingRaces}
-                                    : std::vector{&ListRepeatedReads})
+  const std::vector with_rivals = {&ListHeldReaders,  &ListOwnWrites,        &ListDeletionCrashes,
+                                   &ListWaitingRaces, &ListReaderAges,       &ListNestedForks,
+                                   &ListStoredRefs,   &ListRepeatedRequests, &ListPurgedCalls};
+  for (const auto list : has_rivals ? with_rivals : std::vector{&ListRepeatedReads})
     std::ranges::copy(list(Extent::kWhole), std::back_inserter(races));
   return EnumerateCommand(races, part, parts, words.size() > 3 ? words[3] : "", suspect);
 }

@@ -231,6 +231,41 @@ TEST_F(CoreRacesTest, FailsWithEachPlantedBugOfWaitingPacks) {
   }
 }
 
+// A step that is skipped or refused would leave these stories without their point.
+TEST_F(CoreRacesTest, ReadersOfTwoAgesMeetAPrune) {
+  const std::vector<SmallRace> races = CoreRacesIn("readers of two ages");
+  EXPECT_FALSE(races.empty());
+  for (const SmallRace& race : races) {
+    const Scenario scenario = ScenarioOf(race);
+    const RunResult result = RunScenario(scenario);
+    EXPECT_EQ(result.skipped_steps, 0) << Format(scenario);
+    const Step& prune = *std::ranges::find(scenario, Verb::kRepack, &Step::verb);
+    EXPECT_EQ(result.results.at(prune.line), "ok") << Format(scenario);
+  }
+}
+
+TEST_F(CoreRacesTest, AJoinAboveForksBothCommitsAndAborts) {
+  std::set<std::string> verdicts;
+  for (const SmallRace& race : CoreRacesIn("join above forks")) {
+    const Scenario scenario = ScenarioOf(race);
+    const RunResult result = RunScenario(scenario);
+    EXPECT_EQ(result.skipped_steps, 0) << Format(scenario);
+    for (const Step& step : scenario) {
+      if (step.slot == 1 && step.verb == Verb::kCommit)
+        verdicts.insert(result.results.at(step.line));
+    }
+  }
+  EXPECT_EQ(verdicts, (std::set<std::string>{"aborted", "committed"}));
+}
+
+TEST_F(CoreRacesTest, EachWriteOfARefMeetsStoredRefsAndEachLookupAPurge) {
+  using enum Verb;
+  for (const Verb verb : {kSetRef, kSwapRef, kUpdateRef})
+    EXPECT_TRUE(RivalsIn("refs on the disk").contains(verb)) << InfoOf(verb).name;
+  for (const Verb verb : {kSetRef, kHasObject, kReadObject, kWriteObject, kPush})
+    EXPECT_TRUE(RivalsIn("purge in a call").contains(verb)) << InfoOf(verb).name;
+}
+
 // To save time, a rule's stored scenario tells which races to try first.
 TEST_F(CoreRacesTest, FailsWithoutAnyOneLockRule) {
   int rules = 0;

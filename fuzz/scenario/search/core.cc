@@ -14,9 +14,14 @@
 #include "fuzz/scenario/search/call_pairs.h"
 #include "fuzz/scenario/search/deletion_crashes.h"
 #include "fuzz/scenario/search/held_readers.h"
+#include "fuzz/scenario/search/nested_forks.h"
 #include "fuzz/scenario/search/own_writes.h"
+#include "fuzz/scenario/search/purged_calls.h"
+#include "fuzz/scenario/search/reader_ages.h"
 #include "fuzz/scenario/search/relation.h"
 #include "fuzz/scenario/search/repeated_reads.h"
+#include "fuzz/scenario/search/repeated_requests.h"
+#include "fuzz/scenario/search/stored_refs.h"
 #include "fuzz/scenario/search/waiting_races.h"
 
 namespace repotxn::scenario {
@@ -337,7 +342,8 @@ std::vector<ListedRace> ListCoreRaces() {
   std::vector<ListedRace> core = chooser.Finish();
   std::ranges::copy(ListCoreCallPairs(), std::back_inserter(core));
   for (const auto list :
-       {ListHeldReaders, ListRepeatedReads, ListOwnWrites, ListDeletionCrashes, ListWaitingRaces})
+       {ListHeldReaders, ListRepeatedReads, ListOwnWrites, ListDeletionCrashes, ListWaitingRaces,
+        ListReaderAges, ListNestedForks, ListStoredRefs, ListRepeatedRequests, ListPurgedCalls})
     std::ranges::copy(list(Extent::kCore), std::back_inserter(core));
   std::stable_partition(core.begin(), core.end(),
                         [](const ListedRace& each) { return !each.race.needs_git(); });

@@ -7,6 +7,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "fuzz/scenario/search/dice.h"
 #include "fuzz/scenario/search/relation.h"
@@ -125,6 +126,17 @@ void RaceSelection::AddPaused(const SmallRace& race, const RaceShape& shape, int
     races_.back().point_stride = stride;
     races_.back().first_point = 1 + static_cast<int>(races_.size()) % stride;
   }
+}
+
+void RaceSelection::AddStory(const char* name, const std::string& steps) {
+  // This move only fills the places of the race.
+  const auto any = std::ranges::find_if(RankedMoves(), [](const FixtureMove& each) {
+    return each.info().is_call() && !each.info().needs_git;
+  });
+  REPOTXN_DCHECK(any != RankedMoves().end());
+  const bool needs_git = NeedsGit(Parse(absl::StrReplaceAll(steps, {{";", "\n"}})).value());
+  Add({any->fixture, any->move, any->move},
+      {.name = name, .steps = steps.c_str(), .needs_git = needs_git});
 }
 
 std::vector<ListedRace> RaceSelection::Finish() {

@@ -58,6 +58,8 @@ class RaceSelection {
   // The same for a shape with a pause, which moves over one in `stride` points. The whole list has
   // every point.
   void AddPaused(const SmallRace& race, const RaceShape& shape, int stride);
+  // Adds steps, separated by ";", that bring their own setup and name no move.
+  void AddStory(const char* name, const std::string& steps);
 
   // Races in memory come before those with Git.
   std::vector<ListedRace> Finish();

@@ -132,7 +132,8 @@ class RaceWriter {
     const bool is_wide = absl::ConsumePrefix(&word, "WIDE-");
     const bool is_forked = absl::ConsumePrefix(&word, "FORKED-");
     is_large_ = absl::ConsumePrefix(&word, "LARGE-");
-    const Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
+    Pause pause{PausePoint::kAny, absl::ConsumeSuffix(&word, " @any") ? 1 : 0};
+    if (absl::ConsumeSuffix(&word, " @disk")) pause = {PausePoint::kDisk, 1};
     if (word == "SETUP") {
       steps_.insert(steps_.end(), race_.fixture->setup.begin(), race_.fixture->setup.end());
     } else if (word == "AGE") {
