@@ -483,6 +483,8 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   validated = snapshot;
   model.set_sight(SightOf(record, commit));
   if (WasEnded(record, commit) && record.lsn == 0) return;
+  if (model.has_stray_edit() && (record.lsn != 0 || commit.result == "committed"))
+    return Report("dropped change", commit.line, "it has committed without a snapshot's change");
   if (record.lsn != 0) {
     if (record.cancelled_tick < commit.begun.tick || commit.begun.clock > record.deadline)
       Report("limit ignored", commit.line, "it was admitted after its cancellation or deadline");

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/scheduler.h"
@@ -44,6 +45,11 @@ template <typename T, typename Show>
 absl::StatusOr<std::string> Shown(const absl::StatusOr<T>& value, Show show) {
   REPOTXN_RETURN_IF_ERROR(value.status());
   return show(*value);
+}
+
+txn::FileValue AsWritten(txn::FileValue file, const std::string& word) {
+  if (word == kModeless) file.mode = txn::FileValue::kUnsetMode;
+  return file;
 }
 
 // Builds a sample from its fields. Its parent has to exist.
@@ -202,10 +208,7 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
       REPOTXN_RETURN_IF_ERROR(txn.Confirm());
       return Done(txn.DryRun());
     case kOnce:
-      return txn.RunOnce("once", [&] {
-        return absl::StatusOr<std::string>(std::exchange(*has_run_once_, true) ? "ran twice"
-                                                                               : "ok " + a[0]);
-      });
+      return RunOnce(txn, a[0]);
     case kAnnotate:
       txn.SetActor(a[0], a[0]);
       txn.SetPushOptions({a[0]});
@@ -229,6 +232,18 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     default:
       return PerformOnRepository(txn, names_.IdOf(a[0]), call);
   }
+}
+
+absl::StatusOr<std::string> Client::RunOnce(txn::Transaction& txn, const std::string& word) {
+  // In both cases the store may forbid a retry, which would look like an ignored limit.
+  if (has_stray_edit_ || (word == "write" && CurrentSettings().has_small_overlay()))
+    return kSkipped;
+  return txn.RunOnce("once", [&]() -> absl::StatusOr<std::string> {
+    if (std::exchange(*has_run_once_, true)) return "ran twice";
+    if (word == "write" && txn.PutKey(txn::KeySpace::OfStore(), "once", "x").ok())
+      return "a write in a step";
+    return "ok " + word;
+  });
 }
 
 absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
@@ -334,7 +349,8 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       options.expire_before = a[1] == "keep" ? absl::InfinitePast() : absl::InfiniteFuture();
       if (a[1] == "expire")
         options.expire_before = kScenarioEpoch + call->begun.clock - kGracePeriod;
-      options.history_since = a[1] == "history" ? absl::InfinitePast() : absl::InfiniteFuture();
+      if (a[1] != "recent")
+        options.history_since = a[1] == "history" ? absl::InfinitePast() : absl::InfiniteFuture();
       return Done(txn.RepackObjects(id, options).status());
     }
     case kSetReadOnly:
@@ -380,12 +396,13 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kReadFile:
       return Shown(txn.ReadFile(id, a[1]), word);
     case kPutFile: {
-      if (a[1] != "config") return Done(txn.PutFile(id, a[1], FileOf(a[2])));
+      if (a[1] != "config") return Done(txn.PutFile(id, a[1], AsWritten(FileOf(a[2]), a[2])));
       if (a[2] != kForeignConfig) {
         // Reading the format would hide whether PutFile does, so the step tries both.
-        const absl::Status put = txn.PutFile(id, a[1], ConfigOf(a[2], RefFormat::kFiles));
+        const absl::Status put =
+            txn.PutFile(id, a[1], AsWritten(ConfigOf(a[2], RefFormat::kFiles), a[2]));
         if (!absl::IsFailedPrecondition(put) && !absl::IsInvalidArgument(put)) return Done(put);
-        return Done(txn.PutFile(id, a[1], ConfigOf(a[2], RefFormat::kReftable)));
+        return Done(txn.PutFile(id, a[1], AsWritten(ConfigOf(a[2], RefFormat::kReftable), a[2])));
       }
       const absl::StatusOr<RefFormat> format = txn.ReadRefFormat(id);
       // Unless a fault was the cause, the write fails too, and its error is the result.
@@ -405,10 +422,10 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kReadAll:
       return Done(txn.ReadWholeRepository(id));
     case kSnapshot: {
-      const auto tracking =
-          a[1] == "whole" ? txn::ReadTracking::kWholeRepository : txn::ReadTracking::kCommand;
+      txn::WriteSnapshotOptions options;
+      if (a[1] == "command") options.tracking = txn::ReadTracking::kCommand;
       REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot* const snapshot,
-                               txn.OpenWriteSnapshot({id}, {.tracking = tracking}));
+                               txn.OpenWriteSnapshot({id}, options));
       snapshots_[id] = snapshot;
       return ShowSnapshot(txn, id, snapshot->path(id));
     }
@@ -419,6 +436,9 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kCaptureDeletion:
     case kCaptureObject:
       return CaptureEdit(disk_.files(), txn, id, *call);
+    case kStrayEdit:
+      has_stray_edit_ |= a[1] == "snapshot";
+      return MakeStrayEdit(disk_.files(), txn, id, a[1]);
     default:
       return PerformHostCall(store_, txn, names_, *call);
   }
@@ -441,12 +461,16 @@ absl::StatusOr<std::string> Client::Capture(txn::Transaction& txn, const Reposit
                                             const Call& call) {
   txn::WriteSnapshot* const snapshot = std::exchange(snapshots_[id], nullptr);
   if (snapshot == nullptr) return kSkipped;
+  // The transaction may go on after an error, and could not commit with a change that is left.
+  absl::Cleanup discard = [&] { txn.Discard(snapshot).IgnoreError(); };
   REPOTXN_ASSIGN_OR_RETURN(
       const objects::GitResult git,
       snapshot->Run(snapshot->Command(id, {"update-ref", "--no-deref", call.arguments[1],
                                            FindSample(call.arguments[2])->hex})));
   if (git.exit_code != 0) return kSkipped;
-  return Done(txn.Capture(snapshot).status());
+  REPOTXN_RETURN_IF_ERROR(txn.Capture(snapshot).status());
+  std::move(discard).Cancel();
+  return "ok";
 }
 
 }  // namespace repotxn::scenario

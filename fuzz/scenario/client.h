@@ -35,6 +35,7 @@ class Client {
   absl::StatusOr<std::string> BindNew(txn::Transaction& txn, const absl::StatusOr<RepositoryId>& id,
                                       std::string* letter);
   absl::StatusOr<std::string> Dispatch(txn::Transaction& txn, bool is_read_only, Call* call);
+  absl::StatusOr<std::string> RunOnce(txn::Transaction& txn, const std::string& word);
   absl::StatusOr<std::string> PerformOnRepository(txn::Transaction& txn, const RepositoryId& id,
                                                   Call* call);
   absl::StatusOr<std::string> ShowSnapshot(txn::Transaction& txn, const RepositoryId& id,
@@ -51,6 +52,7 @@ class Client {
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
   std::shared_ptr<bool> has_run_once_ = std::make_shared<bool>(false);
   bool has_long_keys_ = false;
+  bool has_stray_edit_ = false;
   // It has staged a pack or a link, which may lack its base until the commit refuses it.
   bool may_lack_objects_ = false;
 };

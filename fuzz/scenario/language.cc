@@ -80,11 +80,11 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRef:
       return IsFullRef(word);
     case kRefValue:
-      return IsFullRef(word) || (IsOnlyPushed(word) && word != "blob");
+      return IsFullRef(word) || (IsOnlyPushed(word) && word != "blob") || IsUnsetTarget(word);
     case kObject:
       return IsOnlyPushed(word);
     case kRepackKind:
-      return word == "expire" || word == "history";
+      return word == "expire" || word == "history" || word == "recent";
     case kOptionName:
       return word == "bucket" || word == "small-cache" || word == "no-rest";
     case kRefPrefix:
@@ -197,12 +197,14 @@ const ArgumentInfo& InfoOf(Argument argument) {
        "- or a prefix that starts with refs/",
        {"-", "refs/heads/", "refs/heads/a", "refs/heads/a/", "refs/tags/"}},
       {"TARGET",
-       "c1 to c6, tag, a full ref name, or - for absent",
+       "c1 to c6, tag, a full ref name, - for absent, unset or empty-id",
        {"c1", "-", "c2", "c3", "c4", "tag", "refs/heads/a", "refs/heads/main"}},
       {"OBJECT", "c1 to c6, tag or blob", {"c1", "c2", "c3", "c4", "tag"}},
       {"full|thin", nullptr, {"full", "thin"}},
       {"all|geometric", nullptr, {"all", "geometric"}},
-      {"prune|keep|expire|history", "prune, keep, expire or history", {"prune", "keep"}},
+      {"prune|keep|expire|history|recent",
+       "prune, keep, expire, history or recent",
+       {"prune", "keep"}},
       {"SPACE", "store, partition or a repository's letter", {"store", "A", "B", "partition"}},
       {"KEY", kPathText, {"j", "k", "l", "m"}},
       {"BOUND", kPathText, {"-", "k", "m"}},
@@ -235,6 +237,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
        nullptr,
        {"info", "raw", "id", "parsed", "tree", "entry", "path", "blob", "stream", "ancestor"}},
       {"AFTER", "- or a name that starts with refs/", {"-", "refs/heads/a"}},
+      {"HOW", nullptr, {"discarded-snapshot", "snapshot", "discarded-command", "command"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -375,6 +378,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kCaptureDeletion, "capture-deletion", kWrite, {kRepository, kRef}, kGit},
       {kCaptureObject, "capture-object", kWrite, {kRepository, kObject}, kGit},
       {kGitReadAll, "git-read-all", kRead, {kRepository}, kGit},
+      {kStrayEdit, "stray-edit", kRead, {kRepository, kStrayKind}, kGit},
   };
   return *all;
 }

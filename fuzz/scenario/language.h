@@ -154,6 +154,7 @@ enum class Verb : uint8_t {
   kCaptureDeletion,
   kCaptureObject,
   kGitReadAll,
+  kStrayEdit,
 };
 
 inline bool IsRun(Verb verb) { return verb == Verb::kRun || verb == Verb::kRunRequest; }
@@ -203,6 +204,7 @@ enum class Argument : uint8_t {
   kRestoredTo,
   kReader,
   kAfter,
+  kStrayKind,
 };
 
 struct ArgumentInfo {
@@ -287,6 +289,12 @@ inline bool IsCapturedPath(const std::string& path) {
   return !path.starts_with("config") && !IsTablePath(path) && path != kSharingFile &&
          path.find("tmp") == std::string::npos;
 }
+
+// Whether this TARGET is a value that nobody has set, or one that was made from an empty id.
+inline bool IsUnsetTarget(const std::string& word) { return word == "unset" || word == "empty-id"; }
+// `put-file` writes this VALUE without a mode. Over an executable file, it becomes the second.
+inline constexpr const char* kModeless = "modeless";
+inline constexpr const char* kModelessExecutable = "modeless-executable";
 
 // Scenarios write the empty string as "-".
 inline std::string OrEmpty(const std::string& word) { return word == "-" ? "" : word; }

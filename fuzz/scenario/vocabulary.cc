@@ -95,7 +95,8 @@ txn::KeySpace RepositoryNames::SpaceOf(const std::string& name) const {
 }
 
 txn::FileValue FileOf(const std::string& word) {
-  if (word == "default") return {objects::SkeletonConfig(CurrentSettings().format)};
+  if (word == "default") return {objects::SkeletonConfig(CurrentSettings().format), 0644};
+  if (word == kModelessExecutable) return {FileOf(kModeless).content, 0755};
   // A comment, so that it is valid as Git's configuration too.
   txn::FileValue file{"#" + word + "\n", word == "executable" ? 0755U : 0644U};
   if (word == "large") file.content.append(wal::kInlineContentBytesMax, '#');
@@ -120,6 +121,7 @@ std::string WordOf(const txn::FileValue& file) {
   if (CurrentSettings().is_shallow && file == ShallowFile()) return "c1";
   if (text.starts_with("Set and cleared by")) return "on";
   std::string word = text.starts_with('#') ? text.substr(1, text.find('\n') - 1) : "default";
+  if (word == kModeless && file.mode == 0755) word = kModelessExecutable;
   const txn::FileValue plain = FileOf(word);
   if (plain == file) return word;
   // A migration edits `config`, and must keep the rest of it.
@@ -136,6 +138,8 @@ std::string WordOf(const txn::FileValue& file) {
 refs::RefValue RefValueOf(const std::string& word) {
   if (const SampleObject* sample = FindSample(word))
     return refs::RefValue::Object(*ObjectId::FromHex(sample->hex));
+  if (IsUnsetTarget(word))
+    return word == "unset" ? refs::RefValue() : refs::RefValue::Object(ObjectId());
   return word == "-" ? refs::RefValue::Absent()
                      : refs::RefValue::Symbolic(*refs::RefName::Parse(word));
 }

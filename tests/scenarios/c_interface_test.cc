@@ -69,7 +69,7 @@ repotxn_ref_value ValueOf(const std::string& word) {
   repotxn_ref_value value = {};
   if (const SampleObject* sample = FindSample(word)) {
     sample->hex.copy(value.oid.hex, sample->hex.size());
-  } else if (word != "-") {
+  } else if (word != "-" && !IsUnsetTarget(word)) {
     value.target = Bytes(word);
   }
   return value;
@@ -288,13 +288,16 @@ class Player {
       }
       case kSetRef:
       case kSwapRef: {
-        const repotxn_ref_value old = ValueOf(a[2]), value = ValueOf(a.back());
+        const repotxn_ref_value old = ValueOf(a[2]);
+        repotxn_ref_value value = ValueOf(a.back());
+        if (a.back() == "-") std::strcpy(value.oid.hex, REPOTXN_ZERO_OID);
         const bool swaps = verb == kSwapRef;
         return Done(repotxn_ref_update(tx, id, Bytes(a[1]), &value, swaps ? &old : nullptr, swaps));
       }
       case kPutFile: {
         const auto file = a[1] == "config" ? ConfigOf(a[2], RefFormat::kFiles) : FileOf(a[2]);
-        return Done(repotxn_file_put(tx, id, Bytes(a[1]), Bytes(file.content), file.mode));
+        const uint32_t mode = a[2] == kModeless ? 0 : file.mode;
+        return Done(repotxn_file_put(tx, id, Bytes(a[1]), Bytes(file.content), mode));
       }
       case kRemoveFile:
         return Done(repotxn_file_remove(tx, id, Bytes(a[1])));

@@ -318,7 +318,7 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
 TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
   const std::set<std::string> exempt = {
       // They act only in a cluster.
-      "at_least", "is_id_new",
+      "allows_stale_reads", "at_least", "is_id_new",
       // The step `expunge` and the store's housekeeping set them.
       "expire_now", "honors_prune_expire",
       // They change what is written, and neither a read nor a lock.
@@ -328,7 +328,8 @@ TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
       // They steer the Git process, and the tests of RunGit() cover them.
       "checkout", "environment", "input", "output_bytes_max", "settings", "timeout"};
   std::string driver, headers = TextOf("refs/ref_update.h");
-  for (const char* source : {"client.cc", "session.cc", "store/host_calls.cc"})
+  for (const char* source :
+       {"client.cc", "session.cc", "store/captured_edits.cc", "store/host_calls.cc"})
     driver += TextOf(fs::path("fuzz/scenario") / source);
   for (const char* header :
        {"store.h", "transaction.h", "write_snapshot.h", "ref_history.h", "git_operations.h"})

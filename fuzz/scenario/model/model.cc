@@ -91,7 +91,9 @@ std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectChec
         return "not-found";
     }
   }
-  std::string result = Dispatch({call, *memo, check});
+  const Context context{call, *memo, check};
+  if (IsDeniedAtOnce(context)) return "read-only";
+  std::string result = Dispatch(context);
   if (info.kind == VerbKind::kWrite && result.starts_with("ok")) {
     if (!MayShareCommitWithPrune(call.verb)) ++changes_;
     if (info.arguments[0] == Argument::kRepository) written_to_.insert(call.arguments[0]);
@@ -187,7 +189,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return SetRef(c, OrEmpty(c[2]), std::nullopt);
     case kSwapRef:
     case kUpdateRef:
-      return SetRef(c, OrEmpty(c[3]), OrEmpty(c[2]));
+      return SetRef(c, OrEmpty(c[3]), IsUnsetTarget(c[2]) ? "" : OrEmpty(c[2]));
     case kReadFile:
     case kPutFile:
     case kRemoveFile:
@@ -266,6 +268,7 @@ void ModelTransaction::DropUnusedSpares() {
 }
 
 bool ModelTransaction::MayBeRefused() const {
+  if (has_stray_edit_) return true;
   if ((may_drop_objects_ && changes_ > 1) || (has_foreign_pack_ && has_doubtful_base_)) return true;
   return !sight_.is_calm() && absl::c_any_of(bases_, [this](const auto& base) {
     return has_doubtful_base_ || sight_.MayMiss(view_, base.first, base.second);
@@ -326,6 +329,8 @@ bool ModelTransaction::MustBeDenied() const {
 
 std::string ModelTransaction::SetReadOnly(const Context& c) {
   const std::string marker = c[0] + kReadOnlyRow;
+  made_read_only_.erase(c[0]);
+  if (c[1] == "on") made_read_only_.insert(c[0]);
   if (view_.Read(marker).empty() == (c[1] == "off")) return "ok";
   if (c[1] == "off") {
     view_.Erase(marker);
@@ -419,6 +424,7 @@ std::string ModelTransaction::Link(const std::string& member, const std::string&
   pools.push_back(pool);
   view_.Put(member + ":pools", absl::StrJoin(pools, " "));
   view_.Put(MemberRow(pool, member), "live");
+  linked_.insert(member);
   return "ok";
 }
 
@@ -427,16 +433,25 @@ std::string ModelTransaction::Unlink(const Context& c) {
   std::vector<std::string> pools = PoolsOf(view_, member);
   if (std::erase(pools, pool) == 0) return "not-found";
   if (HasWritten(member + ":pools")) return "refused";
-  const Names reached = ReachedObjects(view_, ReadUses(member));
+  const Names users = ReadUses(member), chain = UseAllObjects(member);
+  Names reached = ReachedObjects(view_, users);
+  reached.merge(RememberedObjects(view_, users));
   Rows seen;
-  for (const std::string& object : PossibleObjects(view_, UseAllObjects(member))) {
+  for (const std::string& object : PossibleObjects(view_, chain)) {
     if (reached.contains(object) || !sight_.is_calm()) seen[object] = kOptionalObject;
   }
+  if (c.check == ObjectCheck::kExact && sight_.is_calm() && changes_ == 0) {
+    Names kept;
+    for (const std::string& other : pools) kept.merge(PeekChain(view_, other));
+    for (const std::string& object : PromisedToHistory(c, member, PeekChain(view_, pool), kept))
+      seen[object] = c.Stamp();
+  }
   // The copy is made from the packs of the snapshot, so it may have objects that were pruned since.
-  seen.merge(Rows(c.Take(seen)));
-  for (const auto& [object, state] : seen) {
+  Rows copied = c.Take(seen);
+  copied.merge(seen);
+  for (const auto& [object, state] : copied) {
     const std::string key = absl::StrCat(member, ":object:", object);
-    if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
+    if (view_.Peek(key).empty()) view_.Put(key, state);
   }
   for (const std::string& object : named_) {
     const std::string key = absl::StrCat(member, ":object:", object);
@@ -462,7 +477,7 @@ std::string ModelTransaction::Unlink(const Context& c) {
 }
 
 std::string ModelTransaction::Fork(const Context& c) {
-  if (IsCreatedHere(c[0])) return "refused";
+  if (IsCreatedHere(c[0]) || IsForkRefused(c)) return "refused";
   const std::string format = c.call.verb == Verb::kForkAs ? c[3] : ReadFormat(view_, c[0]);
   ChainOf(view_, c[0]);
   if (!IsPathFree(view_, c[2])) return "already-exists";
@@ -490,6 +505,7 @@ std::string ModelTransaction::Pool(const Context& c) {
   if (IsCreatedHere(c[0]) || !PoolsOf(view_, c[0]).empty()) return "refused";
   if (!IsPathFree(view_, c[2])) return "already-exists";
   if (c.call.result == "missing-object" && !bases_.empty()) return c.call.result;
+  if (IsMadeReadOnly(c[0])) return "read-only";
   if (DepthAbove(view_, c[0]) == kChainLinksMax) return "refused";
   Rows objects = view_.PeekUnder(c[0] + ":object:");
   for (const SampleObject& sample : SampleObjects()) {
@@ -568,7 +584,9 @@ std::string ModelTransaction::LookUp(const Context& c) {
 }
 
 void ModelTransaction::AddObject(const Context& c, const std::string& object) {
-  has_added_ |= !sight_.MayFind(view_, c[0], object);
+  const bool is_new = !sight_.MayFind(view_, c[0], object);
+  has_added_ |= is_new;
+  if (is_new && c.check == ObjectCheck::kExact) given_objects_.insert(c[0]);
   view_.Put(c[0] + ":object:" + object, c.Stamp());
   view_.Put(c[0] + ":pushed", c.Stamp());
 }
@@ -589,6 +607,7 @@ std::string ModelTransaction::Push(const Context& c) {
   const bool is_open = is_elsewhere || (has_dropped && was_found);
   if (is_thin && !Sees(c[0], parent, was_found, is_open ? ObjectCheck::kAny : c.check))
     return "missing-object";
+  if (IsMadeReadOnly(c[0])) return "read-only";
   if (!pushed_to_.insert(c[0]).second) return "refused";
   if (is_thin) {
     bases_.emplace_back(c[0], parent);
@@ -608,6 +627,7 @@ std::string ModelTransaction::WriteObject(const Context& c) {
   ChainOf(view_, c[0]);
   if (!parent.empty() && !Reads(c, c[0], parent, c.call.result != "missing-object"))
     return "missing-object";
+  if (IsMadeReadOnly(c[0])) return "read-only";
   if (!view_.Peek(c[0] + ":object:" + c[1]).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
   AddObject(c, c[1]);
   return "ok " + c[1];
@@ -636,14 +656,18 @@ std::string ModelTransaction::ListRefs(const Context& c) {
   return ListResult(refs);
 }
 
-// With `expected`, a symbolic ref is written itself, except by update-ref.
+// With `expected`, a symbolic ref is written itself, except by update-ref. A deletion follows none.
 std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
                                      const std::optional<std::string>& expected) {
+  // Git has run the checks below before its change is staged.
+  const bool is_checked_first = c.call.verb == Verb::kGitSetRef;
+  if (IsMadeReadOnly(c[0]) && !is_checked_first) return "read-only";
+  if (IsUnsetTarget(value)) return "invalid";
   const std::string refs = c[0] + ":ref:";
   std::string name = c[1];
   const bool follows = !expected || c.call.verb == Verb::kUpdateRef;
   for (int hops = 0; IsSymbolic(view_.Read(refs + name)) && follows && !IsSymbolic(value); ++hops) {
-    if (hops == kSymbolicHopsMax) return "refused";
+    if (hops == kSymbolicHopsMax || value.empty()) return "refused";
     name = view_.Peek(absl::StrCat(refs, name));
   }
   if (value == name || (name == "HEAD" && value.empty())) return "invalid";
@@ -658,6 +682,7 @@ std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
     if (is_blocked) return "refused";
   }
   if (expected && *expected != view_.Peek(key)) return "refused";
+  if (IsMadeReadOnly(c[0]) && value != view_.Peek(key)) return "read-only";
   WriteRef(c[0], name, value);
   return "ok";
 }
@@ -699,6 +724,7 @@ std::string ModelTransaction::RestoreRefs(const Context& c) {
     if (FindSample(value) != nullptr && !Sees(c[0], value, c.call.result != "refused", c.check))
       return "refused";
   }
+  if (IsMadeReadOnly(c[0]) && !wanted.empty()) return "read-only";
   for (const auto& [name, value] : wanted) WriteRef(c[0], name, value);
   return RestoreResult(c.call, wanted);
 }

@@ -66,6 +66,8 @@ class ModelTransaction {
   // Whether the commit may, and must, fail with kFailedPrecondition.
   bool MayBeRefused() const;
   bool MustBeRefused() const;
+  // Whether a write snapshot has a change that was neither captured nor discarded.
+  bool has_stray_edit() const { return has_stray_edit_; }
   // A lookup whose object is no longer there after the calls so far, or null.
   const Call* FindLostLookup() const;
   // Whether the base of a thin pack may have been gone at the snapshot, which is no race.
@@ -108,8 +110,20 @@ class ModelTransaction {
   std::string Link(const std::string& member, const std::string& pool);
   std::string Unlink(const Context& c);
   void DropUnusedSpares();
+  // The objects that the ref history of `member` and its borrowers is sure to keep when it leaves
+  // `former` and still sees `kept`.
+  Names PromisedToHistory(const Context& c, const std::string& member, const Names& former,
+                          const Names& kept);
   std::string Fork(const Context& c);
   std::string Pool(const Context& c);
+
+  // These are in model_refusals.cc. They judge a call by the earlier ones of its transaction.
+  bool IsForkRefused(const Context& c);
+  bool IsMadeReadOnly(const std::string& repository) const {
+    return made_read_only_.contains(repository);
+  }
+  // Whether the switch that the transaction has turned on refuses the call before any other check.
+  bool IsDeniedAtOnce(const Context& c);
 
   // These are in model_networks.cc. Join() returns the pool, or nothing if it is refused.
   std::optional<std::string> NetworkPoolOf(const std::string& repository);
@@ -180,6 +194,9 @@ class ModelTransaction {
   Names written_to_;
   Names pushed_to_;
   Names joined_;
+  Names linked_;         // It has given these a pool, other than by a join.
+  Names given_objects_;  // Each of these is sure to have a staged object.
+  Names made_read_only_;
   std::map<std::string, Rows> snapshot_refs_;
   Rows pruned_;  // object rows that the commit erases unless they were written again
   Names named_;  // The objects that any call has used.
@@ -194,6 +211,7 @@ class ModelTransaction {
   int changes_ = 0;  // The writes other than those of keys and groups.
   bool has_added_ = false;
   bool has_repacked_ = false;
+  bool has_stray_edit_ = false;
   bool may_drop_objects_ = false;
   bool has_doubtful_base_ = false;
   bool has_foreign_pack_ = false;  // thin, and possibly checked against another repository

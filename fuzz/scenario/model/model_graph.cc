@@ -112,6 +112,19 @@ Names RememberedObjects(const RowView& view, const Names& repositories) {
   return objects;
 }
 
+Names RecentlyLogged(const RowView& view, const Names& users, absl::Duration clock) {
+  Names objects;
+  for (const std::string& user : users) {
+    if (MayBePurged(view.base(), user, clock)) continue;
+    for (const auto& [object, text] : view.PeekUnder(user + ":logged:")) {
+      absl::Duration time;
+      if (absl::ParseDuration(text, &time) && clock < time + kHistoryObjectsKept)
+        objects.insert(object);
+    }
+  }
+  return objects;
+}
+
 bool MayJoinNetwork(Verb verb) {
   using enum Verb;
   return verb == kJoinNetwork || verb == kFork || verb == kForkAs || verb == kForkRefs ||

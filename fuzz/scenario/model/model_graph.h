@@ -40,6 +40,8 @@ Names PossibleObjects(const RowView& view, const Names& repositories);
 Names ReachedObjects(const RowView& view, const Names& repositories);
 // What their ref history may lead to.
 Names RememberedObjects(const RowView& view, const Names& repositories);
+// What the ref history of `users` is sure to keep at `clock`.
+Names RecentlyLogged(const RowView& view, const Names& users, absl::Duration clock);
 // Adds `object`, if it names one, and all that is reachable from it.
 void AddReachable(const std::string& object, Names* objects);
 

@@ -33,11 +33,18 @@ std::string ModelTransaction::ApplyHostCall(const Context& c) {
       view_.Read(c[0] + ":file:config");
       // A ref that stood in Git's way was not declared as read.
       if (c.call.result == "refused" && c.check != ObjectCheck::kExact) return "refused";
+      // Nor is the place of a ref that Git has made, unless the change is staged.
+      if (c.call.result == "read-only" && c.check != ObjectCheck::kExact) return "read-only";
       return SetRef(c, c[2], before);
     }
     case Verb::kGitReadAll:
       ChainOf(view_, c[0]);
       return ReadAll(c, "ok");
+    case Verb::kStrayEdit:
+      ChainOf(view_, c[0]);
+      view_.Read(c[0] + ":file:config");
+      has_stray_edit_ |= c[1] == "snapshot";
+      return c[1] == "command" ? "refused" : "ok";
     case Verb::kCombine:
       return Combine(c);
     case Verb::kCopyCommits:
@@ -80,9 +87,10 @@ std::string ModelTransaction::CopyCommits(const Context& c) {
 }
 
 std::string ModelTransaction::CaptureEdit(const Context& c) {
+  const bool is_unchanged = c.call.result == "ok unchanged";
+  if (IsMadeReadOnly(c[0]) && !is_unchanged) return "read-only";
   if (c.call.verb == Verb::kCaptureObject) return AddMissingObjects(c, c[1]);
   // What the directory showed is not declared as read.
-  const bool is_unchanged = c.call.result == "ok unchanged";
   if (is_unchanged && (c.check != ObjectCheck::kExact || c.call.follows_fault))
     return c.call.result;
   if (c.call.verb == Verb::kCaptureDeletion) {
@@ -124,6 +132,7 @@ std::string ModelTransaction::AddMissingObjects(const Context& c, const std::str
   missing.erase("tag");
   if (has_all || (c.call.result == "ok unchanged" && missing.empty())) return "ok unchanged";
   view_.Put(c[0] + ":pushed", c.Stamp());
+  given_objects_.insert(c[0]);
   return "ok";
 }
 

@@ -1,7 +1,6 @@
 // The model's rules for fork networks, after txn/fork_network.h.
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/time.h"
 #include "fuzz/scenario/model/model.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
@@ -19,20 +18,6 @@ bool TouchesObjects(Verb verb) {
       kSetQuota,   kMakeDirectory, kRemoveDirectory, kListDirectory, kIsSharing, kSetSharing,
       kIsReadOnly, kSetReadOnly};
   return !absl::c_linear_search(kOthers, verb);
-}
-
-// What the ref history of `users` is sure to keep at `clock`.
-Names RecentlyLogged(const RowView& view, const Names& users, absl::Duration clock) {
-  Names objects;
-  for (const std::string& user : users) {
-    if (MayBePurged(view.base(), user, clock)) continue;
-    for (const auto& [object, text] : view.PeekUnder(user + ":logged:")) {
-      absl::Duration time;
-      if (absl::ParseDuration(text, &time) && clock < time + kHistoryObjectsKept)
-        objects.insert(object);
-    }
-  }
-  return objects;
 }
 
 }  // namespace
@@ -107,6 +92,21 @@ void ModelTransaction::MakeRoomBelow(const Context& c, const std::string& source
          }));
 }
 
+Names ModelTransaction::PromisedToHistory(const Context& c, const std::string& member,
+                                          const Names& former, const Names& kept) {
+  const Names users = UsersOf(view_, member);
+  // The ref history is promised what only the former alternates have.
+  const Names lent = RequiredObjects(view_, former);
+  Names promised;
+  for (const std::string& object : RecentlyLogged(view_, users, c.call.ended.clock)) {
+    if (lent.contains(object)) AddReachable(object, &promised);
+  }
+  for (const Names* const others : {&users, &kept}) {
+    for (const std::string& object : PossibleObjects(view_, *others)) promised.erase(object);
+  }
+  return promised;
+}
+
 void ModelTransaction::Relink(const Context& c, const std::string& member,
                               const std::string& target) {
   Names former = UseAllObjects(member);
@@ -115,16 +115,7 @@ void ModelTransaction::Relink(const Context& c, const std::string& member,
   for (const std::string& each : kept) former.erase(each);
   if (!IsCreatedHere(target) && !former.empty()) {
     const Names users = UsersOf(view_, member);
-    // The ref history is promised what only the former alternates have.
-    const Names lent = RequiredObjects(view_, former);
-    Names promised;
-    for (const std::string& object : RecentlyLogged(view_, users, c.call.ended.clock)) {
-      if (lent.contains(object)) AddReachable(object, &promised);
-    }
-    for (const Names* const others : {&users, &kept}) {
-      for (const std::string& object : PossibleObjects(view_, *others)) promised.erase(object);
-    }
-    LinkObjects(c, former, member, promised, former, users);
+    LinkObjects(c, former, member, PromisedToHistory(c, member, former, kept), former, users);
     view_.Put(member + ":rewritten", c.Stamp());
   }
   for (const std::string& pool : PoolsOf(view_, member)) view_.Erase(MemberRow(pool, member));
@@ -196,6 +187,7 @@ std::string ModelTransaction::ApplySharingCall(const Context& c) {
   const bool is_on = !mark.empty() && mark != kDirectoryRow;
   if (c.call.verb == Verb::kIsSharing) return is_on ? "ok on" : "ok off";
   if (is_on == (c[1] == "on")) return "ok";
+  if (!is_on && IsMadeReadOnly(c[0])) return "read-only";
   if (mark == kDirectoryRow) return "refused";
   is_on ? view_.Erase(row) : view_.Put(row, "on");
   return "ok";

@@ -79,6 +79,7 @@ void ModelTransaction::Repack(const Context& c) {
   for (const std::string& user : users) {
     for (const char* row : {":repository", ":rewritten", ":indexed", ":renewed"})
       view_.Read(user + row);
+    view_.Read(user + ":file:config");  // for gc.pruneExpire, which no scenario sets
   }
   Names borrowers = users;
   borrowers.erase(c[0]);
@@ -88,7 +89,7 @@ void ModelTransaction::Repack(const Context& c) {
   pools.erase(c[0]);
   for (const std::string& pool : pools) view_.Read(pool + ":rewritten");
 
-  const bool keeps_history = c[1] == "history";
+  const bool keeps_history = c[1] == "history" || c[1] == "recent";
   const bool removes_all = c[1] == "prune" || keeps_history;
   Names used = RequiredObjects(view_, borrowers);
   for (const std::string& object : PossibleObjects(view_, borrowers)) AddReachable(object, &used);
@@ -108,7 +109,14 @@ void ModelTransaction::Repack(const Context& c) {
   const bool may_remove =
       removes_all || (c[1] == "expire" && HasGraceEnded(view_, c[0] + ":first-repack", now));
   may_drop_objects_ |= may_remove || may_give_up;
-  const Names logged = keeps_history ? LoggedObjects(view_, c[0], borrowers) : Names();
+  Names logged = keeps_history ? LoggedObjects(view_, c[0], borrowers) : Names();
+  if (c[1] == "recent") {
+    // A borrower's recent change promises nothing here if that borrower has the object itself.
+    Names recent = RecentlyLogged(view_, borrowers, c.call.ended.clock);
+    for (const std::string& own_copy : PossibleObjects(view_, borrowers)) recent.erase(own_copy);
+    recent.merge(RecentlyLogged(view_, {c[0]}, c.call.ended.clock));
+    std::erase_if(logged, [&](const std::string& object) { return !recent.contains(object); });
+  }
   Rows unused;
   // The model does not follow the blobs of write-blob from one repository to another.
   if (may_remove && !view_.Peek(kBlobsRow).empty()) view_.Erase(c[0] + kRemovedRows + "blob");

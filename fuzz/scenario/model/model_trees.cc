@@ -36,6 +36,13 @@ std::string RemoveContainer(RowView& view, const std::string& key) {
   return "ok";
 }
 
+// The word of a file includes its mode, which a write without one keeps.
+std::string WordAfterWrite(absl::string_view old, const std::string& written) {
+  absl::ConsumeSuffix(&old, kDeclaresReftable);
+  const bool is_executable = old == "executable" || old == kModelessExecutable;
+  return written == kModeless && is_executable ? kModelessExecutable : written;
+}
+
 std::string ScanKeys(RowView& view, const Call& call) {
   const std::string prefix = call.arguments[0] + ":key:";
   const std::string first = OrEmpty(call.arguments[1]);
@@ -135,7 +142,8 @@ std::string ApplyFileCall(RowView& view, const Call& call) {
       if (is_below_config) return "refused";
       if (is_config && call.arguments[2] == kForeignConfig) return "invalid";
       MakeParents(view, key, kDirectoryRow);
-      view.Put(key, call.arguments[2] + (declares_reftable ? kDeclaresReftable : ""));
+      view.Put(key, WordAfterWrite(found, call.arguments[2]) +
+                        (declares_reftable ? kDeclaresReftable : ""));
       return "ok";
     case Verb::kRemoveFile:
       if (!is_file) return "not-found";

@@ -15,6 +15,10 @@ namespace repotxn::scenario {
 absl::StatusOr<std::string> CaptureEdit(storage::FileSystem& fs, txn::Transaction& txn,
                                         const RepositoryId& id, const Call& call);
 
+// Performs `stray-edit`, which changes a copy of the repository and does not ask to stage that.
+absl::StatusOr<std::string> MakeStrayEdit(storage::FileSystem& fs, txn::Transaction& txn,
+                                          const RepositoryId& id, const std::string& how);
+
 }  // namespace repotxn::scenario
 
 #endif  // REPOTXN_FUZZ_SCENARIO_STORE_CAPTURED_EDITS_H_

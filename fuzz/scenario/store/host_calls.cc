@@ -14,6 +14,9 @@
 namespace repotxn::scenario {
 namespace {
 
+// The default locks the whole repository, which would hide any lock that a command lacks.
+constexpr txn::ReadTracking kUntracked = txn::ReadTracking::kCommand;
+
 // Symbolic refs are left out, because Git does not list those that dangle.
 absl::StatusOr<std::string> ListRefsWithGit(txn::Transaction& txn, const RepositoryId& id) {
   const char* const format = "--format=%(if)%(symref)%(then)%(else)%(refname) %(objectname)%(end)";
@@ -24,7 +27,8 @@ absl::StatusOr<std::string> ListRefsWithGit(txn::Transaction& txn, const Reposit
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(
-      txn::RunGit(txn, id, {"for-each-ref", format}, {.output = sink}).status());
+      txn::RunGit(txn, id, {"for-each-ref", format}, {.tracking = kUntracked, .output = sink})
+          .status());
   Rows listed;
   for (const absl::string_view line : absl::StrSplit(output, '\n', absl::SkipEmpty())) {
     const std::pair<std::string, std::string> ref = absl::StrSplit(line, ' ');
@@ -44,7 +48,7 @@ absl::StatusOr<std::string> SetRefWithGit(txn::Transaction& txn, const Repositor
   REPOTXN_ASSIGN_OR_RETURN(
       const txn::GitRun git,
       txn::RunGit(txn, id, {"update-ref", "--no-deref", name, FindSample(object)->hex},
-                  {.stages_changes = true, .allows_failure = true}));
+                  {.stages_changes = true, .tracking = kUntracked, .allows_failure = true}));
   return git.exit_code == 0 ? "ok" : "refused";
 }
 
@@ -85,9 +89,7 @@ absl::StatusOr<std::string> PerformHostCall(txn::Store& store, txn::Transaction&
       return commits > 0 ? "ok" : "ok unchanged";
     }
     case Verb::kGitReadAll:
-      status = txn::RunGit(txn, id, {"rev-parse", "--git-dir"},
-                           {.tracking = txn::ReadTracking::kWholeRepository})
-                   .status();
+      status = txn::RunGit(txn, id, {"rev-parse", "--git-dir"}, {}).status();
       break;
     case Verb::kSetQuota:
       status = txn::SetQuota(txn, id, a[1] == "on" ? std::optional<int64_t>(1) : std::nullopt);
