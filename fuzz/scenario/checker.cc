@@ -62,6 +62,23 @@ bool UsesRemovedObject(RowView prune, const RowWrites& writes) {
   return false;
 }
 
+// A lookup may follow a link that is newer than its snapshot. This gives each repository the
+// removals that `writes` make in the pools that it has got between `snapshot` and `now`.
+RowWrites RemovalsInNewPools(const Rows& snapshot, const Rows& now, const RowWrites& writes) {
+  RowWrites removals;
+  for (const auto& [key, write] : writes) {
+    const size_t end = key.find(kRemovedRows);
+    if (end == std::string::npos) continue;
+    const std::string pool = key.substr(0, end);
+    for (const std::string& member : RepositoriesIn(snapshot)) {
+      if (PeekChain(RowView(&now), member).contains(pool) &&
+          !PeekChain(RowView(&snapshot), member).contains(pool))
+        removals[member + key.substr(end)] = write;
+    }
+  }
+  return removals;
+}
+
 // Whether only a race can take from the pack an object that it was indexed against.
 bool OnlyPushes(const TransactionRecord& record) {
   return absl::c_all_of(record.calls, [](const Call& call) {
@@ -575,6 +592,7 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     if (named != 0 && lsn != named && !may_link_winner) continue;
     if (abort.call->lost_to_use && UsesRemovedObject(abort.view, entry.writes)) return;
     RowWrites writes = entry.writes;
+    writes.merge(RemovalsInNewPools(RowsAt(abort.snapshot), *entry.rows, entry.writes));
     if (entry.is_internal)
       writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
     // A repack may list a pack that was pushed after its snapshot, and lose on it.
