@@ -276,7 +276,8 @@ class ReftableImage final : public RefImage {
          cursor.Next()) {
       const Record record = cursor.record();
       if (!absl::StartsWith(record.name, kBulkPrefix)) return;
-      const RefValue value = IsInBulk(record) ? ObjectValueOf(record, object_format()) : RefValue::Absent();
+      const RefValue value =
+          IsInBulk(record) ? ObjectValueOf(record, object_format()) : RefValue::Absent();
       if (!visit(record.name, value)) return;
     }
   }

@@ -91,8 +91,8 @@ struct GitRun {
 //   kFailedPrecondition  Git failed, and the message has the start of what it printed; the
 //                        command has changed the repository without `stages_changes` or
 //                        `discards_changes` (new objects do not count in a read-only transaction);
-//                        it is maintenance, such as `repack`, and the message names the call to use;
-//                        the repository's configuration includes other files.
+//                        it is maintenance, such as `repack`, and the message names the call to
+//                        use; the repository's configuration includes other files.
 //   kResourceExhausted   the output exceeds `output_bytes_max`.
 //   kInvalidArgument     an argument, variable or setting breaks a rule of objects::GitCommand.
 // With `stages_changes`, also those of Transaction::Capture() in txn/write_snapshot.h.

@@ -66,7 +66,7 @@ struct RefLogCursor {
 struct RefLogQuery {
   std::optional<refs::RefName> ref{};  // unset: all refs and HEAD
   RefLogCursor from{};
-  int limit = 100;  // positive, or the call returns kInvalidArgument
+  int limit = 100;                  // positive, or the call returns kInvalidArgument
   bool allows_stale_reads = false;  // as in ReadOptions (txn/store.h)
 };
 

@@ -83,8 +83,8 @@ class WriteSnapshot {
   // the cancellation of the transaction end it.
   //
   // Errors: those of objects::RunGit; kFailedPrecondition when the directory's configuration includes other files (a
-  // child before may have written it), the command is maintenance such as `repack`, or the transaction has ended; kUnavailable when the store is closed;
-  // kInvalidArgument for a command in another directory.
+  // child before may have written it), the command is maintenance such as `repack`, or the transaction has ended;
+  // kUnavailable when the store is closed; kInvalidArgument for a command in another directory.
   virtual absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input = "",
                                                  const objects::RunLimits& limits = {}) = 0;
 };

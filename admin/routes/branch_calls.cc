@@ -112,7 +112,8 @@ absl::StatusOr<Json> LoggedTips(const Matched& matched, const refs::RefName& bra
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *reader));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefLogPage page,
-                           matched.store.ref_history()->Log(id, {branch, {lsn}, /*limit=*/1, /*allows_stale_reads=*/true}));
+                           matched.store.ref_history()->Log(
+                               id, {branch, {lsn}, /*limit=*/1, /*allows_stale_reads=*/true}));
   if (page.entries.empty() || page.entries.front().lsn != lsn) return Json::object();
   const txn::RefTransition& change = page.entries.front().change;
   return Json{{"commit", change.new_value.ToString()}, {"old", change.old_value.ToString()}};

@@ -92,7 +92,8 @@ absl::StatusOr<RefTransitions> RefChangesAt(const Matched& matched, wal::Lsn lsn
   std::optional<txn::RefLogCursor> next = txn::RefLogCursor{lsn};
   while (next && next->lsn == lsn) {
     REPOTXN_ASSIGN_OR_RETURN(txn::RefLogPage page,
-                             matched.store.ref_history()->Log(id, {.from = *next, .limit = 1000, .allows_stale_reads = true}));
+                             matched.store.ref_history()->Log(
+                                 id, {.from = *next, .limit = 1000, .allows_stale_reads = true}));
     for (txn::RefLogEntry& entry : page.entries) {
       if (entry.lsn == lsn) changes.push_back(std::move(entry.change));
     }

@@ -116,9 +116,9 @@ absl::StatusOr<Reply> ExportRepository(const Matched& matched) {
   const Call& call = matched.call;
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
                            txn::RepositoryPath::Parse(matched.owner));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto exported,
-      txn::OpenExport(matched.store, path, {call.progress, call.cancellation, /*allows_stale_reads=*/true}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto exported, txn::OpenExport(matched.store, path,
+                                                                {call.progress, call.cancellation,
+                                                                 /*allows_stale_reads=*/true}));
   if (!call.output) return absl::InvalidArgumentError("expected a client that takes a download");
   const txn::ByteSource source = exported->source();
   std::string buffer(128 << 10, '\0');

@@ -173,9 +173,10 @@ class ReadIndex::Impl {
 
   absl::Status CatchUpForRead(const storage::WaitLimit& limit) {
     REPOTXN_RETURN_IF_ERROR(limit.Check());
-    const absl::Duration patience = limit.clock != nullptr && limit.deadline != absl::InfiniteFuture()
-                                        ? limit.deadline - limit.clock->Now()
-                                        : std::max(kReadPatience, 2 * lease_);
+    const absl::Duration patience =
+        limit.clock != nullptr && limit.deadline != absl::InfiniteFuture()
+            ? limit.deadline - limit.clock->Now()
+            : std::max(kReadPatience, 2 * lease_);
     const absl::StatusOr<ReadPoint> point = Locate(patience, limit.cancellation);
     if (!point.ok()) REPOTXN_RETURN_IF_ERROR(limit.Check());
     REPOTXN_RETURN_IF_ERROR(point.status());

@@ -233,7 +233,8 @@ absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenExport(Store& store,
                                                              const ExportOptions& options) {
   // The source of an export may be deleted next, so it is not answered without etcd.
   if (!options.allows_stale_reads)
-    REPOTXN_RETURN_IF_ERROR(CatchUpWithCluster(store, absl::InfiniteFuture(), options.cancellation));
+    REPOTXN_RETURN_IF_ERROR(
+        CatchUpWithCluster(store, absl::InfiniteFuture(), options.cancellation));
   REPOTXN_ASSIGN_OR_RETURN(auto snapshot, store.ReadSnapshot(path, kLocalRead));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(snapshot->absolute_path()));
   auto exported = std::make_unique<SnapshotExport>(std::move(snapshot), std::move(fs),

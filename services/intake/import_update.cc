@@ -329,8 +329,9 @@ absl::Status StageImportedFile(Transaction& transaction, const RepositoryId& id,
   if (name != "config") {
     const bool is_supported = objects::UnsupportedHookMessage(name).empty();
     REPOTXN_RETURN_IF_ERROR(AboutImported(
-        name, transaction.PutFile(
-                  id, name, is_supported ? FileValue{*file.content, file.mode} : FileValue{"", 0644})));
+        name,
+        transaction.PutFile(
+            id, name, is_supported ? FileValue{*file.content, file.mode} : FileValue{"", 0644})));
   }
   TransactionManager::ChangesOf(transaction)->repositories.at(id).files[name] = file;
   return absl::OkStatus();

@@ -39,7 +39,8 @@ class SlowPeerWorld {
     EXPECT_OK(world_.Do([&](auto& t) { return t.MergePacks(id, {.all = true}).status(); }));
   }
   void Prune(const RepositoryId& id) {
-    const txn::RepackOptions all{.expire_before = absl::InfiniteFuture(), .history_since = absl::InfiniteFuture()};
+    const txn::RepackOptions all{.expire_before = absl::InfiniteFuture(),
+                                 .history_since = absl::InfiniteFuture()};
     EXPECT_OK(world_.Do([&](auto& t) { return t.RepackObjects(id, all).status(); }));
   }
   // Each keeps 64 KiB for an older snapshot.

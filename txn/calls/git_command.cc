@@ -102,9 +102,8 @@ class CommandRun {
     const StagedRepository& repository = changes->repositories.at(id_);
     if (options_.tracking == ReadTracking::kWholeRepository && repository.live != nullptr)
       REPOTXN_RETURN_IF_ERROR(parts_.transaction->ReadWholeRepository(id_));
-    REPOTXN_ASSIGN_OR_RETURN(
-        view_, 
-        WriteDirectories::MakeView(parts_.state, parts_.snapshots, changes, repository, use()));
+    REPOTXN_ASSIGN_OR_RETURN(view_, WriteDirectories::MakeView(parts_.state, parts_.snapshots,
+                                                               changes, repository, use()));
     return absl::OkStatus();
   }
 

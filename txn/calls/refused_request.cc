@@ -25,7 +25,8 @@ std::optional<LostRace> FindMovedRef(Store& store, const RefusedRequest& request
                     locks::LockKey::Ref(request.repository, name)};
   };
   const std::set<std::string> names(request.refs.begin(), request.refs.end());
-  const auto page = store.ref_history()->Log(request.repository, {.limit = kSearchedRefChangesMax, .allows_stale_reads = true});
+  const auto page = store.ref_history()->Log(
+      request.repository, {.limit = kSearchedRefChangesMax, .allows_stale_reads = true});
   if (page.ok()) {
     for (const RefLogEntry& entry : page->entries) {
       if (entry.lsn <= request.began_at) return std::nullopt;

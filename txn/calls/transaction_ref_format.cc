@@ -132,7 +132,8 @@ absl::Status Transaction::SetRefFormat(const RepositoryId& id, RefFormat format)
   return Call([&](const ActiveCall& call) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
     REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(format));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository,
+                             TouchToChange(*state_, changes_.get(), id));
     REPOTXN_ASSIGN_OR_RETURN(const RefFormat current, RefFormatOf(changes_.get(), *repository));
     if (current == format) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(

@@ -21,11 +21,18 @@ namespace {
 
 using locks::DeclaredReads;
 
-constexpr std::tuple kReadLists = {
-    &DeclaredReads::files,       &DeclaredReads::directories,        &DeclaredReads::refs,
-    &DeclaredReads::ref_prefixes, &DeclaredReads::whole_repositories, &DeclaredReads::keys,
-    &DeclaredReads::key_ranges,  &DeclaredReads::repository_paths,   &DeclaredReads::groups,
-    &DeclaredReads::request_ids, &DeclaredReads::links_to_pools,     &DeclaredReads::parent_groups};
+constexpr std::tuple kReadLists = {&DeclaredReads::files,
+                                   &DeclaredReads::directories,
+                                   &DeclaredReads::refs,
+                                   &DeclaredReads::ref_prefixes,
+                                   &DeclaredReads::whole_repositories,
+                                   &DeclaredReads::keys,
+                                   &DeclaredReads::key_ranges,
+                                   &DeclaredReads::repository_paths,
+                                   &DeclaredReads::groups,
+                                   &DeclaredReads::request_ids,
+                                   &DeclaredReads::links_to_pools,
+                                   &DeclaredReads::parent_groups};
 using ReadCounts = std::array<ptrdiff_t, std::tuple_size_v<decltype(kReadLists)>>;
 static_assert(sizeof(DeclaredReads) == ReadCounts().size() * sizeof(std::vector<std::string>),
               "List each kind of read.");

@@ -116,7 +116,8 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
 
 absl::Status TransactionValidator::Report(absl::Status error, StagedChanges* changes,
                                           bool holds_snapshot, const RepositoryId* subject) {
-  // A purge on demand does not wait, so a call may have missed an object or a pool in its directory.
+  // A purge on demand does not wait, so a call may have missed an object or a pool in its
+  // directory.
   if (holds_snapshot && (absl::IsFailedPrecondition(error) || absl::IsDataLoss(error))) {
     for (const auto& [id, repository] : changes->repositories) {
       if (repository.live == nullptr) continue;

@@ -1,4 +1,5 @@
-// What a consumer learns after a restore, a rebuild of the catalogue and a node's copy of the store.
+// What a consumer learns after a restore, a rebuild of the catalogue and a node's copy of the
+// store.
 #include "gmock/gmock.h"
 #include "services/backup.h"
 #include "services/rebuild_catalogue.h"
@@ -45,7 +46,8 @@ TEST(LostConsumerTest, IsToldAfterARebuild) {
   ASSERT_OK(world.Open());
   ASSERT_OK(world.store().CreateConsumer("mail", {}));
   const RepositoryId id = world.Create("r");
-  ASSERT_OK(world.store().Run({}, [&](txn::Transaction& t) { return t.DeleteRepository(id); }).status);
+  ASSERT_OK(
+      world.store().Run({}, [&](txn::Transaction& t) { return t.DeleteRepository(id); }).status);
   ASSERT_OK(world.store().Close());
   world.Drop();
   ASSERT_OK(storage::RemoveTree(world.fs(), txn::layout::Metadata()));

@@ -420,8 +420,7 @@ TEST_P(RestWithGitTest, ARepackDoesNotTakeAForkThatIsPurgedMeanwhileForDamaged) 
   const auto repack = store().Begin({}).value();
   ASSERT_OK(store().PurgeRepository(fork));
 
-  EXPECT_THAT(repack->RepackObjects(id_, PruneAll()),
-              StatusIs(absl::StatusCode::kAborted));
+  EXPECT_THAT(repack->RepackObjects(id_, PruneAll()), StatusIs(absl::StatusCode::kAborted));
 
   EXPECT_EQ(store().ScrubStatus().repositories_damaged, 0);
 }

@@ -349,7 +349,8 @@ TEST_P(OutgrownPoolTest, AnUnlinkMayBeFollowedByARepackOfThePoolButNotByAPrune) 
       return txn.RepackObjects(id, options).status();
     });
   };
-  EXPECT_THAT(unlink_and_repack(fork_, {.expire_before = absl::InfiniteFuture(), .history_since = absl::InfiniteFuture()}),
+  EXPECT_THAT(unlink_and_repack(fork_, {.expire_before = absl::InfiniteFuture(),
+                                        .history_since = absl::InfiniteFuture()}),
               repotxn::testing::StatusIs(absl::StatusCode::kFailedPrecondition));
   ASSERT_OK(unlink_and_repack(pool_, {}));
   EXPECT_FALSE(ForkHoldsSide());

@@ -258,8 +258,7 @@ class ReftableUpkeepTest : public ::testing::Test {
   absl::StatusOr<int64_t> Prune(const RepositoryId& id) {
     int64_t removed = 0;
     REPOTXN_RETURN_IF_ERROR(site_.Do([&](txn::Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(const auto repack,
-                               txn.RepackObjects(id, PruneAll()));
+      REPOTXN_ASSIGN_OR_RETURN(const auto repack, txn.RepackObjects(id, PruneAll()));
       removed = repack.removed;
       return absl::OkStatus();
     }));

@@ -74,9 +74,8 @@ class ScrubTest : public ::testing::TestWithParam<ObjectFormat> {
     return {};
   }
   absl::Status Repack() {
-    return world_.Do([&](txn::Transaction& t) {
-      return t.RepackObjects(id_, PruneAll()).status();
-    });
+    return world_.Do(
+        [&](txn::Transaction& t) { return t.RepackObjects(id_, PruneAll()).status(); });
   }
   absl::Status WriteIndexes() {
     return world_.Do([&](txn::Transaction& t) { return t.WriteDerivedIndexes(id_).status(); });

@@ -272,8 +272,7 @@ TEST_P(NetworkTest, APruneOfThePoolHasTheSameLocksHoweverManyMembersThereAre) {
   const RepositoryId pool = *PoolOf(id_);
   const auto stage = [&] {
     auto txn = store().Begin({}).value();
-    EXPECT_OK(txn->RepackObjects(
-        pool, PruneAll()));
+    EXPECT_OK(txn->RepackObjects(pool, PruneAll()));
     return txn;
   };
   const size_t locks = stage()->DescribeLocks()->size();
@@ -491,8 +490,9 @@ TEST_P(NetworkTest, TwoPacksOfOneNameLoseNoObjectInAForkOrAShare) {
   world_.Open(options);
   const auto rename = [&](const RepositoryId& id, const std::string& name) {
     world_.Close();
-    git().Run(absl::StrCat("cd ", GitStore::Directory(id), "/objects/pack && for file in pack-*; do mv $file ",
-                           name, ".${file#*.}; done"));
+    git().Run(absl::StrCat("cd ", GitStore::Directory(id),
+                           "/objects/pack && for file in pack-*; do mv $file ", name,
+                           ".${file#*.}; done"));
     world_.Open(options);
   };
   const auto name_in = [&](const RepositoryId& id) {

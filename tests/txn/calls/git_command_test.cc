@@ -299,9 +299,9 @@ TEST_P(GitCommandTest, AChangeThatIsNeitherStagedNorDiscardedFailsTheCall) {
   Point("refs/heads/topic", Commit(base_, {Edit::Put("c", "c\n")}));
   for (int i = 0; i < 100; ++i) Point(absl::StrCat("refs/tags/", i), base_);
   CommitAndBegin();
-  const auto is_lost = ::testing::AllOf(StatusIs(Code::kFailedPrecondition),
-                                        ::testing::Property(&absl::Status::message,
-                                                            HasSubstr("would be lost")));
+  const auto is_lost =
+      ::testing::AllOf(StatusIs(Code::kFailedPrecondition),
+                       ::testing::Property(&absl::Status::message, HasSubstr("would be lost")));
   const std::string writes_object = "echo text | git hash-object -w --stdin";
   for (const std::string& script :
        {std::string("git branch archive topic"), std::string("git tag -d 7"),

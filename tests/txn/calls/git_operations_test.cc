@@ -267,8 +267,7 @@ TEST_P(GitOperationsTest, ACopyLosesToAPruneOfWhatItBuildsOn) {
   CommitAndBegin();
 
   EXPECT_EQ(txn::CopyCommits(*t_, id_, target, {tip}).value(), 1);
-  Meanwhile(
-      [&] { ASSERT_OK(t_->RepackObjects(target, PruneAll())); });
+  Meanwhile([&] { ASSERT_OK(t_->RepackObjects(target, PruneAll())); });
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }
 

@@ -117,10 +117,7 @@ const std::map<std::string, RaceMove>& RaceMoves() {
       {"put odd key", [](auto& s, auto& t) { return t.PutKey(s.keys(), "g\n'\xff", ""); }},
       {"scan", [](auto& s, auto& t) { return t.ScanKeys(s.keys(), "a", "z", 9).status(); }},
       {"scan all", [](auto& s, auto& t) { return t.ScanKeys(s.keys(), "", "", 9).status(); }},
-      {"prune",
-       [](auto& s, auto& t) {
-         return t.RepackObjects(s.app, PruneAll()).status();
-       }},
+      {"prune", [](auto& s, auto& t) { return t.RepackObjects(s.app, PruneAll()).status(); }},
       {"write tree", [](RaceScene& s, txn::Transaction& t) {
          const std::string tree = absl::StrCat("100644 f", std::string(1, '\0'), s.garbage.bytes());
          return t.Objects(s.app).value()->Write(objects::ObjectType::kTree, tree).status();
