@@ -465,20 +465,10 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
 }
 
 absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id, const HousekeepingRun& run) {
-  if (run.all && !run.tasks.empty()) {
-    return absl::InvalidArgumentError(
-        "invalid task selection: expected all tasks or a list of tasks, not both");
-  }
-  if (run.grace && *run.grace < absl::ZeroDuration()) {
-    return absl::InvalidArgumentError("invalid grace period: expected zero or more");
-  }
-  const bool prunes = run.grace || !run.expire_now.empty();
-  if (prunes && !run.tasks.empty() && std::ranges::count(run.tasks, HousekeepingTask::kRepack) == 0) {
-    return absl::InvalidArgumentError("invalid task selection: only a repack prunes objects, so expected it among the tasks");
-  }
+  REPOTXN_RETURN_IF_ERROR(CheckIsConsistent(run));
+  const bool prunes = AsksForPrune(run);
   const auto room = prunes || root_->space()->is_full() ? root_->space()->PrepareToFree() : nullptr;
   if (run.all) return RunAll(id, run);
-  if (run.aggressive) return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");
   std::vector<TaskResult> results;
   const std::vector<HousekeepingTask> named = NamedTasks(run);
   for (const HousekeepingTask task : named) results.push_back(RunTask(id, task, run));

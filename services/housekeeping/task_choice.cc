@@ -16,6 +16,25 @@ HousekeepingRules RulesOf(const StoreOptions& options) {
   return rules;
 }
 
+bool AsksForPrune(const HousekeepingRun& run) { return run.grace || !run.expire_now.empty(); }
+
+absl::Status CheckIsConsistent(const HousekeepingRun& run) {
+  if (run.all && !run.tasks.empty()) {
+    return absl::InvalidArgumentError(
+        "invalid task selection: expected all tasks or a list of tasks, not both");
+  }
+  if (run.grace && *run.grace < absl::ZeroDuration())
+    return absl::InvalidArgumentError("invalid grace period: expected zero or more");
+  if (AsksForPrune(run) && !run.tasks.empty() &&
+      std::ranges::count(run.tasks, HousekeepingTask::kRepack) == 0) {
+    return absl::InvalidArgumentError(
+        "invalid task selection: only a repack prunes objects, so expected it among the tasks");
+  }
+  if (run.aggressive && !run.all)
+    return absl::InvalidArgumentError("invalid task selection: an aggressive run needs all tasks");
+  return absl::OkStatus();
+}
+
 std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
   std::vector<HousekeepingTask> tasks = run.tasks;
   std::sort(tasks.begin(), tasks.end());

@@ -13,6 +13,12 @@ namespace repotxn::txn {
 
 HousekeepingRules RulesOf(const StoreOptions& options);
 
+// Whether the run wants objects pruned, whether or not a repack is due.
+bool AsksForPrune(const HousekeepingRun& run);
+
+// kInvalidArgument: the run contradicts itself.
+absl::Status CheckIsConsistent(const HousekeepingRun& run);
+
 // The tasks that a run asks for by name, each once and in their order. None means what is needed.
 std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run);
 
