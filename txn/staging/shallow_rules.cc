@@ -236,17 +236,12 @@ absl::Status CheckShallowFork(CommittedState& committed, StagedChanges* changes,
                               const StagedRepository& source, StagedRepository* fork) {
   REPOTXN_DCHECK(source.live != nullptr && fork->alternates);
   const std::optional<Boundary> copied = StagedBoundary(source);
-  if (!copied || REPOTXN_PLANT("txn.fork_trusts_staged_shallow")) return absl::OkStatus();
+  if (!copied) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
                            ReadCommittedBoundary(*source.live, changes->snapshot_lsn));
-  const auto unlisted = CheckUnlisted(committed, changes, fork, before, *copied);
-  if (absl::IsFailedPrecondition(unlisted.status())) {
-    return absl::FailedPreconditionError(
-        "the fork would lack history that its source has got in the same transaction: commit the "
-        "change of shallow first");
-  }
-  REPOTXN_RETURN_IF_ERROR(unlisted.status());
-  KeepParents(unlisted->whole, fork);
+  REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits unlisted,
+                           CheckUnlisted(committed, changes, fork, before, *copied));
+  KeepParents(unlisted.whole, fork);
   return absl::OkStatus();
 }
 
