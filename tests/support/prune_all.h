@@ -8,7 +8,9 @@
 namespace repotxn::testing {
 
 inline txn::RepackOptions PruneAll() {
-  return {.expire_before = absl::InfiniteFuture(), .history_since = absl::InfiniteFuture()};
+  return {.expire_before = absl::InfiniteFuture(),
+          .honors_prune_expire = false,
+          .history_since = absl::InfiniteFuture()};
 }
 
 }  // namespace repotxn::testing

@@ -45,6 +45,16 @@ class GitStore {
     options.small_pack_bytes_max = World::Options().small_pack_bytes_max;
     return options;
   }
+  // With these, the ref history keeps no object alive, so an unlink copies only what is reached now.
+  static txn::StoreOptions WithoutHistoryObjects() {
+    txn::StoreOptions options = Options();
+    options.ref_history_objects_kept = absl::ZeroDuration();
+    return options;
+  }
+  void ReopenWithoutHistoryObjects() {
+    Close();
+    Open(WithoutHistoryObjects());
+  }
   void Open(const txn::StoreOptions& options = Options()) {
     auto opened = txn::Store::Open(git_.path() + "/store", options);
     ASSERT_THAT(opened, IsOk());

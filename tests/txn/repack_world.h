@@ -88,7 +88,9 @@ class RepackWorld : public ::testing::TestWithParam<ObjectFormat> {
   absl::StatusOr<txn::Repack> TryRepack(const RepositoryId& id, absl::Time expire_before = absl::InfiniteFuture()) {
     txn::Repack repack;
     REPOTXN_RETURN_IF_ERROR(world_.Do([&](txn::Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(repack, txn.RepackObjects(id, {.expire_before = expire_before, .history_since = absl::InfiniteFuture()}));
+      txn::RepackOptions options = PruneAll();
+      options.expire_before = expire_before;
+      REPOTXN_ASSIGN_OR_RETURN(repack, txn.RepackObjects(id, options));
       return absl::OkStatus();
     }));
     return repack;

@@ -17,7 +17,7 @@ class SlowPeerWorld {
   using Code = absl::StatusCode;
 
   SlowPeerWorld() {
-    txn::StoreOptions options = GitStore::Options();
+    txn::StoreOptions options = GitStore::WithoutHistoryObjects();
     options.old_versions_bytes_max = 1 << 20;
     world_.Close();
     disk_ = storage::OpenPosixFileSystem(world_.git().path() + "/store").value();

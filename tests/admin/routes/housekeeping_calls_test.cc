@@ -72,7 +72,7 @@ TEST_F(HousekeepingCallsTest, RunsTasksAndTellsWhatTheyDid) {
 
 TEST_F(HousekeepingCallsTest, WhatStoodInTheWayIsAnErrorThatTellsEveryTask) {
   PutKeepFile();
-  const Reply reply = Ask("POST", kDemo, R"({"tasks":["merge-packs","pack-refs"],"grace_seconds":0})");
+  const Reply reply = Ask("POST", kDemo, R"({"tasks":["merge-packs","pack-refs"]})");
   EXPECT_EQ(reply.status, 409);
   EXPECT_EQ(reply.body["error"]["code"], "failed_precondition");
   ASSERT_EQ(reply.body["tasks"].size(), 2u);

@@ -330,7 +330,7 @@ TEST_P(AdminCommandTest, HousekeepingThatSomethingStoodInTheWayOfIsNoSuccess) {
   const std::string packs =
       absl::StrCat(root(), "/repositories/@id/", id.substr(0, 2), "/", id, ".git/objects/pack");
   ASSERT_TRUE(std::ofstream(packs + "/multi-pack-index.d").is_open());
-  const AdminAnswer answer = Run({"housekeeping", "run", "demo", "--task", "pack-refs,merge-packs", "--expire", "3d"});
+  const AdminAnswer answer = Run({"housekeeping", "run", "demo", "--task", "pack-refs,merge-packs"});
   EXPECT_EQ(answer.code, ExitCode::kRefused);
   EXPECT_THAT(answer.out, HasSubstr("pack-refs  nothing to do"));
   EXPECT_THAT(answer.out, HasSubstr("merge-packs  stood in the way  "));

@@ -14,6 +14,7 @@
 #include "daemon/events/event_file.h"
 #include "daemon/events/webhook.h"
 #include "daemon/http/http_server.h"
+#include "services/backup.h"
 #include "storage/base/check.h"
 #include "tests/daemon/served_store.h"
 #include "tests/support/fault_file_system.h"
@@ -248,6 +249,25 @@ TEST_F(EventDeliveryTest, NoticesAnAcknowledgementBeforeTheDelivery) {
   std::vector<uint64_t> committed;
   const std::vector<uint64_t> told = RefuseThenRestart(&committed);
   EXPECT_NE(told, committed);
+}
+
+TEST_F(EventDeliveryTest, GoesOnWithNewChangesAfterARestore) {
+  MemoryFileSystem backup;
+  World restored;
+  ASSERT_THAT(world_.store().CreateConsumer("c", {}), IsOk());
+  Commit(1);
+  ASSERT_THAT(world_.store().backups()->Create(&backup, {}), IsOk());
+  ASSERT_THAT(txn::RestoreBackup(&backup, &restored.fs(), {}), IsOk());
+  ASSERT_THAT(restored.Open(), IsOk());
+  ASSERT_TRUE(restored.store().ListConsumers().at(0).is_lost);
+  Receiver receiver(0, 1);
+
+  const auto delivery = EventDelivery::Start(&restored.store(), "c", std::make_unique<Lent>(&receiver), kQuick);
+
+  ASSERT_THAT(delivery, IsOk());
+  const wal::Lsn lsn = restored.Set(id_, Branch("main"), World::At(5)).lsn;
+  receiver.is_complete_.WaitForNotification();
+  EXPECT_THAT(receiver.lsns(), ElementsAre(lsn.value()));
 }
 
 // A receiver that has hung up: the first write to it raises SIGPIPE in the thread that delivers.

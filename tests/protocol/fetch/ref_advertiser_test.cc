@@ -86,7 +86,8 @@ class RefAdvertiserTest : public ::testing::Test {
 
   // `value` is as in a loose ref, or empty to delete. The store may refuse it.
   bool Set(const std::string& name, const std::string& value) {
-    refs::RefUpdate update{*refs::RefName::Parse(name), std::nullopt, {}, /*no_deref=*/true};
+    refs::RefUpdate update{*refs::RefName::Parse(name), std::nullopt, refs::RefValue::Absent(),
+                           /*no_deref=*/true};
     if (value.starts_with("ref: ")) {
       update.value = refs::RefValue::Symbolic(*refs::RefName::Parse(value.substr(5)));
     } else if (!value.empty()) {
@@ -168,8 +169,9 @@ class RefAdvertiserTest : public ::testing::Test {
       return text.substr(4, end - 4) + text.substr(text.find('\n', end));
     };
     StringStream out;
-    ASSERT_OK(
-        Server(store_.get()).Serve({.service = Service::kReceivePack, .path = path_}, out).status);
+    ASSERT_OK(Server(store_.get(), {.push = {.allows_anonymous = true}})
+                  .Serve({.service = Service::kReceivePack, .path = path_}, out)
+                  .status);
     EXPECT_EQ(ref_lines(out.output()), ref_lines(Stock("receive-pack", std::nullopt).value()));
   }
   std::string LsRefs(const Lines& arguments) const {

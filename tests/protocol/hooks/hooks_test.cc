@@ -695,7 +695,7 @@ TEST_P(HookFormatsTest, AnOldGitOnTheServerIsNamedToEveryClient) {
   for (const Service service : {Service::kUploadPack, Service::kReceivePack}) {
     for (const Version version : {Version::kV0, Version::kV2}) {
       StringStream stateless, session("0000");
-      const Request request{service, request_.path, version};
+      const Request request{service, request_.path, version, request_.actor};
       const absl::Status status = server_->Advertise(request, stateless).status;
       EXPECT_EQ(server_->Serve(request, session).status.ok(), is_served);
       EXPECT_EQ(status.ok(), is_served) << status;

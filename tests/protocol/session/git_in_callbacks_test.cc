@@ -41,6 +41,7 @@ TEST(GitInCallbacksTest, APolicyDiffsThePushAndACallbackCopiesIt) {
     return t.UpdateRef(upstream,
                        {.name = Ref("refs/pull/1"), .value = refs::RefValue::Object(tip)});
   };
+  options.push.allows_anonymous = true;
   protocol::Server server(&world.store(), options);
   const auto push = [&](const std::string& from, const std::string& to) {
     const std::string command = absl::StrCat(

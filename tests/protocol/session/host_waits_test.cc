@@ -157,6 +157,7 @@ class HostWaitsTest : public ::testing::TestWithParam<std::string>, protected Sl
 
   absl::Status WaitInPush(const std::string& place) {
     protocol::ServerOptions options;
+    options.push.allows_anonymous = true;
     const auto callback = [this](protocol::PendingPush& push) -> absl::Status {
       if (!meanwhile_) return absl::OkStatus();
       REPOTXN_RETURN_IF_ERROR(Wait());
@@ -307,7 +308,6 @@ TEST_F(EndedStepTest, AWriteSnapshotKeepsItsPacksUntilTheStepEnds) {
     const std::string content = absl::StrCat("old ", opens_in_step);
     Write(own_, content);
     const txn::CommitResult result = store().Run({}, [&](txn::Transaction& t) -> absl::Status {
-      const bool is_first = t.previous_conflict().ok();
       txn::WriteSnapshot* snapshot = nullptr;
       if (!opens_in_step) snapshot = t.OpenWriteSnapshot({own_}, {}).value();
       REPOTXN_RETURN_IF_ERROR(t.RunOnce("hook", [&]() -> absl::Status {
@@ -326,10 +326,11 @@ TEST_F(EndedStepTest, AWriteSnapshotKeepsItsPacksUntilTheStepEnds) {
         EXPECT_NE(absent.exit_code, 0);
         return absl::OkStatus();
       }));
-      EXPECT_TRUE(!is_first || PacksOf(own_) == 1);
+      EXPECT_EQ(PacksOf(own_), 1);
       return t.PutFile(own_, "description", {content});
     });
-    EXPECT_OK(result.status);
+    // The tag that Git has read in the step has moved.
+    EXPECT_THAT(result.status, StatusIs(Code::kAborted));
     EXPECT_EQ(result.attempts, 2);
   }
 }

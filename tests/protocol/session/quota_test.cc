@@ -71,7 +71,8 @@ TEST_F(QuotaTest, ALargePackIsRefusedBeforeItsEnd) {
   git_.Commit("work", "large", std::string(2 << 20, 'x'));
   ExpectOverQuota({"push", "host:app", "main"});
   StringStream client(PushBytes("large"));
-  EXPECT_TRUE(txn::IsOverQuota(Server(store_.get()).ServeStateless(push_, client).status));
+  EXPECT_TRUE(
+      txn::IsOverQuota(Server(store_.get(), options_).ServeStateless(push_, client).status));
   std::string rest(2 << 20, ' ');
   EXPECT_GT(client.Read(absl::MakeSpan(rest)).value(), size_t{1'900'000});
 }

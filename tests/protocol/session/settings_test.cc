@@ -179,8 +179,8 @@ class StoredSettingsTest : public ::testing::Test {
   // The advertisement, or the error.
   std::string Offer(Service service, const txn::RepositoryPath& path) {
     StringStream stream("");
-    const Result result =
-        Server(store_.get()).Advertise({.service = service, .path = path}, stream);
+    const Result result = Server(store_.get(), {.push = {.allows_anonymous = true}})
+                              .Advertise({.service = service, .path = path}, stream);
     return result.status.ok() ? stream.output() : result.status.ToString();
   }
 

@@ -68,7 +68,7 @@ TEST(LostConsumerTest, IsToldAfterItsNodeHasCopiedTheStore) {
     ASSERT_OK(nodes.Found());
     ASSERT_OK(nodes.world(2).store().CreateConsumer("mail", {}));
     nodes.Crash(2);
-    nodes.Create(0, "r");
+    nodes.world(0).Create("r");
     if (!has_metadata) {
       ASSERT_OK(storage::RemoveTree(nodes.world(2).fs(), txn::layout::Metadata()));
     }

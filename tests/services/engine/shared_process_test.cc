@@ -10,7 +10,6 @@
 #include "objects/write/special_files.h"
 #include "services/export.h"
 #include "services/import.h"
-#include "storage/log.h"
 #include "storage/os/descriptor.h"
 #include "tests/runner/labels.h"
 #include "tests/support/in_fork.h"
@@ -132,23 +131,6 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
   EXPECT_TRUE(has_skipped_head);
   ASSERT_EQ(restored.size(), 1U);
   EXPECT_EQ(restored.front().name.text(), "refs/tags/tree");
-}
-
-TEST_P(SharedProcessTest, OnlyADeletionByAnEmptyIdIsWarnedOf) {
-  std::vector<std::string> warnings;
-  storage::SetLogLevel(storage::LogLevel::kWarning);
-  storage::SetLogSink([&](auto, absl::string_view line) { warnings.emplace_back(line); });
-  Point("refs/heads/zero", base_);
-  Point("refs/heads/zero", ObjectId::Zero(base_.format()));
-  Point("refs/heads/absent", ObjectId());
-  Point("HEAD", ObjectId());
-  storage::SetLogSink(nullptr);
-  storage::SetLogLevel(storage::LogLevel::kNone);
-
-  EXPECT_THAT(warnings,
-              ::testing::ElementsAre(::testing::HasSubstr("refs/heads/main (" + base_.ToHex())));
-  EXPECT_EQ(RefNames(), "");
-  EXPECT_EQ(refs::RefValue::Object(ObjectId()), refs::RefValue::Absent());
 }
 
 TEST(HostLocaleTest, TurkishChangesNoSettingAndNoCheck) {

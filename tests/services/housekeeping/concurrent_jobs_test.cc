@@ -59,9 +59,9 @@ class ConcurrentJobsTest : public ::testing::Test {
     }
   }
   TaskResult Do(HousekeepingTask task) {
-    return world_.store()
-        .RunHousekeeping(GitStore::Path("r"), {.tasks = {task}, .grace = absl::ZeroDuration()})
-        ->at(0);
+    HousekeepingRun run{.tasks = {task}, .allows_failure = true};
+    if (task == HousekeepingTask::kRepack) run.grace = absl::ZeroDuration();
+    return world_.store().RunHousekeeping(GitStore::Path("r"), run).value().at(0);
   }
   // Calls `step` when a job first writes a file whose path ends in `suffix`.
   void During(const std::string& suffix, const std::function<void()>& step) {
@@ -160,7 +160,8 @@ TEST_F(ConcurrentJobsTest, ACallerWaitsForTheSameTaskInTheBackground) {
   Push(3);
   while (attempts_ == 0) std::this_thread::yield();
   HousekeepingRun run{.tasks = {HousekeepingTask::kIndexes},
-                      .deadline = absl::Now() + absl::Milliseconds(20)};
+                      .deadline = absl::Now() + absl::Milliseconds(20),
+                      .allows_failure = true};
   const auto ask = [&] { return world_.store().RunHousekeeping(GitStore::Path("r"), run)->at(0); };
   EXPECT_EQ(ask().status.code(), absl::StatusCode::kDeadlineExceeded);
   run.deadline = absl::InfiniteFuture();

@@ -60,9 +60,9 @@ class JobRoomTest : public ::testing::Test {
     return "";
   }
   TaskResult Do(HousekeepingTask task, absl::Duration grace = absl::ZeroDuration()) {
-    return world_.store()
-        .RunHousekeeping(GitStore::Path("r"), {.tasks = {task}, .grace = grace})
-        ->at(0);
+    HousekeepingRun run{.tasks = {task}, .allows_failure = true};
+    if (task == HousekeepingTask::kRepack) run.grace = grace;
+    return world_.store().RunHousekeeping(GitStore::Path("r"), run).value().at(0);
   }
 
   GitStore world_;

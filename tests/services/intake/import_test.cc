@@ -114,6 +114,7 @@ TEST(ImportTest, AnUpdateReachesEveryNode) {
 
   const auto report = host.Into(cluster.world(0), {.updates = true});
   ASSERT_THAT(ImportStatus(report), IsOk());
+  EXPECT_TRUE(report->is_update);
   EXPECT_EQ(report->changed_refs, 3);
   EXPECT_EQ(report->changed_files, 1);
   EXPECT_EQ(report->objects, 1);

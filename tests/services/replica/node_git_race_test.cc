@@ -98,8 +98,10 @@ class TwoStores {
     for (size_t n = 0; n < 4; ++n) {
       run([&](Transaction& txn) { return Push(owner, txn, path, n, n < 3 ? "main" : "gone"); });
     }
+    run([&](Transaction& txn) {
+      return txn.UpdateRef(cast.repository, {.name = Branch("gone"), .value = refs::RefValue::Absent()});
+    });
     run([&](Transaction& txn) -> absl::Status {
-      REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(cast.repository, {.name = Branch("gone"), .value = refs::RefValue::Absent()}));
       REPOTXN_ASSIGN_OR_RETURN(cast.fork, txn.ForkRepository(cast.repository, Path(group + "/f"), {}));
       return absl::OkStatus();
     });

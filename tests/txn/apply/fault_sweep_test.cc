@@ -190,8 +190,8 @@ class SweptStore {
         In("a", [](auto& txn, auto id) { return txn.RemoveFile(id, "hooks/old"); }),
         In("a",
            [](auto& txn, auto id) {
-             return txn.UpdateRef(id,
-                                  {.name = Ref("refs/tags/small"), .expected = {}, .value = {}});
+             return txn.UpdateRef(
+                 id, {.name = Ref("refs/tags/small"), .value = refs::RefValue::Absent()});
            }),
         In("a", [](auto& txn, auto id) { return txn.MergePacks(id, {.all = true}).status(); }),
         Put("a", "info/large", 70'000),
@@ -245,13 +245,13 @@ class SweptStore {
         In("a", [](auto& txn, auto id) { return txn.RemoveFile(id, "reftable/old"); }),
         In("a", [](auto& txn, auto id) { return txn.RemoveDirectory(id, "reftable"); }),
         Migrate("a", RefFormat::kReftable),
-        SetRef("a", "refs/tags/one", {}),
+        SetRef("a", "refs/tags/one", refs::RefValue::Absent()),
         checkpoint,
         In("a", [](auto& txn, auto id) { return txn.ForkRepository(id, Path("f"), {}).status(); }),
         Push("a", "three", 130),
         background,
-        SetRef("a", "refs/tags/two", {}),
-        SetRef("f", "refs/tags/loose", {}),
+        SetRef("a", "refs/tags/two", refs::RefValue::Absent()),
+        SetRef("f", "refs/tags/loose", refs::RefValue::Absent()),
         checkpoint,
         Migrate("a", RefFormat::kFiles),
         Put("a", "reftable/new", 10),

@@ -727,7 +727,7 @@ TEST_P(HalfWrittenBatchTest, LeavesNoFileOfARefThatIsPackedOrDeletedNext) {
   ASSERT_FALSE(Materialize(5).ok());
   fault_.ClearRules();
   ASSERT_EQ(OnDisk("refs/heads/y"), "c1");
-  const refs::RefValue next = GetParam() ? World::At(2) : refs::RefValue();
+  const refs::RefValue next = GetParam() ? World::At(2) : refs::RefValue::Absent();
   PublishStates(6, {{"refs/heads/y", {next, /*is_packed=*/GetParam()}}});
   ASSERT_THAT(Materialize(6), IsOk());
   EXPECT_EQ(OnDisk("refs/heads/y"), World::Name(next));

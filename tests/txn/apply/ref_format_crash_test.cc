@@ -132,7 +132,7 @@ class RefFormatCrashTest : public ::testing::Test {
   // for each n. The log is truncated meanwhile, so only the checkpoint remembers the migration.
   void SweepSetAside(RefFormat format) {
     Migrate("app", format);
-    Set("app", "refs/heads/packed2", {});
+    Set("app", "refs/heads/packed2", refs::RefValue::Absent());
     Set("app", "refs/heads/new", World::At(7));
     if (format == RefFormat::kFiles) PutOrdinary("reftable/notes");
     const std::string state = Visible(world_);
@@ -187,11 +187,12 @@ TEST_F(RefFormatCrashTest, CreatesForksAndCompactsReftables) {
   Set("new", "HEAD", refs::RefValue::Symbolic(Branch("dev")));
   Fork("fork", RefFormat::kReftable);
   Background();
-  Set("fork", "refs/heads/d/f", {});
+  Set("fork", "refs/heads/d/f", refs::RefValue::Absent());
   Set("fork", "refs/heads/d", World::At(3));
   Checkpoint();
   for (int n = 0; n < 3; ++n) {
-    Set("fork", absl::StrCat("refs/heads/packed", n), n == 1 ? World::At(9) : refs::RefValue());
+    Set("fork", absl::StrCat("refs/heads/packed", n),
+        n == 1 ? World::At(9) : refs::RefValue::Absent());
     Background();
   }
   Checkpoint();
@@ -206,9 +207,9 @@ TEST_F(RefFormatCrashTest, MigratesBothWaysWithCheckpointsBetween) {
     return txn.RemoveDirectory(app(), "reftable");
   });
   Migrate("app", RefFormat::kReftable);
-  Set("app", "refs/heads/packed0", {});
+  Set("app", "refs/heads/packed0", refs::RefValue::Absent());
   Checkpoint();
-  Set("app", "refs/tags/loose", {});
+  Set("app", "refs/tags/loose", refs::RefValue::Absent());
   Migrate("app", RefFormat::kFiles);
   PutOrdinary("reftable/other");
   Set("app", "refs/heads/packed1", World::At(8));
@@ -222,7 +223,8 @@ TEST_F(RefFormatCrashTest, MigratesBothWaysWithinOneTail) {
   for (const RefFormat format : {RefFormat::kReftable, RefFormat::kFiles}) {
     for (const char* const path : {"app", "fork"}) {
       Migrate(path, format);
-      Set(path, absl::StrCat("refs/heads/packed", static_cast<int>(format)), {});
+      Set(path, absl::StrCat("refs/heads/packed", static_cast<int>(format)),
+          refs::RefValue::Absent());
     }
     Background();
   }
@@ -231,7 +233,7 @@ TEST_F(RefFormatCrashTest, MigratesBothWaysWithinOneTail) {
 TEST_F(RefFormatCrashTest, SurvivesASecondCrashDuringRecovery) {
   Fork("fork", RefFormat::kReftable);
   Migrate("app", RefFormat::kReftable);
-  Set("app", "refs/heads/packed0", {});
+  Set("app", "refs/heads/packed0", refs::RefValue::Absent());
   Background();
   Migrate("app", RefFormat::kFiles);
   const std::string state = Visible(world_);

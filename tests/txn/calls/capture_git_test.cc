@@ -270,7 +270,7 @@ class CaptureFormatsTest : public ::testing::Test {
   // Begins `txn_` and runs the steps in a write snapshot of it.
   WriteSnapshot* Play(const RepositoryId& id, const std::vector<GitStep>& steps) {
     txn_ = world_.store().Begin({}).value();
-    WriteSnapshot* const snapshot = txn_->OpenWriteSnapshot({id}, {}).value();
+    WriteSnapshot* const snapshot = txn_->OpenWriteSnapshot({id}, {.tracking = txn::ReadTracking::kCommand}).value();
     GitWorld::RunIn(*snapshot, id, steps);
     return snapshot;
   }

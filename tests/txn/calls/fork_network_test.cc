@@ -272,7 +272,9 @@ TEST_P(NetworkTest, APruneOfThePoolHasTheSameLocksHoweverManyMembersThereAre) {
   const RepositoryId pool = *PoolOf(id_);
   const auto stage = [&] {
     auto txn = store().Begin({}).value();
-    EXPECT_OK(txn->RepackObjects(pool, PruneAll()));
+    txn::RepackOptions options = PruneAll();
+    options.honors_prune_expire = true;
+    EXPECT_OK(txn->RepackObjects(pool, options));
     return txn;
   };
   const size_t locks = stage()->DescribeLocks()->size();

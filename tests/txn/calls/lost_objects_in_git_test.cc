@@ -140,7 +140,8 @@ TEST_P(LostObjectsInGitTest, ALocalRepackCopiesNoLentPack) {
   LoseTopic();
   ASSERT_OK_AND_ASSIGN(txn::WriteSnapshot* const snapshot, t_->OpenWriteSnapshot({id_}, {}));
   const auto repack = snapshot->Command(id_, {"repack", "-adln", "--no-write-bitmap-index"});
-  ASSERT_EQ(snapshot->Run(repack).value().exit_code, 0);
+  // Run() refuses maintenance, but a host may start the command by itself.
+  ASSERT_EQ(objects::RunGit(repack, objects::TextSource(""), {}).value().exit_code, 0);
   EXPECT_EQ(t_->Capture(snapshot).value().front().new_objects, 0);
 }
 

@@ -84,6 +84,7 @@ TEST_P(PoolTest, ForksShareTheirSourcesObjectsAndTakeNewOnesOfTheirOwn) {
 
 // ALT-04, ALT-07, A9 (c)
 TEST_P(PoolTest, UnlinksAForkWithAllThatItsObjectsName) {
+  world_.ReopenWithoutHistoryObjects();
   const RepositoryId source = world_.Create("source");
   ASSERT_THAT(world_.Push("source.git", "main", "source", "refs/heads/main"), IsOk());
   const RepositoryId fork = *Fork(source, "fork");

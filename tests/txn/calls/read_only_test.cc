@@ -111,7 +111,7 @@ TEST_F(ReadOnlySwitchTest, OnlyItsOwnCallSetsTheMarker) {
   EXPECT_THAT(txn->PutFile(id_, marker + "/x", {}), invalid);
   EXPECT_THAT(txn->MakeDirectory(id_, marker), invalid);
   ASSERT_OK(txn::SetReadOnly(*txn, id_, true));
-  EXPECT_THAT(txn->RemoveFile(id_, marker), invalid);
+  EXPECT_THAT(txn->RemoveFile(id_, marker), StatusIs(absl::StatusCode::kPermissionDenied));
   EXPECT_THAT(txn::IsReadOnly(*txn, RepositoryId()), StatusIs(absl::StatusCode::kNotFound));
   txn::BeginOptions reading;
   reading.access = txn::Access::kReadOnly;

@@ -123,7 +123,7 @@ TEST_F(RefFormatTest, OldSnapshotsKeepTheirViewAcrossConversions) {
   for (int n = 1; n <= 4; ++n) {
     views.push_back(
         {world_.Begin(), n % 2 == 1 ? RefFormat::kFiles : RefFormat::kReftable, model_});
-    Update(absl::StrCat("refs/heads/b", n - 1), {});
+    Update(absl::StrCat("refs/heads/b", n - 1), refs::RefValue::Absent());
     ASSERT_OK(Migrate(n % 2 == 1 ? RefFormat::kReftable : RefFormat::kFiles));
     Update(absl::StrCat("refs/heads/b", n), World::At(n));
     Update("HEAD", refs::RefValue::Symbolic(Branch(absl::StrCat("b", n))));

@@ -57,8 +57,9 @@ class RefScanTest : public ::testing::TestWithParam<std::string> {
   // Changes runs of neighbors, so that a page has to pass over more deletions than it has refs.
   void ChangeAtRandom(txn::Transaction& t, Model* model) {
     const char* const stems[] = {"refs/heads/", "refs/heads/\xff", "refs/heads-x/", "refs/tags/"};
-    const refs::RefValue values[] = {
-        {}, {}, World::At(Below(10)), World::At(0), refs::RefValue::Symbolic(Branch("main"))};
+    const refs::RefValue values[] = {refs::RefValue::Absent(), refs::RefValue::Absent(),
+                                     World::At(Below(10)), World::At(0),
+                                     refs::RefValue::Symbolic(Branch("main"))};
     for (int run = Below(5); run > 0; --run) {
       const char* const stem = stems[Below(4)];
       const refs::RefValue& value = values[Below(5)];

@@ -316,6 +316,7 @@ TEST_P(RepackEdgesTest, ATaskIsCalledOffWithItsChildWhenHousekeepingStops) {
   HousekeepingRun run;
   run.tasks = {HousekeepingTask::kRepack};
   run.grace = absl::ZeroDuration();
+  run.allows_failure = true;
   const auto results = store().RunHousekeeping(GitStore::Path("r"), run);
   watched_->SetWatcher({});
   ASSERT_TRUE(has_interrupted_);

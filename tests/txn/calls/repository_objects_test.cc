@@ -335,6 +335,8 @@ TEST_P(RepositoryObjectsTest, WritesToNewRepositoriesForksAndPools) {
   ASSERT_OK(PutOnMain(*txn_, id_, "pooled"));
   const RepositoryId pool = txn_->CreatePool(id_, Path("pool")).value();
   ASSERT_OK(PutOnMain(*txn_, id_, "borrowed"));
+  CommitAndFsck({pool});
+  Open(id_);
   const RepositoryId fork = txn_->ForkRepository(id_, Path("fork"), {}).value();
   ASSERT_OK(Point(*txn_, fork, "HEAD", txn_->Objects(id_).value()->Resolve("main").value()));
   ASSERT_OK(PutOnMain(*txn_, fork, "own"));

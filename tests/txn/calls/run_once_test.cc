@@ -136,7 +136,7 @@ TEST_F(RunOnceTest, UsesAResultOnlyWhileWhatTheStepHasReadIsUnchanged) {
       if (played < 3) Disturb(played);
       // This trims the conflict history as far as it may.
       EXPECT_OK(world_.store().RunBackgroundWork());
-      return Stage(txn, 5);
+      return Stage(txn, 5 + changed_in);
     });
 
     EXPECT_EQ(asked, 1);

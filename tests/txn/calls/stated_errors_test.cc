@@ -92,6 +92,7 @@ TEST_P(StatedErrorsTest, EachCallGivesItsCode) {
   const ObjectId foreign = ObjectId::FromHex(std::string(64, '1')).value();
   const refs::RefName head = refs::RefName::Head(),
                       main = refs::RefName::Literal("refs/heads/main");
+  const refs::RefValue absent = refs::RefValue::Absent();
   const KeySpace keys = KeySpace::OfStore();
   const wal::Lsn future(1000);
   const auto ignore = [](absl::string_view) { return absl::OkStatus(); };
@@ -161,15 +162,19 @@ TEST_P(StatedErrorsTest, EachCallGivesItsCode) {
       // Refs
       STATED(kInvalidArgument, t_->ScanRefs(id_, "", "", 0)),
       STATED(kFailedPrecondition,
-             t_->UpdateRef(id_, {.name = main, .expected = refs::RefValue::Absent()})),
+             t_->UpdateRef(id_, {.name = main, .expected = absent, .value = absent})),
       STATED(kFailedPrecondition, t_->UpdateRef(id_, Update("refs/tags/v", missing))),
       STATED(kFailedPrecondition, t_->UpdateRef(id_, Update("refs/heads/b", blob))),
       STATED(kFailedPrecondition,
              t_->UpdateRef(
                  id_, {.name = head, .value = refs::RefValue::Object(blob), .no_deref = true})),
       STATED(kFailedPrecondition, t_->UpdateRef(id_, Update("refs/heads/main/b", base_))),
-      STATED(kInvalidArgument, t_->UpdateRef(id_, {.name = head, .no_deref = true})),
-      STATED(kNotFound, Given(t_->UpdateRef(id_, {.name = head})), Objects().Resolve("main")),
+      STATED(kInvalidArgument, t_->UpdateRef(id_, {.name = main})),
+      STATED(kFailedPrecondition, t_->UpdateRef(id_, {.name = head, .value = absent})),
+      STATED(kInvalidArgument,
+             t_->UpdateRef(id_, {.name = head, .value = absent, .no_deref = true})),
+      STATED(kNotFound, Given(t_->UpdateRef(id_, {.name = main, .value = absent})),
+             Objects().Resolve("main")),
       STATED(kInvalidArgument,
              t_->UpdateRef(id_, {.name = main, .value = refs::RefValue::Symbolic(main)})),
       STATED(kInvalidArgument, t_->UpdateRef(id_, Update("refs/tags/v", foreign))),

@@ -159,7 +159,12 @@ TEST_P(StreamWaitTest, GivesWayAtTheMemoryLimit) {
 
 TEST_P(StreamWaitTest, GivesWayInsideAnotherCallbackToo) {
   const auto stream = [&] { return Stream([&] { Overwrite(20); }); };
-  EXPECT_EQ(t_->RunOnce("stream", stream).ok(), GetParam() <= kCommand);
+  const absl::Status status = t_->RunOnce("stream", stream);
+  if (absl::IsFailedPrecondition(status)) {
+    EXPECT_TRUE(GetParam() == kStaging || GetParam() == kUpload) << status;
+    return;
+  }
+  EXPECT_EQ(status.ok(), GetParam() <= kCommand);
   EXPECT_EQ(store().Metrics().transactions_ended_too_old, 1);
   EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
 }

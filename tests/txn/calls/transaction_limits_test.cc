@@ -94,10 +94,11 @@ TEST_F(TransactionLimitsTest, NeverEndsATransactionDuringACall) {
   const absl::Status slow = txn->RunOnce("slow", [&]() -> absl::Status {
     world_.clock().Advance(100 * kLease);
     Sweep();
-    return Stage(*txn, "main", 1);
+    return txn->ReadRef(id_, Branch("main")).status();
   });
   ASSERT_THAT(slow, IsOk());
   Sweep();
+  ASSERT_THAT(Stage(*txn, "main", 1), IsOk());
 
   EXPECT_TRUE(txn->Commit().committed());
   EXPECT_EQ(Metrics().transactions_ended_idle, 0);

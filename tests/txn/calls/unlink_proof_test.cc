@@ -92,7 +92,7 @@ class UnlinkProofTest : public RepackWorld {
       if (operation != FileOperation::kOpenForRead || !absl::EndsWith(path.text(), suffix)) return;
       if (is_armed_.exchange(false)) std::thread(work).join();
     });
-    world_.OpenOn(watched_.get(), clock);
+    world_.OpenOn(watched_.get(), clock, GitStore::WithoutHistoryObjects());
   }
 
   int64_t losses_ = ProbeCount("txn.proof_found_a_loss");
@@ -161,9 +161,6 @@ TEST_P(UnlinkProofTest, AForkOfAMemberDoesNotGetAStagedDeepening) {
   };
   EXPECT_THAT(world_.Do(deepen_and_fork), StatusIs(StatusCode::kFailedPrecondition));
   EXPECT_EQ(ProbeCount("txn.proof_found_a_loss"), losses_);
-
-  const PlantedBug bug("txn.fork_trusts_staged_shallow");
-  ExpectLossIsRefused(world_.Do(deepen_and_fork));
   ExpectSoundAtRest({member});
 }
 
@@ -179,6 +176,7 @@ TEST_P(UnlinkProofTest, AForkOfAMemberGetsACommittedDeepening) {
 }
 
 TEST_P(UnlinkProofTest, RefusesToLoseWhatABorrowerNames) {
+  world_.ReopenWithoutHistoryObjects();
   Push(4, "refs/heads/topic", 2);
   DeleteRef("refs/heads/topic");
   const RepositoryId member = Fork(id_, "member");

@@ -336,6 +336,7 @@ TEST_F(WriteSnapshotTest, RefusesObjectsAndRefsThatNameMissingObjects) {
 
     // Nothing of it was staged.
     const wal::Lsn newest = world_.store().committed_lsn();
+    ASSERT_THAT(txn->Discard(snapshot), IsOk());
     EXPECT_TRUE(txn->Commit().committed());
     EXPECT_EQ(world_.store().committed_lsn(), newest);
     EXPECT_EQ(GitWorld::Tree(world_.DirectoryOf(a_)), before);
@@ -368,7 +369,7 @@ TEST_P(ForeignChangeTest, IsNamedAndNothingIsChanged) {
   EXPECT_THAT(txn::ForeignChangesOf(captured.status()),
               ::testing::ElementsAre(ForeignChange{a_, GetParam().kind, GetParam().path}));
   const wal::Lsn newest = world_.store().committed_lsn();
-  EXPECT_TRUE(txn->Commit().committed());
+  EXPECT_THAT(txn->Commit().status, StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_EQ(world_.store().committed_lsn(), newest);
   ExpectNothingLeft();
   EXPECT_EQ(GitWorld::Tree(world_.DirectoryOf(a_)), before);

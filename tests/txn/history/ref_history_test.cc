@@ -105,7 +105,9 @@ TEST(RefHistoryModelTest, EveryNodeAgreesWithASerialModelThroughCrashesAndFailOv
     const auto change_refs = [&](txn::Transaction& txn) {
       const char* const names[] = {"x", "x/y", "x/y/z", "main", "w"};
       for (size_t n = 1 + random() % 4; n > 0; --n) {
-        refs::RefUpdate update{.name = Branch(names[random() % 5]), .no_deref = true};
+        refs::RefUpdate update{.name = Branch(names[random() % 5]),
+                               .value = refs::RefValue::Absent(),
+                               .no_deref = true};
         if (random() % 3 != 0) update.value = World::At(static_cast<int>(random() % 10));
         if (random() % 8 == 0) update = {Ref("HEAD"), {}, refs::RefValue::Symbolic(update.name)};
         const absl::Status staged = txn.UpdateRef(ids[random() % 2], update);

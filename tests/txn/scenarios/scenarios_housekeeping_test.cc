@@ -33,7 +33,7 @@ class PackRefsScenarioTest : public ::testing::Test {
   // Packs all refs of a repository, with `meanwhile` committed after its snapshot.
   TaskResult Pack(std::function<void()> meanwhile = {}, absl::string_view path = "r") {
     if (meanwhile) random_.AtNextDraw(std::move(meanwhile));
-    auto results = world_.store().RunHousekeeping(Path(path), {.tasks = {HousekeepingTask::kPackRefs}});
+    auto results = world_.store().RunHousekeeping(Path(path), {.tasks = {HousekeepingTask::kPackRefs}, .allows_failure = true});
     EXPECT_THAT(results, IsOk());
     EXPECT_EQ(results->size(), 1u);
     return results->front();
