@@ -1,5 +1,5 @@
 // What does a commit cost when three nodes have the store: one committer, 64 at once, and a file of
-// 4 MiB that travels as payload?
+// 4 MiB that travels as payload? And what does a read on a follower pay for catching up first?
 //
 // Beside them etcd itself, in the same rounds: the same three members, the same client and entries
 // of the same size, each transaction comparing one value and putting so many entries as a group of
@@ -60,6 +60,7 @@ class ClusterBench final : public Program {
     AddCommits(1, "one committer");
     AddCommits(kMany, absl::StrCat(kMany, " committers"));
     AddFiles();
+    for (const int readers : {1, kMany}) AddFollowerReads(readers);
     return std::move(questions_);
   }
   absl::Status Finish() override {
@@ -165,6 +166,23 @@ class ClusterBench final : public Program {
     });
     questions_.push_back({"commits of a file of 4 MiB on three nodes", "/s", "ReplicatedFile",
                           "etcd, the same in parallel pieces of 1 MiB", "EtcdPieces"});
+  }
+
+  void AddFollowerReads(int readers) {
+    const std::string n = absl::StrCat("/readers:", readers);
+    for (const bool is_stale : {false, true}) {
+      Register((is_stale ? "StaleFollowerRead" : "FollowerRead") + n, [=, this](auto&) {
+        txn::BeginOptions begin;
+        begin.access = txn::Access::kReadOnly;
+        begin.allows_stale_reads = is_stale;
+        return RunLoad(readers, Length(2, 0.5), [&](int, int64_t) -> absl::Status {
+          REPOTXN_ASSIGN_OR_RETURN(const auto reader, nodes_->follower().Begin(begin));
+          return reader->ReadRef(id_, refs::RefName::Head()).status();
+        });
+      });
+    }
+    questions_.push_back({absl::StrCat("reads of a ref on a follower, ", readers, " at once"), "/s", "FollowerRead" + n,
+                          "with allows_stale_reads", "StaleFollowerRead" + n});
   }
 
   int64_t FilesOfRound() const { return options().quick ? kFilesARound / 3 : kFilesARound; }

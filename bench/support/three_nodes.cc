@@ -85,6 +85,7 @@ absl::StatusOr<std::unique_ptr<ThreeNodes>> ThreeNodes::StartOn(
 absl::Status ThreeNodes::AwaitAlike() {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
+  begin.allows_stale_reads = true;
   begin.at_least = owner().committed_lsn();
   begin.deadline = absl::Now() + kPatience;
   for (const auto& node : nodes_) REPOTXN_RETURN_IF_ERROR(node->store()->Begin(begin).status());

@@ -30,6 +30,7 @@ class ThreeNodes {
 
   // Of the node that owns the log. Nobody takes it away: all of them live.
   txn::Store& owner() { return *nodes_.front()->store(); }
+  txn::Store& follower() { return *nodes_.back()->store(); }
   std::vector<std::string> etcd_endpoints() const { return nodes_.front()->options().endpoints; }
   // Returns when every node has all that is committed.
   absl::Status AwaitAlike();
