@@ -73,14 +73,15 @@ enum class Access : uint8_t { kReadOnly, kReadWrite };
 
 // One file of a repository: its content and permission bits.
 struct FileValue {
-  // With this mode, PutFile() keeps that of an existing file.
-  static constexpr uint32_t kUnsetMode = UINT32_MAX;
+  // With this mode, PutFile() keeps that of an existing file. Its permission bits are 0644, so `mode |= 0111` gives 0755.
+  static constexpr uint32_t kUnsetFlag = 1U << 31;
+  static constexpr uint32_t kUnsetMode = kUnsetFlag | 0644;
 
   std::string content;
   uint32_t mode = kUnsetMode;
 
   // The mode that a new file gets.
-  uint32_t mode_if_new() const { return mode == kUnsetMode ? 0644 : mode; }
+  uint32_t mode_if_new() const { return mode & ~kUnsetFlag; }
 
   friend bool operator==(const FileValue& a, const FileValue& b) {
     return a.content == b.content && a.mode_if_new() == b.mode_if_new();
@@ -373,9 +374,9 @@ class Transaction {
   // transaction, but a call that would stage a change fails with kFailedPrecondition.
   //
   // If what the step has read changes before a retry asks for its result, that call and Run fail with kAborted. A step that reads
-  // the transaction's own changes depends on all that the transaction had read by then. To run a step again for another input,
-  // put the input into `step`. No retry follows a step that sets the actor or the push options, or after which a write snapshot
-  // has uncaptured changes.
+  // the transaction's own changes or uses a write snapshot depends on all that the transaction had read by then. To run a step again
+  // for another input, put the input into `step`. No retry follows a step that sets the actor or the push options, or that changes
+  // a write snapshot.
   //
   // If the memory limit ends the attempt, the step keeps its Git processes and write snapshots, but its calls of the transaction
   // fail, and its reads count as changed. After such a failure Run returns kAborted instead of retrying. Outside of Run: once a

@@ -339,6 +339,10 @@ TEST_P(GitOperationsTest, AFileKeepsItsModeUnlessOneIsGiven) {
   EXPECT_EQ(t_->ReadFile(id_, "description")->mode, 0644U);
   ASSERT_OK(t_->PutFile(id_, "hooks/update", {"four", 0644}));
   EXPECT_EQ(t_->ReadFile(id_, "hooks/update")->mode, 0644U);
+  txn::FileValue hook{.content = "five"};
+  hook.mode |= 0111;
+  ASSERT_OK(t_->PutFile(id_, "hooks/update", hook));
+  EXPECT_EQ(t_->ReadFile(id_, "hooks/update")->mode, 0755U);
 }
 
 TEST_P(GitOperationsTest, AForkIsRefusedAfterChangesThatItWouldLack) {
