@@ -130,6 +130,10 @@ class CommandRun {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
     // With a detached HEAD, a command such as `git commit` would succeed and move nothing.
+    if (options_.stages_changes && (options_.checkout == "HEAD" || options_.checkout == "@")) {
+      return absl::InvalidArgumentError(
+          "ambiguous checkout: expected the full name of a branch to move it, or a commit id");
+    }
     const auto branch = refs::RefName::Parse("refs/heads/" + options_.checkout);
     if (options_.stages_changes && branch.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,

@@ -149,6 +149,8 @@ TEST_P(GitCommandTest, StagesNeitherIndexNorWorkTree) {
   EXPECT_THAT(*t_->ListDirectory(id_, ""), ElementsAre("config"));
   EXPECT_EQ(Git({"ls-files"}, {.checkout = "topic"}), "a\nb\nc\nd");
   EXPECT_EQ(Git({"symbolic-ref", "HEAD"}), "refs/heads/main");
+  EXPECT_THAT(txn::RunGit(*t_, id_, {"status"}, {.stages_changes = true, .checkout = "HEAD"}),
+              StatusIs(absl::StatusCode::kInvalidArgument));
   EXPECT_THAT(Git({"status"}, {.stages_changes = true, .checkout = "topic"}),
               ::testing::HasSubstr("expected refs/heads/topic"));
   EXPECT_THAT(txn::RunGit(*t_, id_, {"status"}, {.checkout = "nothing"}),
