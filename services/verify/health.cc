@@ -217,7 +217,8 @@ std::vector<HealthReason> CollectHealthReasons(Store& store,
                                     consumer.is_lost ? " was lost in a copy, restore or rebuild,"
                                                      : " lagged too far",
                                     " and has missed the entries after LSN ",
-                                    consumer.acknowledged.value(), "; see `consumers drop`")});
+                                    consumer.acknowledged.value(), "; see `consumers drop`"),
+                       /*is_warning=*/consumer.is_lost});
   }
   CheckBucketHealth(store.cache()->Status(), reasons);
   CheckBackupHealth(store.backups()->Status(), reasons);

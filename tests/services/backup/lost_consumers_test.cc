@@ -5,6 +5,7 @@
 #include "services/rebuild_catalogue.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
+#include "txn/activity.h"
 
 namespace repotxn::testing {
 namespace lost_consumers_test {
@@ -37,6 +38,8 @@ TEST(LostConsumerTest, IsToldAfterARestore) {
   ASSERT_OK(txn::RestoreBackup(&directory, &restored.fs(), {}));
   ASSERT_OK(restored.Open());
 
+  for (const txn::HealthReason& reason : txn::CheckHealth(restored.store()))
+    EXPECT_TRUE(reason.is_warning) << reason.message;
   ExpectToldOnce(restored.store());
   EXPECT_EQ(CreateAndRead(restored.store(), "new"), StatusCode::kOk);
 }
@@ -56,6 +59,13 @@ TEST(LostConsumerTest, IsToldAfterARebuild) {
       txn::RebuildCatalogue({&world.fs(), &world.clock(), &world.random()}, World::Options()));
   EXPECT_EQ(report.deleted_repositories, 1);
   ASSERT_OK(world.Open());
+
+  World restored;
+  MemoryFileSystem directory;
+  ASSERT_OK(world.store().backups()->Create(&directory, {}));
+  ASSERT_OK(txn::RestoreBackup(&directory, &restored.fs(), {}));
+  ASSERT_OK(restored.Open());
+  ExpectToldOnce(restored.store());
 
   ExpectToldOnce(world.store());
   ASSERT_OK(world.store().CreateConsumer("new", {.from = world.store().committed_lsn().Next()}));
