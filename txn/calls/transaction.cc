@@ -586,9 +586,14 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
     const std::string name(step.data(), step.size());
     if (!steps.Has(name)) {
       const auto run = [&] { steps.Record(name, action, changes_.get()); };
+      // An inner step must not hide what the outer one has changed so far.
+      if (!steps.is_running()) {
+        for (const auto& snapshot : changes_->write_snapshots) REPOTXN_RETURN_IF_ERROR(snapshot->NoteStepBegins());
+      }
       REPOTXN_RETURN_IF_ERROR(AwaitStep(state_->registry(), outcomes_, changes_.get(), run));
-      // The step may have changed a write snapshot, which a retry would capture without that change.
-      if (!CheckWriteSnapshotsAreStaged(*changes_).ok()) steps.ForbidRetry();
+      for (const auto& snapshot : changes_->write_snapshots) {
+        if (snapshot->MayHaveChangedInStep()) steps.ForbidRetry();
+      }
     }
     return steps.Use(name, result);
   });

@@ -197,7 +197,7 @@ struct StagedChanges {
   locks::DeclaredReads reads;
   absl::btree_set<RepositoryId> alternates_read;  // among `reads` already
   // Counts the reads of a single ref, file or key that its own changes have answered. Those are not among `reads`.
-  int64_t reads_of_staged = 0;
+  mutable int64_t reads_of_staged = 0;
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;

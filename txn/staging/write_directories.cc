@@ -217,13 +217,32 @@ WriteDirectories::~WriteDirectories() {
   for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
 }
 
+absl::StatusOr<std::string> WriteDirectories::ChangedPath(const Part& part, const DirectoryState& before) const {
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
+  // A reader may compute with temporary objects, because it cannot store anything that names them.
+  return FirstDifference(DiffDirectories(before, after, part.format), changes_->access != Access::kReadOnly);
+}
+
+absl::Status WriteDirectories::NoteStepBegins() {
+  if (is_settled()) return absl::OkStatus();
+  for (Part& part : parts_) {
+    REPOTXN_ASSIGN_OR_RETURN(part.before_step, ReadDirectoryState(*state_->file_system(), part.path));
+  }
+  return absl::OkStatus();
+}
+
+bool WriteDirectories::MayHaveChangedInStep() const {
+  if (fate_ == Fate::kDiscarded) return false;
+  return absl::c_any_of(parts_, [this](const Part& part) {
+    const absl::StatusOr<std::string> path = ChangedPath(part, part.before_step && !is_settled() ? *part.before_step : part.before);
+    return !path.ok() || !path->empty();
+  });
+}
+
 absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy) const {
   if (fate_ == Fate::kDiscarded) return absl::OkStatus();
-  // A reader may compute with temporary objects, because it cannot store anything that names them.
-  const bool counts_objects = changes_->access != Access::kReadOnly;
   for (const Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
-    const std::string path = FirstDifference(DiffDirectories(part.before, after, part.format), counts_objects);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string path, ChangedPath(part, part.before));
     if (path.empty()) continue;
     const absl::Status lost = absl::FailedPreconditionError(
         absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
@@ -273,10 +292,15 @@ absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) 
   return absl::OkStatus();
 }
 
+void WriteDirectories::NoteUse() const {
+  if (handle_ != nullptr && changes_->is_in_step()) ++changes_->reads_of_staged;
+}
+
 const WriteDirectories::Part& WriteDirectories::PartOf(const RepositoryId& id) const {
   const auto part = std::find_if(parts_.begin(), parts_.end(),
                                  [&id](const Part& each) { return each.id == id; });
   REPOTXN_DCHECK(part != parts_.end());
+  NoteUse();
   return *part;
 }
 
@@ -320,6 +344,7 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   }
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
   REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(command.arguments));
+  NoteUse();
   const FileHold listed = HoldListedPacks(command.arguments);
   // A transaction is not idle while its child works.
   state_->registry()->EnterChild(changes_->id);

@@ -14,6 +14,7 @@
 #define REPOTXN_TXN_WRITE_DIRECTORIES_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,7 @@ class WriteDirectories final : public WriteSnapshot {
     refs::RefCopy refs = {};  // at the same moment
     RefValues staged_refs = {};  // what the transaction had staged by then
     std::shared_ptr<const refs::RefImage> image = nullptr;  // the refs in the directory, while it is made
+    std::optional<DirectoryState> before_step = {};
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.
@@ -80,6 +82,9 @@ class WriteDirectories final : public WriteSnapshot {
   FileHold HoldListedPacks(const std::vector<std::string>& arguments) const;
   // kFailedPrecondition, with `remedy`, if the directories have changes that were neither captured nor discarded.
   absl::Status CheckUnchanged(absl::string_view remedy) const;
+  // Call these around a step of RunOnce(). A retry would lack what the step has changed in the directories.
+  absl::Status NoteStepBegins();
+  bool MayHaveChangedInStep() const;
 
   const std::vector<Part>& parts() const { return parts_; }
   // Whether no capture can follow.
@@ -97,6 +102,10 @@ class WriteDirectories final : public WriteSnapshot {
   WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
                    const StagedChanges* changes);
 
+  // A step that uses a write snapshot depends on the reads that were declared for it, perhaps before the step.
+  void NoteUse() const;
+  // A path of `part` that differs from `before`, or an empty string.
+  absl::StatusOr<std::string> ChangedPath(const Part& part, const DirectoryState& before) const;
   const Part& PartOf(const RepositoryId& id) const;
   absl::Status AddPart(const StagedRepository& repository);
   // The directories outlast the call that makes them.

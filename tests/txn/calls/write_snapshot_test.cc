@@ -344,6 +344,39 @@ TEST_F(WriteSnapshotTest, RefusesObjectsAndRefsThatNameMissingObjects) {
   }
 }
 
+TEST_F(WriteSnapshotTest, AStepDependsOnWhatItReadsThroughASnapshotOfTheBody) {
+  const auto result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+    WriteSnapshot* const snapshot = Open(txn, {a_}, ReadTracking::kWholeRepository);
+    REPOTXN_RETURN_IF_ERROR(txn.RunOnce("look", [&] {
+      const auto shown = snapshot->Run(snapshot->Command(a_, {"for-each-ref"}));
+      EXPECT_TRUE(world_.Set(a_, "refs/heads/rival", At(1)).committed());
+      return shown.status();
+    }));
+    return txn.PutFile(b_, "description", {.content = "decided"});
+  });
+
+  EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
+  EXPECT_EQ(result.attempts, 2);
+}
+
+TEST_F(WriteSnapshotTest, OnlyAChangeInsideAStepForbidsTheRetry) {
+  for (const bool is_in_step : {false, true}) {
+    const std::string ref = absl::StrCat("refs/heads/made", is_in_step);
+    const auto result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+      WriteSnapshot* const snapshot = Open(txn, {a_}, ReadTracking::kWholeRepository);
+      if (!is_in_step) GitWorld::RunIn(*snapshot, a_, {Point(ref, 1)});
+      REPOTXN_RETURN_IF_ERROR(txn.RunOnce("ask", [&] {
+        if (is_in_step) GitWorld::RunIn(*snapshot, a_, {Point(ref, 1)});
+        return world_.Set(a_, ref + "-rival", At(1)).status;
+      }));
+      return txn.Capture(snapshot).status();
+    });
+
+    EXPECT_EQ(result.committed(), !is_in_step) << result.status;
+    EXPECT_EQ(result.attempts, is_in_step ? 1 : 2);
+  }
+}
+
 // One thing that a child may leave and that no transaction can say.
 struct Foreign {
   const char* name;
