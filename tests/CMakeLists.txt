@@ -44,6 +44,7 @@ repotxn_test(Upgrade.SamplesOfRelease040Open released/check-samples 5ac5830b LAB
 repotxn_test(Upgrade.SamplesOfRelease050Open released/check-samples f37a202e LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease060Open released/check-samples 5e0b7599 LABELS released)
 repotxn_test(Upgrade.SamplesOfRelease070Open released/check-samples e3ae5c43 LABELS released)
+repotxn_test(Upgrade.SamplesOfRelease080Open released/check-samples 5e50572b LABELS released)
 repotxn_test(Upgrade.ForksShedTheirPoolLinks released/f37a202e/check-pool-links LABELS released)
 set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
   Upgrade.SamplesOfRelease030Open Upgrade.SamplesOfRelease040Open Upgrade.SamplesOfRelease050Open
