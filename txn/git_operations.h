@@ -48,11 +48,13 @@ using ByteSink = std::function<absl::Status(absl::string_view)>;
 
 struct GitOptions {
   // Stages the refs, files and objects that the command changed, if it exits with 0. Without this
-  // or `discards_changes`, a command that changes the repository is an error.
+  // or `discards_changes`, a command that changes the repository is an error. So is one that fails
+  // after it has changed a ref or file.
   bool stages_changes = false;
   // Runs the command in a temporary work tree, which has this checked out: a branch by its full
   // name, or any other revision with a detached HEAD. Empty: the repository is bare and the index
-  // is empty. The work tree, its HEAD and the index are never staged.
+  // is empty. The work tree, its HEAD and the index are never staged, so a new commit that no ref
+  // names is an error, unless this is a full commit id.
   std::string checkout = {};
   // The store cannot see what Git reads, so the whole repository counts as read. With kCommand only
   // what the command changes does; read the refs and files that it uses through the transaction.

@@ -1,5 +1,6 @@
 // RunGit(): one command in a directory that shows the transaction's view of a repository.
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -61,7 +62,12 @@ class CommandRun {
     run.exit_code = result.exit_code;
     run.errors = result.errors;
     if (options_.stages_changes && result.exit_code == 0) {
+      REPOTXN_RETURN_IF_ERROR(CheckLeavesNoCommitBehind());
       REPOTXN_ASSIGN_OR_RETURN(run.changes, Capture());
+    } else if (options_.stages_changes) {
+      REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
+      REPOTXN_RETURN_IF_ERROR(view_->CheckRefsAndFilesUnchanged(
+          absl::StrCat("the command has failed halfway, with exit code ", result.exit_code)));
     } else if (use() == ViewUse::kRead) {
       REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
       REPOTXN_RETURN_IF_ERROR(view_->CheckUnchanged("set stages_changes or discards_changes"));
@@ -113,10 +119,11 @@ class CommandRun {
     return command;
   }
 
-  absl::Status Prepare(const objects::GitCommand& command) const {
-    const auto drop = [](absl::string_view) { return absl::OkStatus(); };
-    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                             StreamGit(parts_, command, nullptr, options_.timeout, drop));
+  absl::Status Prepare(const objects::GitCommand& command, const ByteSink& sink = nullptr) const {
+    const ByteSink drop = [](absl::string_view) { return absl::OkStatus(); };
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult result,
+        StreamGit(parts_, command, nullptr, options_.timeout, sink ? sink : drop));
     return CheckGitSucceeded(command, result);
   }
 
@@ -130,10 +137,6 @@ class CommandRun {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
     // With a detached HEAD, a command such as `git commit` would succeed and move nothing.
-    if (options_.stages_changes && (options_.checkout == "HEAD" || options_.checkout == "@")) {
-      return absl::InvalidArgumentError(
-          "ambiguous checkout: expected the full name of a branch to move it, or a commit id");
-    }
     const auto branch = refs::RefName::Parse("refs/heads/" + options_.checkout);
     if (options_.stages_changes && branch.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
@@ -147,10 +150,27 @@ class CommandRun {
     REPOTXN_RETURN_IF_ERROR(
         Prepare(Command({"worktree", "add", "--quiet", "--detach", WorkTree(), commit.ToHex()})));
     const absl::StatusOr<refs::RefName> name = refs::RefName::Parse(options_.checkout);
-    if (!name.ok() || !name->IsBranch()) return absl::OkStatus();
+    if (!name.ok() || !name->IsBranch()) {
+      if (options_.checkout != commit.ToHex()) detached_at_ = commit;
+      return absl::OkStatus();
+    }
     objects::GitCommand attach = Command({"symbolic-ref", "HEAD", name->text()});
     EnterWorkTree(&attach);
     return Prepare(attach);
+  }
+
+  // Whoever checks out a name expects a new commit to move it. Only an id plainly cannot move.
+  absl::Status CheckLeavesNoCommitBehind() const {
+    if (!detached_at_) return absl::OkStatus();
+    objects::GitCommand list = Command({"rev-list", "--max-count=1", "--ignore-missing", "HEAD",
+                                        "--not", detached_at_->ToHex(), "--glob=refs/*", "--"});
+    EnterWorkTree(&list);
+    return Prepare(list, [](absl::string_view found) {
+      if (found.empty()) return absl::OkStatus();
+      return absl::FailedPreconditionError(
+          "Git has made a commit that no ref names: expected a checkout of refs/heads/NAME to move "
+          "that branch, or of a commit id");
+    });
   }
 
   void EnterWorkTree(objects::GitCommand* command) const {
@@ -187,6 +207,8 @@ class CommandRun {
   std::string absolute_aside_;
   std::vector<std::string> settings_;
   std::unique_ptr<WriteDirectories> view_;
+  // Set if the checkout is a name that does not move with HEAD.
+  std::optional<ObjectId> detached_at_;
 };
 
 }  // namespace

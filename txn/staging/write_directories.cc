@@ -49,16 +49,28 @@ class Latches {
   const std::vector<WriteDirectories::Part>& parts_;
 };
 
-// A path that differs, or an empty string.
-std::string FirstDifference(const DirectoryDifference& difference, bool counts_objects) {
+// A ref or file that differs, or an empty string.
+std::string FirstChangedRefOrFile(const DirectoryDifference& difference) {
   if (!difference.touched_refs.empty()) return *difference.touched_refs.begin();
   if (difference.packed_refs_touched) return "packed-refs";
   for (const auto* paths : {&difference.put_files, &difference.removed_files, &difference.made_directories,
                             &difference.removed_directories}) {
     if (!paths->empty()) return paths->front();
   }
+  return "";
+}
+
+// A path that differs, or an empty string.
+std::string FirstDifference(const DirectoryDifference& difference, bool counts_objects) {
+  if (std::string path = FirstChangedRefOrFile(difference); !path.empty()) return path;
   if (!difference.foreign.empty()) return difference.foreign.front().path;
   return counts_objects && (!difference.loose_objects.empty() || !difference.packs.empty()) ? "objects" : "";
+}
+
+absl::Status LostChange(absl::string_view remedy, absl::string_view path, const RepositoryId& id) {
+  const absl::Status lost =
+      absl::FailedPreconditionError(absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
+  return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", id.ToHex(), ")"));
 }
 
 bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
@@ -243,10 +255,16 @@ absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy) const {
   if (fate_ == Fate::kDiscarded) return absl::OkStatus();
   for (const Part& part : parts_) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string path, ChangedPath(part, part.before));
-    if (path.empty()) continue;
-    const absl::Status lost = absl::FailedPreconditionError(
-        absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
-    return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", part.id.ToHex(), ")"));
+    if (!path.empty()) return LostChange(remedy, path, part.id);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status WriteDirectories::CheckRefsAndFilesUnchanged(absl::string_view cause) const {
+  for (const Part& part : parts_) {
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
+    const std::string path = FirstChangedRefOrFile(DiffDirectories(part.before, after, part.format));
+    if (!path.empty()) return LostChange(cause, path, part.id);
   }
   return absl::OkStatus();
 }

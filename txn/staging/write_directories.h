@@ -82,6 +82,8 @@ class WriteDirectories final : public WriteSnapshot {
   FileHold HoldListedPacks(const std::vector<std::string>& arguments) const;
   // kFailedPrecondition, with `remedy`, if the directories have changes that were neither captured nor discarded.
   absl::Status CheckUnchanged(absl::string_view remedy) const;
+  // The same for a command that has failed, which may leave objects and temporary files behind.
+  absl::Status CheckRefsAndFilesUnchanged(absl::string_view cause) const;
   // Call these around a step of RunOnce(). A retry would lack what the step has changed in the directories.
   absl::Status NoteStepBegins();
   bool MayHaveChangedInStep() const;

@@ -149,8 +149,16 @@ TEST_P(GitCommandTest, StagesNeitherIndexNorWorkTree) {
   EXPECT_THAT(*t_->ListDirectory(id_, ""), ElementsAre("config"));
   EXPECT_EQ(Git({"ls-files"}, {.checkout = "topic"}), "a\nb\nc\nd");
   EXPECT_EQ(Git({"symbolic-ref", "HEAD"}), "refs/heads/main");
-  EXPECT_THAT(txn::RunGit(*t_, id_, {"status"}, {.stages_changes = true, .checkout = "HEAD"}),
-              StatusIs(absl::StatusCode::kInvalidArgument));
+  const auto commit_on = [&](const std::string& checkout, const std::string& then = "") {
+    return Shell("git -c user.name=a -c user.email=a@b commit -q --allow-empty -m m" + then,
+                 {.stages_changes = true, .checkout = checkout})
+        .status();
+  };
+  for (const char* name : {"HEAD", "heads/main", "main^0"}) {
+    EXPECT_THAT(commit_on(name).message(), ::testing::HasSubstr("no ref names")) << name;
+  }
+  EXPECT_OK(commit_on("HEAD", " && git branch kept"));
+  EXPECT_OK(commit_on(Git({"rev-parse", "main"})));
   EXPECT_THAT(Git({"status"}, {.stages_changes = true, .checkout = "topic"}),
               ::testing::HasSubstr("expected refs/heads/topic"));
   EXPECT_THAT(txn::RunGit(*t_, id_, {"status"}, {.checkout = "nothing"}),
@@ -171,8 +179,11 @@ TEST_P(GitCommandTest, StagesNothingUnlessAskedAndSuccessful) {
   const absl::Status failed = Shell(script, Staging()).status();
   EXPECT_THAT(failed, StatusIs(Code::kFailedPrecondition));
   EXPECT_EQ(failed.message(), "git \"script\" failed with exit code 3: why");
+  EXPECT_THAT(Shell(script, {.stages_changes = true, .allows_failure = true}).status().message(),
+              ::testing::HasSubstr("failed halfway"));
   ASSERT_OK_AND_ASSIGN(const txn::GitRun run,
-                       Shell(script, {.stages_changes = true, .allows_failure = true}));
+                       Shell("echo new | git hash-object -w --stdin; echo why >&2; exit 3",
+                             {.stages_changes = true, .allows_failure = true}));
   EXPECT_EQ(run.exit_code, 3);
   EXPECT_EQ(run.errors, "why\n");
   EXPECT_EQ(
