@@ -52,10 +52,12 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
 absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
   const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
-  // Opening the repository has declared a read of its root, which a later switch writes.
+  // Opening the repository has declared a read of its root, which a later switch writes. A step of
+  // RunOnce() needs a read of its own.
   const StagedRepository* const opened = changes.Find(id);
   if (opened != nullptr && opened->live != nullptr && !opened->is_removed &&
-      !StagesReadOnlySwitch(*opened) && opened->live->IsKnownWritable(changes.snapshot_lsn)) {
+      !changes.is_in_step() && !StagesReadOnlySwitch(*opened) &&
+      opened->live->IsKnownWritable(changes.snapshot_lsn)) {
     return false;
   }
   const absl::Status read = transaction.ReadFile(id, kReadOnlyMarker).status();

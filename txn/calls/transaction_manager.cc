@@ -121,6 +121,17 @@ CommitResult TransactionManager::Run(const RunOptions& options,
                              options.is_id_new ? TransactionId() : options.begin.transaction_id);
 }
 
+std::optional<CommitResult> TransactionManager::OutcomeOfWinner(const RunCall& call,
+                                                                const CommitResult& lost) {
+  if (call.begin.request_id.empty()) return std::nullopt;
+  if (const auto conflict = locks::ConflictDetailOf(lost.status))
+    pipeline_->AwaitWinner(conflict->conflicting_lsn, call.limit);
+  auto first = outcomes_->RecordedRequest(call.begin.request_id, state_->committed_lsn());
+  if (!first.ok() || !*first || !(*first)->committed()) return std::nullopt;
+  (*first)->attempts = lost.attempts;
+  return AsRepeat(**std::move(first));
+}
+
 CommitResult TransactionManager::RunWithRetries(
     const RunOptions& options, RunCall& call, absl::FunctionRef<absl::Status(Transaction&)> body) {
   call.begin = options.begin;
@@ -160,20 +171,12 @@ CommitResult TransactionManager::RunWithRetries(
       result.status = std::move(aborted);
       return result;
     }
-    if (call.memo != nullptr && !call.memo->steps.allows_retry()) return result;
+    if (call.memo != nullptr && !call.memo->steps.allows_retry())
+      return OutcomeOfWinner(call, result).value_or(result);
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
       if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
-        // The winner may be another call of this request, and then its outcome is the answer.
-        if (!call.begin.request_id.empty()) {
-          if (const auto conflict = locks::ConflictDetailOf(result.status))
-            pipeline_->AwaitWinner(conflict->conflicting_lsn, call.limit);
-          auto first = outcomes_->RecordedRequest(call.begin.request_id, state_->committed_lsn());
-          if (first.ok() && *first && (*first)->committed()) {
-            (*first)->attempts = attempt;
-            return AsRepeat(**std::move(first));
-          }
-        }
+        if (auto first = OutcomeOfWinner(call, result)) return *std::move(first);
         retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
         ExplainLastConflict(call, &result.status);
         return result;

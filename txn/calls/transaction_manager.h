@@ -80,6 +80,9 @@ class TransactionManager {
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
   // ReportError() for an error that ends the transaction, and so becomes the answer.
   absl::Status ReportRefusal(Transaction& transaction, const absl::Status& refusal);
+  // The winner over a last attempt may be another call of the same request. Returns its outcome
+  // then.
+  std::optional<CommitResult> OutcomeOfWinner(const RunCall& call, const CommitResult& lost);
   // Explains the conflict of an attempt that was to be retried, but has turned out to be the last.
   void ExplainLastConflict(const RunCall& call, absl::Status* lost);
   // For a slow body that has returned the conflict `lost` of Extend() or a similar call.

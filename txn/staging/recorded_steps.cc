@@ -98,7 +98,14 @@ void RecordedSteps::CheckAll(ReadCheck check, wal::Lsn since) {
   for (auto& [name, step] : steps_) {
     if (!step.reads) continue;
     step.outdated = check(*step.reads, since);
-    if (!step.outdated.ok()) step.reads.reset();
+    if (step.outdated.ok()) continue;
+    if (!step.reads->whole_repositories.empty()) {
+      step.outdated = absl::AbortedError(
+          absl::StrCat(step.outdated.message(),
+                       "; it has read a whole repository, so run Git outside of the step, or with "
+                       "ReadTracking::kCommand"));
+    }
+    step.reads.reset();
   }
 }
 

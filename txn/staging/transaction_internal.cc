@@ -95,6 +95,8 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
   const auto it = changes->repositories.find(id);
   if (it != changes->repositories.end()) {
     if (it->second.is_removed) return RepositoryNotFound(id);
+    // A step of RunOnce() is judged by its own reads.
+    if (changes->is_in_step() && it->second.live != nullptr) DeclareRepositoryRead(changes, id, /*has_row=*/true);
     return &it->second;
   }
   std::shared_ptr<RepositoryState> live = committed.FindLiveState(id, changes->snapshot_lsn);

@@ -1,6 +1,7 @@
 #include "tests/runner/labels.h"
 #include "tests/txn/world.h"
 #include "txn/read_only.h"
+#include "txn/read_only.h"
 
 REPOTXN_LABEL("RunOnceTest.*", kAlsoWithoutIntentQueue);
 
@@ -158,6 +159,30 @@ TEST_F(RunOnceTest, AStepDependsOnAReadThatTheBodyHasMadeOrOverwrittenBefore) {
     EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
     EXPECT_EQ(result.attempts, 2);
   }
+}
+
+TEST_F(RunOnceTest, AStepDependsOnTheReadOnlySwitchOfARepositoryThatTheBodyHasOpened) {
+  const CommitResult result = world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn::IsReadOnly(txn, id_).status());
+    REPOTXN_RETURN_IF_ERROR(txn.RunOnce("ask", [&] { return txn::IsReadOnly(txn, id_); }).status());
+    EXPECT_OK(world_.store().Run({}, [&](Transaction& other) { return txn::SetReadOnly(other, id_, true); }).status);
+    return txn.PutKey(txn::KeySpace::OfStore(), "answer", "writable");
+  });
+
+  EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
+}
+
+TEST_F(RunOnceTest, ARequestThatCannotBeRetriedStillGetsTheOutcomeOfItsWinner) {
+  txn::RunOptions request;
+  request.begin.request_id = "q";
+  const CommitResult result = world_.store().Run(request, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.RunOnce("sign", [&] { return txn.SetActor("ann", ""), absl::OkStatus(); }));
+    EXPECT_OK(world_.store().Run(request, [&](Transaction& other) { return Stage(other, 5); }).status);
+    return Stage(txn, 5);
+  });
+
+  EXPECT_TRUE(result.committed()) << result.status;
+  EXPECT_TRUE(result.is_repeat);
 }
 
 TEST_F(RunOnceTest, AStepThatIsNamedAfterItsInputRunsAgainForANewOne) {
