@@ -25,8 +25,9 @@
 // no commit and no checkpoint [B14].
 //
 // Loss. A restore from a backup, a rebuild of the catalogue and a node's new copy of the store keep no entries for a local consumer.
-// It is then dropped in the same way, and marked as lost. If the names of the consumers are unknown, as after a rebuild, each name
-// is presumed lost until DropConsumer() has removed it, or it is created with ConsumerStart::from.
+// It is then dropped in the same way, and marked as lost. A restore or a rebuild cannot know all names, so for a week
+// from the next CreateConsumer() each name is presumed lost, until DropConsumer() has removed it or it is created with
+// ConsumerStart::from.
 //
 // In a cluster. A consumer belongs to its node, unless it is ConsumerStart::is_replicated. Then every node has it and keeps
 // the log for it. An acknowledgement reaches the other nodes within a second or so, and at Close(); a reader on another node
@@ -66,7 +67,7 @@ struct ConsumerStart {
   // StoreOptions::consumer_bytes_max. Stored with the consumer.
   bool large_files = false;
   // In a cluster, share one position between all nodes; DropConsumer() then acts on all of them. Otherwise the consumer
-  // exists on this node alone, and a copy of the store, as by `cluster repair`, removes it. Stored with the consumer.
+  // exists on this node alone, and a copy of the store, as by `cluster repair`, drops it. Stored with the consumer.
   bool is_replicated = false;
 };
 

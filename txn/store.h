@@ -348,13 +348,13 @@ class Store {
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
   // The same for one repository and its pools. kNotFound when absent. Unlike KeepFiles() and the pins below, this call and
   // ReadSnapshot() download evicted packs and keep them from eviction (services/bucket_cache.h).
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path, const ReadOptions& options = {});
   // The same by id, also for a repository that is deleted. For one that does not exist it keeps nothing.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesById(const RepositoryId& id);
   // As ReadSnapshot() and KeepFilesOf(), but they keep the objects and not the files: a pack that was only merged may go. On a
   // busy repository that is thousands of packs a minute. Use them between requests, and add KeepFilesOf() while Git reads.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path, const ReadOptions& options = {});
 
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,

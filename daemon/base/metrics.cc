@@ -147,7 +147,7 @@ void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std:
          [](const auto& consumer) { return consumer.lag_entries; });
   append("repotxn_consumer_lag_bytes", "Bytes of log that a consumer has not acknowledged.",
          [](const auto& consumer) { return consumer.lag_bytes; });
-  append("repotxn_consumer_dropped", "1 if the consumer was dropped for exceeding its lag limit.",
+  append("repotxn_consumer_dropped", "1 if the consumer was dropped because it has missed entries.",
          [](const auto& consumer) { return consumer.is_dropped ? 1 : 0; });
 }
 

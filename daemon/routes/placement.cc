@@ -38,7 +38,9 @@ void ServeArrived(const Placement& place, const HttpRequest& request, const Body
     // A response in the spool has copies of objects, even if another node made it. An expunge must
     // see it as a reader.
     const auto path = txn::RepositoryPath::Parse(RepositoryPathOf(route));
-    if (path.ok()) out.KeepUntilSent(place.store->PinObjectsOf(*path).value_or(nullptr));
+    if (path.ok())
+      out.KeepUntilSent(
+          place.store->PinObjectsOf(*path, {.allows_stale_reads = true}).value_or(nullptr));
   }
   if (const absl::Status read = PlaceRead(place, request, body, out, local); !read.ok()) {
     route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);

@@ -214,7 +214,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   if (command && !listing) return std::nullopt;
   std::shared_ptr<const wal::Lsn> files;
   if (listing && session == nullptr) {
-    files = store_->PinObjectsOf(request.path).value_or(nullptr);
+    files = store_->PinObjectsOf(request.path, {.allows_stale_reads = true}).value_or(nullptr);
     if (files == nullptr) return std::nullopt;
   }
   absl::StatusOr<Reading> reading = BeginReading(request, command, session == nullptr);

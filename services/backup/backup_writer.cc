@@ -143,9 +143,7 @@ class BackupPass {
     std::erase_if(named.consumers, IsLogHold);
     // Only the consumers are of use, and equal rows let an idle store's backups share their data.
     named.applied = {};
-    // Without this row a restore presumes every name lost, as this store may still do.
-    if (absl::IsNotFound(source_->state()->metadata()->Get(kLostConsumersPrefix).status()))
-      REPOTXN_RETURN_IF_ERROR(add(kBackupConsumersKey, wal::EncodePositions(named)));
+    REPOTXN_RETURN_IF_ERROR(add(kBackupConsumersKey, wal::EncodePositions(named)));
     for (const absl::string_view name : kRetentionFileNames) {
       const auto text = storage::ReadFile(*store_, layout::Metadata() / name);
       if (absl::IsNotFound(text.status())) continue;

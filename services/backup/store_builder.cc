@@ -85,7 +85,7 @@ class StoreBuilder {
                                          {.create_if_missing = true, .is_synchronous = true}));
     storage::MetadataBatch batch;
     int64_t batch_bytes = 0;
-    std::optional<wal::Positions> named;
+    wal::Positions named;
     const auto add = [&](absl::string_view key, absl::string_view value) -> absl::Status {
       if (key == kBackupConsumersKey) {
         REPOTXN_ASSIGN_OR_RETURN(named, wal::DecodePositions(value));
@@ -110,11 +110,10 @@ class StoreBuilder {
     };
     REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory_, backup_, add));
     batch.Put(kFamilyKey, backup_.family.bytes());
-    // A backup of an earlier release names no consumers, and the archive does not have new ones.
-    if (!named || plan_.lsn > backup_.end.lsn) batch.Put(kLostConsumersPrefix, "");
+    // No backup names the consumers that were created after it.
+    batch.Put(kLostConsumersPrefix, "");
     wal::Positions lost;
-    if (!named) named.emplace();
-    for (const wal::ConsumerPosition& consumer : named->consumers)
+    for (const wal::ConsumerPosition& consumer : named.consumers)
       wal::AddLostConsumer(&lost, consumer.name, consumer.acknowledged.lsn);
     ConsumerTable positions(metadata.get(), std::move(lost));
     REPOTXN_RETURN_IF_ERROR(positions.AdvanceApplied(backup_.base, std::move(batch)).status());

@@ -223,8 +223,9 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   return KeepingStore(impl_, std::move(hold).Share());
 }
 
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path, const ReadOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->Hold(path, HoldStrength::kOnDisk));
   return KeepingStore(impl_, std::move(hold).Share());
 }
@@ -242,8 +243,9 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(cons
   return KeepingStore(impl_, std::move(snapshot));
 }
 
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::PinObjectsOf(const RepositoryPath& path) {
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::PinObjectsOf(const RepositoryPath& path, const ReadOptions& options) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->Hold(path, HoldStrength::kObjects));
   return KeepingStore(impl_, std::move(hold).Share());
 }
@@ -397,7 +399,7 @@ absl::Status Store::Close() {
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
   if (!start.from && (!start.is_replicated || impl_->shared() == nullptr)) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, impl_->feed().table()->CreateIfPresumedLost(name));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, impl_->feed().table()->CreateIfPresumedLost(name, impl_->root().clock()->Now()));
     if (is_lost) return absl::OkStatus();
   }
   if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);

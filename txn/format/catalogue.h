@@ -21,7 +21,8 @@
 //   i/...                     the inventories (txn/state/inventory_table.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
-//   m/lost-consumers/         empty value: consumers whose names are unknown may have been lost (txn/retention/consumer_table.h)
+//   m/lost-consumers/         consumers whose names are unknown may have been lost (txn/retention/consumer_table.h); the value
+//                             is empty, or the Unix time of the first CreateConsumer() since, in decimal
 //   m/lost-consumers/<name>   empty value: a consumer of this name was removed since
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/cord.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
@@ -13,6 +14,9 @@
 
 namespace repotxn::txn {
 namespace {
+
+// Every program has started by then. Without an end, one that makes up new names would fail for ever.
+constexpr absl::Duration kLossPresumedFor = absl::Hours(7 * 24);
 
 constexpr absl::string_view kAcknowledgedUrl = "repotxn/acknowledged_lsn";
 
@@ -116,12 +120,28 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
   return absl::OkStatus();
 }
 
-absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name) {
+absl::StatusOr<bool> ConsumerTable::IsLossPresumed(absl::Time now) {
+  const absl::StatusOr<std::string> mark = metadata_->Get(kLostConsumersPrefix);
+  if (absl::IsNotFound(mark.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(mark.status());
+  storage::MetadataBatch batch;
+  int64_t since = 0;
+  const bool has_begun = absl::SimpleAtoi(*mark, &since);
+  if (has_begun && now < absl::FromUnixSeconds(since) + kLossPresumedFor) return true;
+  if (has_begun) {
+    batch.Delete(kLostConsumersPrefix);
+  } else {
+    batch.Put(kLostConsumersPrefix, absl::StrCat(absl::ToUnixSeconds(now)));
+  }
+  REPOTXN_RETURN_IF_ERROR(Write(positions_, storage::MetadataSync::kSynced, std::move(batch)));
+  return !has_begun;
+}
+
+absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name, absl::Time now) {
   const storage::MutexLock lock(&mutex_);
-  if (is_closed_ || wal::FindConsumer(positions_, name) != nullptr) return false;
-  const absl::Status marked = metadata_->Get(kLostConsumersPrefix).status();
-  if (absl::IsNotFound(marked)) return false;
-  REPOTXN_RETURN_IF_ERROR(marked);
+  if (is_closed_) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_presumed, IsLossPresumed(now));
+  if (!is_presumed || wal::FindConsumer(positions_, name) != nullptr) return false;
   const absl::Status told = metadata_->Get(absl::StrCat(kLostConsumersPrefix, name)).status();
   if (told.ok()) return false;
   if (!absl::IsNotFound(told)) return told;

@@ -30,6 +30,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/kv/metadata_store.h"
 #include "wal/log/positions.h"
@@ -71,7 +72,8 @@ class ConsumerTable {
       ABSL_LOCKS_EXCLUDED(mutex_);
   // After a copy, restore or rebuild that could not tell which consumers there were, any name may be that of one. This then
   // creates the consumer as a lost one, unless one of that name was removed since, and returns true. Durable when it does.
-  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The presumption ends a week after the first call.
+  absl::StatusOr<bool> CreateIfPresumedLost(absl::string_view name, absl::Time now) ABSL_LOCKS_EXCLUDED(mutex_);
   // Durable when it returns OK. kNotFound.
   absl::Status Remove(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   // Not synced. kNotFound; kOutOfRange it has been dropped; kFailedPrecondition `lsn` was not delivered (I2), changes
@@ -117,6 +119,7 @@ class ConsumerTable {
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  absl::StatusOr<bool> IsLossPresumed(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Write(const wal::Positions& positions, storage::MetadataSync sync, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whoever waits with the reader is interrupted. The next call gets a new one.

@@ -240,6 +240,8 @@ TEST_F(WriteRouterTest, EveryReadOnAFollowerHasTheAcknowledgedWrite) {
       [&] { return follower.Run(reading, open).committed(); },
       [&] { return follower.ReadSnapshot(path).ok(); },
       [&] { return follower.PinSnapshot(path).ok(); },
+      [&] { return follower.KeepFilesOf(path).ok(); },
+      [&] { return follower.PinObjectsOf(path).ok(); },
       [&] { return !follower.ListRepositories(path.text(), "", 1).value().empty(); },
       [&] { return !follower.ref_history()->Log(id, {}).value().entries.empty(); },
       [&] { return txn::OpenExport(follower, path, {}).ok(); }};

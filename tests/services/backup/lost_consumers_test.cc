@@ -41,6 +41,9 @@ TEST(LostConsumerTest, IsToldAfterARestore) {
   for (const txn::HealthReason& reason : txn::CheckHealth(restored.store()))
     EXPECT_TRUE(reason.is_warning) << reason.message;
   ExpectToldOnce(restored.store());
+  // This one may have been created after the backup.
+  EXPECT_EQ(CreateAndRead(restored.store(), "late"), StatusCode::kOutOfRange);
+  restored.clock().Advance(absl::Hours(7 * 24));
   EXPECT_EQ(CreateAndRead(restored.store(), "new"), StatusCode::kOk);
 }
 
