@@ -24,12 +24,14 @@ constexpr RaceShape kPairAndRead = {
 constexpr RaceShape kPairAndFork = {
     "pair and a fork", "SETUP; push B blob full; T1 CALL; T1 RIVAL; T1 fork B Y y; T1 commit"};
 // The rival commits first, and may take away an object that only the member's own ref still needs.
+// The ref history has expired by then, or the unlink would keep the object for that.
 constexpr RaceShape kUnlinkAndRival = {
-    "unlink and a rival", "SETUP; set-ref A refs/heads/main c1; T1 CALL; RIVAL; T1 commit"};
+    "unlink and a rival",
+    "SETUP; set-ref A refs/heads/main c1; clock 2h; T1 CALL; RIVAL; T1 commit"};
 // The commit has proved its state by then, so only its locks can stop the same rival.
 constexpr RaceShape kUnlinkAndLateRival = {
     "unlink and a late rival",
-    "SETUP; set-ref A refs/heads/main c1; T1 CALL; T1 commit @partition; RIVAL"};
+    "SETUP; set-ref A refs/heads/main c1; clock 2h; T1 CALL; T1 commit @partition; RIVAL"};
 
 // Whether it changes links, or moves objects between packs.
 bool Rearranges(const Move& move) {

@@ -20,7 +20,8 @@ REPOTXN_LABEL("*", kSlow);
 namespace repotxn::testing {
 namespace {
 
-// The sandbox's repository `work` has the branches of each member below refs/<member>/.
+// The sandbox's repository `work` has the branches of each member below refs/<member>/, and all
+// that it was ever pushed below refs/past/<member>/.
 class AgedNetwork {
  public:
   AgedNetwork(uint64_t seed, ObjectFormat format, bool is_sharing) : random_(seed), world_(format) {
@@ -80,7 +81,7 @@ class AgedNetwork {
 
   void UnlinkAll() {
     for (const auto& each : ids_) {
-      // The member's garbage stays, and so it needs what that refers to.
+      // The member's garbage and ref history stay, and so it needs what they refer to.
       ExpectNoForeignObject(each.first, /*counts_garbage=*/true, [&] {
         EXPECT_OK(world_.Do([&](auto& t) { return t.UnlinkAlternate(each.second, pool_); }));
       });
@@ -132,6 +133,8 @@ class AgedNetwork {
         absl::StrCat("printf '%s\\n' ", revision, " ", known,
                      " | git -C work pack-objects -q --revs --thin --stdout | wc -c\n",
                      "git -C work update-ref refs/", member, "/", branch, " ", revision)));
+    git().Run(absl::StrCat("git -C work update-ref refs/past/", member, "/", ++pushes_, " refs/",
+                           member, "/", branch));
   }
 
   void DeleteTopic(const std::string& member) {
@@ -183,7 +186,8 @@ class AgedNetwork {
     EXPECT_EQ(git().Run(absl::StrCat(
                   "git -C ", directory, " rev-list --objects --all --quiet\n",
                   "git -C work rev-list --objects --no-object-names --glob=refs/", member,
-                  counts_garbage ? " --stdin <had" : "", " | sort -u - had | comm -13 - has")),
+                  counts_garbage ? " --glob=refs/past/" + member + " --stdin <had" : "",
+                  " | sort -u - had | comm -13 - has")),
               "")
         << member;
   }
@@ -194,6 +198,7 @@ class AgedNetwork {
   std::map<std::string, std::string> logs_;
   RepositoryId pool_;
   int commits_ = 0;
+  int pushes_ = 0;
   int members_with_bitmap_ = 0;
   int64_t pushed_bytes_ = 0;
 };
