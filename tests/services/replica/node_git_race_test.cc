@@ -208,7 +208,11 @@ std::vector<GitOperation> GitOperations() {
          return txn.SharePacks(cast.repository).status();
        }},
       {"Capture", [](TwoStores& two, size_t, const GitCast& cast, Transaction& txn) -> absl::Status {
-         REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot * snapshot, txn.OpenWriteSnapshot({cast.repository}, {}));
+         const txn::WriteSnapshotOptions options{.tracking = txn::ReadTracking::kCommand};
+         REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot * trial, txn.OpenWriteSnapshot({cast.repository}, options));
+         REPOTXN_RETURN_IF_ERROR(trial->Run(trial->Command(cast.repository, {"config", "a.b", "c"})).status());
+         REPOTXN_RETURN_IF_ERROR(txn.Discard(trial));
+         REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot * snapshot, txn.OpenWriteSnapshot({cast.repository}, options));
          REPOTXN_ASSIGN_OR_RETURN(
              const auto result,
              snapshot->Run(snapshot->Command(cast.repository, {"update-ref", "refs/heads/captured", two.Oid(1).ToHex()})));
