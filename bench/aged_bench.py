@@ -19,7 +19,7 @@ PUSHES_PER_CYCLE = 18
 LARGE_PUSH_CYCLE = 8
 MOVE_CYCLE = 14
 # The flags with which each upstream is forked, and in how many cycles.
-UPSTREAMS = {"plain": ((), CYCLES), "sharing": (("--network",), CYCLES), "founder": (("--network",), 1)}
+UPSTREAMS = {"plain": (("--plain",), CYCLES), "sharing": ((), CYCLES), "founder": ((), 1)}
 
 
 @dataclass

@@ -183,6 +183,14 @@ class Repotxnd(Server):
     def fork(self, path: str, *flags: str) -> None:
         self._admin("repo", "fork", *flags, self.repository, path)
 
+    def fork_plainly(self, path: str) -> None:
+        """Asks over HTTP, because the command of 0.8.0 has no --plain."""
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
+            connection.request("POST", f"/api/repositories/{self.repository}/-/fork",
+                               json.dumps({"path": path, "network": False}), {"Content-Type": "application/json"})
+            if (response := connection.getresponse()).status != 201:
+                raise BenchmarkError(f"cannot fork {self.repository}: {response.read()[:500]!r}")
+
     def unlink(self, fork: str) -> None:
         self._admin("repo", "unlink", fork, self.repository)
 

@@ -175,7 +175,7 @@ class Comparison:
             with self._server(side, "unlink", NO_BACKGROUND) as server:
                 server.import_repository(source)
                 for number in range(self._rounds):
-                    server.fork(f"fork{number}")
+                    server.fork_plainly(f"fork{number}")
         self._report(f"CPU to unlink a fork of {source.name}", "s",
                      [[self._unlink(side, f"fork{number}") for side in range(2)] for number in range(self._rounds)])
 

@@ -47,7 +47,8 @@ extern "C" repotxn_error* repotxn_repository_fork(repotxn_tx* tx, repotxn_id sou
     const auto parsed = in.Parsed(txn::RepositoryPath::Parse(View(path)));
     const auto given = in.Sized("options", options);
     txn::ForkOptions fork;
-    fork.network = given.network;
+    in.Expect(!given.plain || !given.network, "options", "either plain or network");
+    fork.network = !given.plain;
     if (given.ref_format != 0) fork.ref_format = in.RefFormatOf(given.ref_format);
     if (given.ref_prefixes.count > 0) {
       fork.ref_prefixes = in.Strings("ref prefixes", given.ref_prefixes);

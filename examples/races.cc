@@ -52,7 +52,7 @@ absl::Status Run(txn::Store& store) {
   });
   REPOTXN_RETURN_IF_ERROR(created.status);
   const txn::CommitResult forked = store.Run({}, [&](txn::Transaction& t) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(app, fork_path, {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(app, fork_path, {.network = false}));
     return absl::OkStatus();
   });
   REPOTXN_RETURN_IF_ERROR(forked.status);

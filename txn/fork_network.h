@@ -1,7 +1,7 @@
 // Fork networks: repositories that borrow from one pool, which the store creates and removes.
 //
 // Members do not borrow from each other, so any of them can be forked, deleted and undeleted.
-// ForkOptions::network and Transaction::JoinNetwork() found a network.
+// Transaction::ForkRepository() and JoinNetwork() found a network.
 //
 // What members can see of each other: never a ref. Whoever can read a member can read, by id,
 //   * every object that the founder could see when it founded the network;
@@ -45,8 +45,8 @@ absl::StatusOr<std::optional<RepositoryId>> NetworkOf(Transaction& transaction,
 
 // Whether the repository gives its objects to the pool of its network. A declared read.
 absl::StatusOr<bool> IsSharing(Transaction& transaction, const RepositoryId& id);
-// The mark may be set before the repository is in a network. Clearing it takes nothing back from
-// the pool.
+// The mark may be set before the repository is in a network. It also lets those that borrow from
+// the repository advertise its tips. Clearing it takes nothing back from the pool.
 absl::Status SetSharing(Transaction& transaction, const RepositoryId& id, bool is_sharing);
 
 struct ConvertedForks {

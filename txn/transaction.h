@@ -154,8 +154,9 @@ struct ForkOptions {
   std::vector<std::string> ref_prefixes = {"refs/heads/", "refs/tags/"};
   // Unset: that of the source.
   std::optional<RefFormat> ref_format = std::nullopt;
-  // The source joins a fork network first, unless it is in one (txn/fork_network.h).
-  bool network = false;
+  // The source joins a fork network first, unless it is in one (txn/fork_network.h). False asks for a plain fork, which borrows from
+  // the source itself: whoever can read the fork can then read, by id, all that the source gets later.
+  bool network = true;
 };
 
 // One name in a group: a repository, or (no id) a group.
@@ -242,11 +243,12 @@ class Transaction {
   absl::StatusOr<std::vector<RepositoryId>> Alternates(const RepositoryId& id);
   absl::StatusOr<std::vector<RepositoryId>> Members(const RepositoryId& pool);
   // A new repository in the partition of `source` that borrows its objects and begins with its refs at the snapshot
-  // (they are no declared reads: later pushes to the source do not abort the fork). The cost does not depend on the
-  // number of objects. Refs that the source hides from fetches are left out, so its `config` is a declared read.
+  // (they are no declared reads: later pushes to the source do not abort the fork). Refs that the source hides from fetches are
+  // left out, so its `config` is a declared read.
   //
-  // If the source is in a fork network, the fork joins that instead, and costs a read of the source's own packs. The source
-  // joins one first with `options.network`, or if a chain through it would exceed the limits of LinkAlternate().
+  // The fork joins the source's fork network, which is founded first if need be, and costs a read of the source's own packs. A plain
+  // fork reads no object. It is made only without `options.network`, of a source that is in no network, and while the chain keeps
+  // the limits of LinkAlternate().
   //
   // Errors: as CreateRepository(), LinkAlternate() and JoinNetwork(); kFailedPrecondition if `config` cannot be understood, or
   // the transaction has changed the source's refs, added objects to it, or linked it to more than the pool of its network.

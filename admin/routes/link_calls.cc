@@ -15,7 +15,7 @@ absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(auto prefixes, fields.OptionalStrings("ref_prefixes"));
   txn::ForkOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.ref_format, ReadRefFormatField(fields));
-  REPOTXN_ASSIGN_OR_RETURN(options.network, fields.BoolOr("network", false));
+  REPOTXN_ASSIGN_OR_RETURN(options.network, fields.BoolOr("network", options.network));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
   if (prefixes) options.ref_prefixes = *std::move(prefixes);

@@ -44,7 +44,8 @@ type CreateOptions struct {
 
 // ForkOptions configure a fork.
 type ForkOptions struct {
-	Network     bool      // Puts both in a fork network, so that either can be deleted.
+	Network     bool      // Puts both in a fork network, which is the default.
+	Plain       bool      // Borrows from the source itself, and can read by id all that it gets later.
 	RefFormat   RefFormat // That of the source.
 	RefPrefixes []string  // The refs to copy: "refs/heads/" and "refs/tags/".
 }
@@ -91,6 +92,7 @@ func (r *Repository) Fork(path string, options *ForkOptions) (*Repository, error
 			network:      C.bool(o.Network),
 			ref_format:   C.int32_t(o.RefFormat),
 			ref_prefixes: a.strings(o.RefPrefixes),
+			plain:        C.bool(o.Plain),
 		}, id)
 	})
 }

@@ -36,7 +36,7 @@ func mergeFork(t *testing.T, store *Store, options CreateOptions) {
 		base = commitOn(app, "", "a", "1")
 		ok(t, app.SetRef(mainRef, base))
 	})
-	run(t, store, func(tx *Tx) { must(must(tx.Open("app")).Fork("fork", &ForkOptions{Network: true})) })
+	run(t, store, func(tx *Tx) { must(must(tx.Open("app")).Fork("fork", nil)) })
 	run(t, store, func(tx *Tx) {
 		fork := must(tx.Open("fork"))
 		equal(t, must(fork.Info()), RepositoryInfo{fork.ID, "fork", options.ObjectFormat})
@@ -105,6 +105,7 @@ func TestChangesAreReadBackAndReachAConsumer(t *testing.T) {
 	tree = must(app.EditTree(tree, Edit{Path: "x", Mode: ModeExecutable, Content: []byte{}}))
 	tree = must(app.EditTree(tree, Edit{Path: "x", Object: blob}))
 	equal(t, must(app.ReadTree(tree)), []TreeEntry{{"x", ModeExecutable, blob}})
+	is(t, errorOf(app.Fork("both", &ForkOptions{Network: true, Plain: true})), ErrInvalidArgument)
 	is(t, errorOf(app.Fork("bare", &ForkOptions{RefPrefixes: []string{"main"}})), ErrInvalidArgument)
 	ok(t, app.WriteFile("notes/a", []byte("text"), 0o644))
 	equal(t, must(app.ReadDir("notes")), []string{"a"})

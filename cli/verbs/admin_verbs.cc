@@ -57,8 +57,10 @@ CallOr RepoFork(const Arguments& a) {
   Call call = Of("POST", Repository(a, "fork"), a);
   Json body = {{"path", a.Operand(1)}};
   if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
-  // An earlier release would refuse the field.
-  if (a.options.count("network") > 0) body["network"] = true;
+  const bool is_plain = a.options.contains("plain");
+  if (is_plain && a.options.contains("network")) return absl::InvalidArgumentError("give either --plain or --network");
+  // The field is always sent, because a server of 0.8.0 makes a plain fork without it.
+  body["network"] = !is_plain;
   call.body = JsonText(body);
   return call;
 }
@@ -363,7 +365,7 @@ VerbGroup BasicVerbs() {
       {{{"repo", "quota"}, "show or set the size that pushes may fill a repository to, such as 2G", {"PATH", "SIZE|none"}, 1, {id}},
        RepoQuota},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
-        {"PATH", "NEW-PATH"}, 2, {"network", "ref-format", id}},
+        {"PATH", "NEW-PATH"}, 2, {"network", "plain", "ref-format", id}},
        RepoFork},
       {{{"repo", "network"}, "turn the tree of forks that PATH is in into a fork network", {"PATH"}, 1, {id}},
        {"POST", "repositories/$1/-/network"}},

@@ -163,7 +163,7 @@ absl::Status Forge::Create(const std::string& path, const txn::CreateOptions& op
 absl::Status Forge::Fork(const std::string& from, const std::string& to) {
   REPOTXN_ASSIGN_OR_RETURN(const auto parsed, txn::RepositoryPath::Parse(to));
   const auto body = [&](const Repository& source) {
-    return source.t.ForkRepository(source.id, parsed, {.network = true}).status();
+    return source.t.ForkRepository(source.id, parsed, {}).status();
   };
   return In(*store_, from, body).status;
 }

@@ -43,8 +43,9 @@ absl::StatusOr<std::vector<RepositoryId>> Chain(txn::Transaction& transaction,
 
 // Appends the unhidden tips of `owner` that are new to `known`, until there are `tips_max`.
 absl::Status AppendTipsOf(txn::Transaction& transaction, const RepositoryId& owner, absl::Span<const std::string> hidden,
-                          absl::Span<const std::string> unfetchable, size_t tips_max, absl::flat_hash_set<ObjectId>* known,
-                          std::vector<ObjectId>* tips) {
+                          size_t tips_max, absl::flat_hash_set<ObjectId>* known, std::vector<ObjectId>* tips) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(transaction, owner));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> unfetchable, config.HiddenRefs("uploadpack"));
   REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, owner, {}));
   // Branches go first, and are known by the time all refs are walked.
   for (const char* prefix : {"refs/heads/", ""}) {
@@ -66,10 +67,8 @@ absl::Status AppendTipsOf(txn::Transaction& transaction, const RepositoryId& own
 absl::Status AppendPooled(txn::Transaction& transaction, const RepositoryId& member, const RepositoryId& pool,
                           absl::Span<const std::string> hidden, size_t tips_max, absl::flat_hash_set<ObjectId>* known,
                           std::vector<ObjectId>* tips) {
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(transaction, member));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> unfetchable, config.HiddenRefs("uploadpack"));
   std::vector<ObjectId> candidates;
-  REPOTXN_RETURN_IF_ERROR(AppendTipsOf(transaction, member, hidden, unfetchable, tips_max - tips->size(), known, &candidates));
+  REPOTXN_RETURN_IF_ERROR(AppendTipsOf(transaction, member, hidden, tips_max - tips->size(), known, &candidates));
   if (candidates.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * of_pool, txn::StoredObjects::Of(transaction, pool));
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * of_member, txn::StoredObjects::Of(transaction, member));
@@ -116,7 +115,9 @@ absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, Chain(transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> network, txn::NetworkOf(transaction, id));
   for (const RepositoryId& pool : chain) {
-    REPOTXN_RETURN_IF_ERROR(AppendTipsOf(transaction, pool, hidden, {}, tips_max, &known, &tips));
+    // The borrower serves any object whose id is known, so a tip gives away all that leads to it.
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_sharing, txn::IsSharing(transaction, pool));
+    if (is_sharing) REPOTXN_RETURN_IF_ERROR(AppendTipsOf(transaction, pool, hidden, tips_max, &known, &tips));
     if (network) continue;
     REPOTXN_ASSIGN_OR_RETURN(network, txn::NetworkOf(transaction, pool));
   }

@@ -41,8 +41,8 @@ class SharingMembers {
   absl::flat_hash_map<RepositoryId, Network> networks_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Values of the refs of all repositories on the alternates chain of `id`, each once, without those in
-// `known` and those that the owner of the ref hides (its transfer.hideRefs) or that the patterns `hidden` do. At most `tips_max`.
+// Values of the refs of the sharing repositories on the alternates chain of `id`, each once, without those in
+// `known` and those that the owner of the ref hides from pushes or fetches, or that the patterns `hidden` do. At most `tips_max`.
 // The pool of a network has no refs. Those of its sharing members stand in, as far as the pool has their history.
 absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction,
                                                    const RepositoryId& id, SharingMembers& sharing,

@@ -214,7 +214,7 @@ class Player {
       case kFork:
       case kForkNetwork: {
         auto options = Defaults<repotxn_fork_options>();
-        options.network = verb == kForkNetwork;
+        options.plain = verb == kFork;
         REPOTXN_RETURN_IF_ERROR(Take(repotxn_repository_fork(tx, id, Bytes(a[2]), &options, &id)));
         return "ok " + names_.Bind(a[1], found());
       }

@@ -145,7 +145,7 @@ inline std::vector<Operation> NameSpaceOperations() {
         const auto ids = t.Members(s.p);
         return ids.ok() ? absl::StrCat(ids->size()) : Text(ids.status());
       }),
-      {"ForkRepository", [=](const Cast& s, Transaction& t) { return Told(t.ForkRepository(s.p, path("n/r"), {})); }},
+      {"ForkRepository", [=](const Cast& s, Transaction& t) { return Told(t.ForkRepository(s.p, path("n/r"), {.network = false})); }},
   };
 }
 

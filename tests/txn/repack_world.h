@@ -46,7 +46,7 @@ class RepackWorld : public ::testing::TestWithParam<ObjectFormat> {
   }
   void DeleteRef(const std::string& ref) { ASSERT_THAT(SetRef(id_, ref, refs::RefValue::Absent()), IsOk()); }
   RepositoryId Fork(const RepositoryId& source, const std::string& path) {
-    return Made([&](txn::Transaction& txn) { return txn.ForkRepository(source, GitStore::Path(path), {}); });
+    return Made([&](txn::Transaction& txn) { return txn.ForkRepository(source, GitStore::Path(path), {.network = false}); });
   }
   RepositoryId Pool(const RepositoryId& member, const std::string& path) {
     return Made([&](txn::Transaction& txn) { return txn.CreatePool(member, GitStore::Path(path)); });

@@ -214,7 +214,7 @@ TEST_P(AdminCommandTest, AQuotaIsSetShownAndRemoved) {
 TEST_P(AdminCommandTest, RepositoriesAreForkedLinkedAndUnlinked) {
   RunJson({"repo", "create", "up"});
   RunJson({"repo", "create", "other"});
-  RunJson({"repo", "fork", "up", "fork"});
+  RunJson({"repo", "fork", "--plain", "up", "fork"});
   RunJson({"repo", "link", "other", "up"});
   EXPECT_EQ(RunJson({"repo", "show", "fork"})["alternates"],
             (json{{{"id", Id("up")}, {"path", "up"}}}));
@@ -224,6 +224,10 @@ TEST_P(AdminCommandTest, RepositoriesAreForkedLinkedAndUnlinked) {
                  {{"repo", "link", "up", "fork"}, "failed_precondition"},
                  {{"repo", "unlink", "up", "other"}, "not_found"},
                  {{"repo", "fork", "absent", "x"}, "not_found"}});
+  RunJson({"repo", "create", "source"});
+  RunJson({"repo", "fork", "source", "usual"});
+  EXPECT_TRUE(RunJson({"repo", "show", "usual"}).contains("network"));
+  EXPECT_EQ(RunJson({"repo", "show", "usual"})["network"], RunJson({"repo", "show", "source"})["network"]);
   RunJson({"repo", "unlink", "other", "up"});
   RunJson({"repo", "unlink", "fork", "up"});
   RunJson({"repo", "delete", "up"});

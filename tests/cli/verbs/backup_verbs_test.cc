@@ -333,7 +333,7 @@ TEST_F(BackupVerbsTest, ARestoredStoreKeepsTheServersRetention) {
 TEST_F(BackupVerbsTest, ARefusedDeletionNamesTheFork) {
   Serve("s", "");
   Play({{"SERVER repo create a"},
-        {"SERVER repo fork a team/fork"},
+        {"SERVER repo fork --plain a team/fork"},
         {"SERVER repo delete a", kRefused, "team/fork"}});
 }
 

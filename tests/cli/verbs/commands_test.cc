@@ -329,7 +329,7 @@ TEST_F(CommandsTest, VerifyAcceptsEveryStageOfDeletion) {
   const std::string id = RunJson({"repo", "show", "demo"}, ExitCode::kOk)["id"];
   const std::vector<std::vector<std::string>> steps = {
       {"repo", "delete", "demo"},        {"repo", "create", "demo"},        {"repo", "undelete", id, "back"},
-      {"repo", "move", "back", "moved"}, {"repo", "pool", "moved", "pool"}, {"repo", "fork", "moved", "fork"},
+      {"repo", "move", "back", "moved"}, {"repo", "pool", "moved", "pool"}, {"repo", "fork", "--plain", "moved", "fork"},
       {"repo", "delete", "fork"},        {"repo", "delete", "moved"},       {"repo", "delete", "pool"}};
   for (const std::vector<std::string>& step : steps) {
     SCOPED_TRACE(step[1] + " " + step[2]);
@@ -353,7 +353,7 @@ TEST_F(CommandsTest, VerifyAcceptsEveryStageOfDeletion) {
 
 TEST_F(CommandsTest, VerifyAcceptsADeletedForkWhoseSourceHasLeft) {
   MakeStore();
-  RunJson({"repo", "fork", "demo", "fork"}, ExitCode::kOk);
+  RunJson({"repo", "fork", "--plain", "demo", "fork"}, ExitCode::kOk);
   RunJson({"repo", "delete", "fork"}, ExitCode::kOk);
   RunJson({"unadopt", "out.git", "demo"}, ExitCode::kOk);
   fs::remove_all(root() + "/out.git");

@@ -22,7 +22,9 @@ class RebuildCatalogueTest : public ::testing::Test {
     Do([&](auto& txn) {
       return txn.CreateRepository(Path("g/h/wide"), {.format = ObjectFormat::kSha256}).status();
     });
-    Do([&](auto& txn) { return txn.ForkRepository(a_, Path("fork"), {}).status(); });
+    Do([&](auto& txn) {
+      return txn.ForkRepository(a_, Path("fork"), {.network = false}).status();
+    });
     old_ = world_.Set(a_, Branch("main"), World::At(1));
     ASSERT_THAT(world_.Reopen(), IsOk());  // drops the log so far
   }
@@ -36,7 +38,9 @@ class RebuildCatalogueTest : public ::testing::Test {
     Do([&](auto& txn) { return txn.PutKey(txn::KeySpace::OfRepository(a_), "k", "v"); });
     ASSERT_THAT(world_.store().Checkpoint(), IsOk());
     Do([&](auto& txn) { return txn.MoveRepository(b_, Path("moved/b")); });
-    Do([&](auto& txn) { return txn.ForkRepository(a_, Path("b/below"), {}).status(); });
+    Do([&](auto& txn) {
+      return txn.ForkRepository(a_, Path("b/below"), {.network = false}).status();
+    });
     recent_ = world_.Set(a_, Branch("main"), World::At(2));
   }
   void CrashAndLoseMeta(const CrashOptions& crash = {CrashSurvival::kEverything, 0, 0}) {

@@ -20,14 +20,21 @@ using repotxn::testing::StatusOfAnswer;
 
 class ForkTest : public ServedStore {
  protected:
-  // `up` with `commits` commits on main, made in work tree "work", and `fork` of it.
+  // `up` with `commits` commits on main, made in work tree "work", and the plain fork `fork` of it. `up` shares.
   void MakeFork(int commits) {
     Serve();
     git_.Init("work");
     for (int i = 0; i < commits; ++i) git_.Commit("work", "file", absl::StrCat(i));
     git_.Must("work", {"push", "-q", Url("up"), "main"});
-    const std::string made = PostJson("/api/repositories/up/-/fork", R"({"path":"fork"})");
+    const std::string made = PostJson("/api/repositories/up/-/fork", R"({"path":"fork","network":false})");
     ASSERT_EQ(StatusOfAnswer(made), 201) << made;
+    Put("up/-/sharing", R"({"sharing":true})");
+  }
+  void Put(const std::string& route, const std::string& body) {
+    const std::string put = testing::RawExchange(
+        port(), absl::StrCat("PUT /api/repositories/", route, " HTTP/1.1\r\nConnection: close\r\nContent-Length: ", body.size(),
+                             "\r\n\r\n", body));
+    EXPECT_EQ(StatusOfAnswer(put), 200) << put;
   }
   // What pack-objects of the client says: "Total <objects> (delta ...".
   std::string Push(const std::string& repository, const std::string& what) {
@@ -71,12 +78,38 @@ TEST_F(ForkTest, AdvertisesEachBorrowedTipOnceAndNoneOfItsOwn) {
   git_.Must("work", {"push", "-q", Url("up"), "main:refs/secret/x", "--force"});
   const std::string hidden = Head("work");
   EXPECT_THAT(Advertised("fork"), HasSubstr(hidden));
-  const std::string config = R"({"content":"[transfer]\n\thideRefs = refs/secret\n"})";
-  const std::string put = testing::RawExchange(
-      port(), absl::StrCat("PUT /api/repositories/up/-/files/config HTTP/1.1\r\nConnection: close\r\n"
-                           "Content-Length: ", config.size(), "\r\n\r\n", config));
-  EXPECT_EQ(StatusOfAnswer(put), 200) << put;
-  EXPECT_THAT(Advertised("fork"), Not(HasSubstr(hidden)));
+  for (const char* section : {"transfer", "uploadpack", "receive"}) {
+    Put("up/-/files/config", absl::StrCat(R"({"content":"[)", section, R"(]\n\thideRefs = refs/secret\n"})"));
+    EXPECT_THAT(Advertised("fork"), Not(HasSubstr(hidden))) << section;
+  }
+}
+
+TEST_F(ForkTest, NoBorrowerNamesWhatASourceThatDoesNotShareGetsLater) {
+  MakeFork(1);
+  Put("up/-/sharing", R"({"sharing":false})");
+  ASSERT_EQ(StatusOfAnswer(PostJson("/api/repositories", R"({"path":"linked"})")), 201);
+  ASSERT_EQ(StatusOfAnswer(PostJson("/api/repositories/linked/-/alternates", R"({"pool":"up"})")), 201);
+  ASSERT_EQ(StatusOfAnswer(PostJson("/api/repositories/fork/-/fork", R"({"path":"second","network":false})")), 201);
+  Put("fork/-/sharing", R"({"sharing":true})");
+  git_.Commit("work", "file", "later");
+  Push("up", "main");
+  for (const char* borrower : {"fork", "linked", "second"}) EXPECT_THAT(Advertised(borrower), Not(HasSubstr(Head("work"))));
+}
+
+TEST_F(ForkTest, ByDefaultAForkLacksWhatItsSourceGetsLater) {
+  MakeFork(1);
+  Put("up/-/sharing", R"({"sharing":false})");
+  ASSERT_EQ(StatusOfAnswer(PostJson("/api/repositories/up/-/fork", R"({"path":"usual"})")), 201);
+  const std::string before = Head("work");
+  git_.Commit("work", "file", "later");
+  Push("up", "main");
+  EXPECT_THAT(Advertised("usual"), Not(HasSubstr(Head("work"))));
+  const auto status = [&](const std::string& repository, const std::string& oid) {
+    return StatusOfAnswer(Get(absl::StrCat("/api/repositories/", repository, "/-/log?rev=", oid)));
+  };
+  EXPECT_EQ(status("usual", before), 200);
+  EXPECT_EQ(status("fork", Head("work")), 200);
+  EXPECT_EQ(status("usual", Head("work")), 404);
 }
 
 // A repository without refs of its own: the first line is a `.have`, with the capabilities.

@@ -192,7 +192,7 @@ TEST_F(RestTest, ForksLinksUnlinksAndMakesPools) {
   const std::vector<std::string> commits = PushTwo("up");
   Create("other");
 
-  const json fork = Must("POST", "repositories/up/-/fork", R"({"path":"fork"})");
+  const json fork = Must("POST", "repositories/up/-/fork", R"({"path":"fork","network":false})");
   EXPECT_EQ(fork["partition"], Must("GET", "repositories/up")["partition"]);
   EXPECT_EQ(Must("GET", "repositories/fork/-/refs")["refs"],
             Must("GET", "repositories/up/-/refs")["refs"]);

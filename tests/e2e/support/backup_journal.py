@@ -69,7 +69,8 @@ class Site:
             self.reshape("POST", "repositories", {"path": repository}, new=repository)
             self.must_push(repository, {"refs/heads/main": tip})
         for fork in self.forks:
-            self.reshape("POST", f"repositories/{self.repositories[0]}/-/fork", {"path": fork}, new=fork)
+            self.reshape("POST", f"repositories/{self.repositories[0]}/-/fork", {"path": fork, "network": False},
+                         new=fork)
         self.migrate(self.repositories[3])
 
     def migrate(self, repository):
@@ -145,7 +146,7 @@ class Site:
         source = self.repositories[0]
         for number in itertools.count():
             fork, moved, pool = (f"work/{name}{number}" for name in ("fork", "moved", "pool"))
-            yield self.reshape("POST", f"repositories/{source}/-/fork", {"path": fork}, new=fork)
+            yield self.reshape("POST", f"repositories/{source}/-/fork", {"path": fork, "network": False}, new=fork)
             self.migrate(self.forks[0])
             yield self.put(None, "key", f"store {number}")
             yield self.reshape("DELETE", f"repositories/{fork}/-/alternates?pool={source}", relinked=fork)

@@ -267,7 +267,7 @@ def populate(client, group, ref_format, url, store, settle):
     e2e.post(url, "repositories", {"path": source.path, "ref_format": ref_format, "head": MAIN})
     # The tags make the first table too large to be compacted with the later ones.
     pack_refs(source, {BORROWED: "borrowed", **{f"refs/tags/v{n}": "source-1" for n in range(70)}})
-    e2e.post(url, f"repositories/{source.path}/-/fork", {"path": fork.path})
+    e2e.post(url, f"repositories/{source.path}/-/fork", {"path": fork.path, "network": False})
     fork.refs = {ref: oid for ref, oid in source.refs.items() if ref != HIDDEN}
     assert e2e.request(url, "DELETE", f"repositories/{source.path}/-/{BORROWED}", None)[0] == 200
     del source.refs[BORROWED]

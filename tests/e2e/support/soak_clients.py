@@ -65,7 +65,7 @@ class Forker:
         self.made += 1
         path = f"brief{self.made}/fork"
         self.forks[path] = None
-        body = {"path": path, "ref_format": self.random.choice(self.site.ref_formats)}
+        body = {"path": path, "ref_format": self.random.choice(self.site.ref_formats), "network": False}
         if self.site.request("POST", f"repositories/{self.site.repositories[0]}/-/fork", body)[0] != 201:
             return
         self.counts.note("forks")

@@ -8,6 +8,7 @@
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
 #include "txn/activity.h"
+#include "txn/fork_network.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -106,7 +107,8 @@ TEST_F(HostRequestTest, HiddenRefsAreNeitherListedNorPushed) {
 TEST_F(HostRequestTest, NoCacheShowsAHiddenRefToAnotherRequest) {
   const std::string secret = PushSecret();
   Configure("[uploadpack]\nallowRefInWant = true\n");
-  ForkApp("fork");
+  ForkApp("fork", {.network = false});
+  ChangeApp([](auto& txn, const RepositoryId& id) { return txn::SetSharing(txn, id, true); });
   Server server(store_.get(), options_);
   const auto ask = [&](Request request, Version version, const std::string& input, bool hides) {
     request.version = version;

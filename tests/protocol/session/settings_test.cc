@@ -299,11 +299,12 @@ TEST_F(StoredSettingsTest, AForkLeavesOutHiddenRefs) {
   ASSERT_OK(Put("config", "[core]repositoryformatversion=1\n[extensions]worktreeConfig"));
   ASSERT_OK(Put("config.worktree", "[uploadpack]hideRefs=refs/heads/private"));
   const txn::RepositoryPath fork = *txn::RepositoryPath::Parse(".me/.dotfiles");
-  ASSERT_OK(
-      store_
-          ->Run({},
-                [&](txn::Transaction& txn) { return txn.ForkRepository(id_, fork, {}).status(); })
-          .status);
+  ASSERT_OK(store_
+                ->Run({},
+                      [&](txn::Transaction& txn) {
+                        return txn.ForkRepository(id_, fork, {.network = false}).status();
+                      })
+                .status);
   EXPECT_THAT(Offer(Service::kUploadPack, fork), HasSubstr("refs/heads/main"));
   EXPECT_THAT(Offer(Service::kUploadPack, fork), Not(HasSubstr("private")));
 }

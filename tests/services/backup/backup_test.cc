@@ -688,7 +688,8 @@ TEST_F(BackupWithGit, RepacksForksAndAdoptionsDuringABackup) {
   EXPECT_EQ(RestoredRefs({.backup = first.id}, "old.git"), RefLine("main"));
 
   ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(id_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork,
+                             txn.ForkRepository(id_, GitStore::Path("fork"), {.network = false}));
     return absl::OkStatus();
   }));
   ASSERT_OK(world_.Push("work", "main~1", "fork", "refs/heads/main", "^main~2"));

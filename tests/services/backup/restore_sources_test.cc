@@ -168,7 +168,8 @@ TEST_F(RestoreSourcesTest, PruningKeepsTheOnlyCopyOfANewerRepository) {
 TEST_F(RestoreSourcesSha256Test, AForkAndItsPoolComeFromDifferentBackups) {
   RepositoryId fork;
   ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(app_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork,
+                             txn.ForkRepository(app_, GitStore::Path("fork"), {.network = false}));
     return absl::OkStatus();
   }));
   Push("fork");

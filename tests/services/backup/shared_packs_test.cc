@@ -41,7 +41,7 @@ class SharedPacksTest : public ::testing::Test {
   Backups& backups() { return *world_.store().backups(); }
   void Fork(const char* path) {
     EXPECT_OK(world_.Do([&](Transaction& txn) {
-      return txn.ForkRepository(up_, GitStore::Path(path), {.network = true}).status();
+      return txn.ForkRepository(up_, GitStore::Path(path), {}).status();
     }));
     EXPECT_OK(backups().ArchiveNow());
   }

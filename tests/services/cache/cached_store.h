@@ -79,7 +79,7 @@ inline void CreateInNetwork(txn::Store& store, const std::string& path) {
 inline void ForkAtPath(txn::Store& store, const std::string& source, const std::string& path) {
   const RepositoryId id = IdAtPath(store, source);
   const auto fork = [&](txn::Transaction& txn) {
-    return txn.ForkRepository(id, Path(path), {}).status();
+    return txn.ForkRepository(id, Path(path), {.network = false}).status();
   };
   EXPECT_OK(store.Run({}, fork).status);
 }

@@ -175,7 +175,7 @@ TEST_P(DataSafetyTest, NoPathDisplacesWhatTheStoreDidNotMake) {
     SCOPED_TRACE(name);
     const RepositoryPath path = GitStore::Path(name);
     EXPECT_THAT(txn->EnsureRepository(path, {}), taken);
-    EXPECT_THAT(txn->ForkRepository(id_, path, {}), taken);
+    EXPECT_THAT(txn->ForkRepository(id_, path, {.network = false}), taken);
     EXPECT_THAT(txn->CreatePool(id_, path), taken);
     EXPECT_THAT(txn->MoveRepository(id_, path), taken);
     EXPECT_THAT(txn->UndeleteRepository(deleted, path), taken);

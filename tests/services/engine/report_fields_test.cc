@@ -21,7 +21,8 @@ class ReportFieldsTest : public ::testing::Test {
 };
 
 TEST_F(ReportFieldsTest, Housekeeping) {
-  ASSERT_OK(world_.Do([&](auto& t) { return t.ForkRepository(id_, Path("fork"), {}).status(); }));
+  ASSERT_OK(world_.Do(
+      [&](auto& t) { return t.ForkRepository(id_, Path("fork"), {.network = false}).status(); }));
   ASSERT_OK(store().SetHousekeepingPaused(true));
   ASSERT_OK_AND_ASSIGN(
       const auto results,

@@ -35,7 +35,7 @@ class AgedNetwork {
     for (const char* fork : {"large", "mixed", "small"}) {
       git().Run(absl::StrCat("git -C work update-ref refs/", fork, "/main refs/up/main"));
       EXPECT_OK(world_.Do([&](txn::Transaction& t) {
-        ids_[fork] = t.ForkRepository(ids_["up"], Path(fork), {.network = true}).value();
+        ids_[fork] = t.ForkRepository(ids_["up"], Path(fork), {}).value();
         pool_ = txn::NetworkOf(t, ids_["up"])->value_or(RepositoryId());
         return absl::OkStatus();
       }));

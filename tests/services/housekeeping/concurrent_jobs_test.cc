@@ -186,7 +186,8 @@ TEST_F(ConcurrentJobsTest, APruneDoesNotReadAForkAgainAfterAMergeThere) {
   Push(1);
   RepositoryId fork;
   ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(id_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork,
+                             txn.ForkRepository(id_, GitStore::Path("fork"), {.network = false}));
     REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const objects, txn.Objects(id_));
     return objects->WriteBlob("garbage").status();
   }));

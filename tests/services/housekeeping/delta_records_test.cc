@@ -33,8 +33,8 @@ class DeltaRecordsTest : public ::testing::Test {
   }
   RepositoryId Fork(const RepositoryId& source, const std::string& path) {
     const auto transaction = world_.store().Begin({}).value();
-    const auto fork =
-        transaction->ForkRepository(source, repotxn::testing::GitStore::Path(path), {});
+    const auto fork = transaction->ForkRepository(source, repotxn::testing::GitStore::Path(path),
+                                                  {.network = false});
     EXPECT_OK(transaction->Commit().status);
     return fork.value();
   }

@@ -40,8 +40,7 @@ class OutgrownPoolTest : public ::testing::TestWithParam<ObjectFormat> {
     ASSERT_OK(world_.Push("work", "main~420", "r", "refs/heads/main"));
     ASSERT_OK(world_.Push("work", "side", "r", "refs/side"));
     ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(fork_,
-                               txn.ForkRepository(id_, GitStore::Path("fork"), {.network = true}));
+      REPOTXN_ASSIGN_OR_RETURN(fork_, txn.ForkRepository(id_, GitStore::Path("fork"), {}));
       pool_ = NetworkOf(txn, id_)->value_or(RepositoryId());
       return absl::OkStatus();
     }));
@@ -209,8 +208,8 @@ TEST_P(OutgrownPoolTest, TheRestOfATransactionCannotUseWhatItsUnlinkLeaves) {
   ASSERT_TRUE(ForkHoldsSide());
   ASSERT_OK(world_.Do([&](Transaction& txn) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(txn.UnlinkAlternate(fork_, pool_));
-    REPOTXN_ASSIGN_OR_RETURN(const auto child,
-                             txn.ForkRepository(fork_, GitStore::Path("child"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto child, txn.ForkRepository(fork_, GitStore::Path("child"), {.network = false}));
     for (const RepositoryId& id : {fork_, child}) {
       for (const std::string revision : {"side", "main~419"}) {
         const refs::RefUpdate update{.name = refs::RefName::Literal("refs/heads/late"),
@@ -307,7 +306,8 @@ TEST_P(OutgrownPoolTest, AConvertedForkGetsOnlyWhatItReachesOfAMixedPack) {
     const std::string name = tip.substr(5);
     const auto fork = [&](const RepositoryId& source, const std::string& path) {
       const auto txn = world_.store().Begin({}).value();
-      const RepositoryId id = txn->ForkRepository(source, GitStore::Path(path), {}).value();
+      const RepositoryId id =
+          txn->ForkRepository(source, GitStore::Path(path), {.network = false}).value();
       EXPECT_OK(txn->Commit().status);
       return id;
     };

@@ -407,7 +407,7 @@ TEST_F(ReftableTransferTest, RebuildReplaysMigrationsAtEveryCrash) {
       [&] { migrate(RefFormat::kReftable); },
       [&] {
         Do([&](txn::Transaction& txn) {
-          return txn.ForkRepository(id, Path("fork"), {}).status();
+          return txn.ForkRepository(id, Path("fork"), {.network = false}).status();
         });
       },
       [&] { ASSERT_OK(world_.store().Materialize()); },

@@ -273,7 +273,9 @@ TEST_F(StoreDamageTest, AFailedLinkStopsOneForkNetworkUntilItIsPurged) {
                   .is_sticky = true});
   EXPECT_THAT(AddPack(), IsOk());
   EXPECT_THAT(Set("main", 2), StatusIs(absl::StatusCode::kUnavailable));
-  EXPECT_THAT(Commit([&](auto& txn) { return txn.ForkRepository(id_, Path("fork"), {}).status(); }),
+  EXPECT_THAT(Commit([&](auto& txn) {
+                return txn.ForkRepository(id_, Path("fork"), {.network = false}).status();
+              }),
               StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_TRUE(world_.Set(pool, Branch("main"), World::At(2)).committed());
   EXPECT_FALSE(world_.store().Checkpoint().ok());

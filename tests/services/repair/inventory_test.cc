@@ -285,8 +285,9 @@ class FirstInventoryTest : public ::testing::TestWithParam<ObjectFormat> {
 
 TEST_P(FirstInventoryTest, ADamagedLenderIsNamedToTheHostAlone) {
   ASSERT_OK(store_.store().EstablishInventories());
-  ASSERT_OK(store_.Do(
-      [&](txn::Transaction& txn) { return txn.ForkRepository(id_, Path("fork"), {}).status(); }));
+  ASSERT_OK(store_.Do([&](txn::Transaction& txn) {
+    return txn.ForkRepository(id_, Path("fork"), {.network = false}).status();
+  }));
   LoseOldestPack();
   const absl::Status blocked = store_.store().ReadSnapshot(Path("fork")).status();
   for (const absl::Status& status :
@@ -299,8 +300,9 @@ TEST_P(FirstInventoryTest, ADamagedLenderIsNamedToTheHostAlone) {
 
 TEST_P(FirstInventoryTest, ForksCountAsDamagedUntilAnAcceptedLossIsMadeGood) {
   ASSERT_OK(store_.store().EstablishInventories());
-  ASSERT_OK(store_.Do(
-      [&](txn::Transaction& txn) { return txn.ForkRepository(id_, Path("fork"), {}).status(); }));
+  ASSERT_OK(store_.Do([&](txn::Transaction& txn) {
+    return txn.ForkRepository(id_, Path("fork"), {.network = false}).status();
+  }));
   LoseOldestPack();
   EXPECT_TRUE(IsBlockedBy(store_.store().ReadSnapshot(Path("fork")).status(), "borrowed from r,"));
   const std::string backups = store_.git().path() + "/backups";
@@ -373,7 +375,7 @@ TEST_P(FirstInventoryTest, KeepsGitFromARefThatVanishesWhileTheRepositoryIsOpen)
 TEST_P(FirstInventoryTest, NamesTheLostPackOfAPoolToItsFork) {
   ASSERT_OK(store_.store().EstablishInventories());
   ASSERT_OK(store_.Do([this](txn::Transaction& txn) {
-    return txn.ForkRepository(id_, Path("fork"), {}).status();
+    return txn.ForkRepository(id_, Path("fork"), {.network = false}).status();
   }));
 
   LoseOldestPack();

@@ -235,7 +235,8 @@ class ReftableUpkeepTest : public ::testing::Test {
     ASSERT_OK(site_.Push("work", "main", "pool", "refs/heads/main"));
     ASSERT_OK(site_.Do([&](txn::Transaction& txn) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(
-          fork_, txn.ForkRepository(pool_, Path("fork"), {.ref_format = RefFormat::kReftable}));
+          fork_, txn.ForkRepository(pool_, Path("fork"),
+                                    {.ref_format = RefFormat::kReftable, .network = false}));
       return absl::OkStatus();
     }));
     const refs::RefValue first =

@@ -102,7 +102,7 @@ class TwoStores {
       return txn.UpdateRef(cast.repository, {.name = Branch("gone"), .value = refs::RefValue::Absent()});
     });
     run([&](Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(cast.fork, txn.ForkRepository(cast.repository, Path(group + "/f"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(cast.fork, txn.ForkRepository(cast.repository, Path(group + "/f"), {.network = false}));
       return absl::OkStatus();
     });
     FollowAll();

@@ -41,7 +41,7 @@ class VerifyTest : public ::testing::Test {
     RepositoryId id;
     Do([&](txn::Transaction& txn) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(const auto source, txn.OpenRepository(Path(from)));
-      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, Path(to), {}));
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, Path(to), {.network = false}));
       return absl::OkStatus();
     });
     return id;

@@ -185,7 +185,9 @@ class SweptStore {
         background,
         checkpoint,
         In("a",
-           [](auto& txn, auto id) { return txn.ForkRepository(id, Path("g/fork"), {}).status(); }),
+           [](auto& txn, auto id) {
+             return txn.ForkRepository(id, Path("g/fork"), {.network = false}).status();
+           }),
         Push("g/fork", "own", 8000),
         In("a", [](auto& txn, auto id) { return txn.RemoveFile(id, "hooks/old"); }),
         In("a",
@@ -247,7 +249,10 @@ class SweptStore {
         Migrate("a", RefFormat::kReftable),
         SetRef("a", "refs/tags/one", refs::RefValue::Absent()),
         checkpoint,
-        In("a", [](auto& txn, auto id) { return txn.ForkRepository(id, Path("f"), {}).status(); }),
+        In("a",
+           [](auto& txn, auto id) {
+             return txn.ForkRepository(id, Path("f"), {.network = false}).status();
+           }),
         Push("a", "three", 130),
         background,
         SetRef("a", "refs/tags/two", refs::RefValue::Absent()),

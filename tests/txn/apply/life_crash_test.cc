@@ -32,7 +32,7 @@ class LifeCrashTest : public ::testing::Test {
       REPOTXN_RETURN_IF_ERROR(txn.MoveRepository(moved_, Path("elsewhere/moved")));
       REPOTXN_RETURN_IF_ERROR(txn.DeleteRepository(removed_));
       REPOTXN_RETURN_IF_ERROR(txn.RemoveGroup("g/h"));
-      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId fork, txn.ForkRepository(source_, Path("forks/f"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId fork, txn.ForkRepository(source_, Path("forks/f"), {.network = false}));
       REPOTXN_RETURN_IF_ERROR(txn.LinkAlternate(moved_, source_));
       REPOTXN_RETURN_IF_ERROR(txn.PutKey(KeySpace::OfRepository(fork), "owner", "somebody"));
       REPOTXN_RETURN_IF_ERROR(txn.PutKey(KeySpace::OfStore(), "forks", "1"));

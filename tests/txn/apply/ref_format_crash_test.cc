@@ -106,8 +106,9 @@ class RefFormatCrashTest : public ::testing::Test {
     model.format = format;
     model.refs.erase("refs/aliases/a");
     Commit([&](txn::Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(model.id,
-                               txn.ForkRepository(app(), Path(path), {.ref_format = format}));
+      REPOTXN_ASSIGN_OR_RETURN(
+          model.id,
+          txn.ForkRepository(app(), Path(path), {.ref_format = format, .network = false}));
       return absl::OkStatus();
     });
   }

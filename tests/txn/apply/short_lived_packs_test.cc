@@ -133,9 +133,7 @@ class SharedPacksReplayTest : public ShortLivedPacksTest {
       ASSERT_OK(world_.store().Checkpoint());
     }
     for (const char* path : {"a", "b"}) {
-      Do([&](txn::Transaction& txn) {
-        return txn.ForkRepository(id_, Path(path), {.network = true}).status();
-      });
+      Do([&](txn::Transaction& txn) { return txn.ForkRepository(id_, Path(path), {}).status(); });
     }
     pack_ = Packs().at(0);
     ASSERT_EQ(world_.fs().Stat(pack_)->link_count, 3);

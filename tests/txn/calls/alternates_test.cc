@@ -57,7 +57,7 @@ class AlternatesTest : public ::testing::Test {
   absl::StatusOr<RepositoryId> Fork(const RepositoryId& source, const std::string& path) {
     RepositoryId id;
     const absl::Status status = Do([&](Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, Path(path), {}));
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, Path(path), {.network = false}));
       return absl::OkStatus();
     });
     return status.ok() ? absl::StatusOr<RepositoryId>(id) : status;
@@ -233,7 +233,7 @@ TEST_F(AlternatesTest, ForksWithTheRefsOfTheSnapshotWhatEverIsPushedMeanwhile) {
   ASSERT_THAT(world_.Set(source, repotxn::testing::Ref("refs/tags/v1"), World::At(2)).status, IsOk());
   ASSERT_THAT(world_.Set(source, repotxn::testing::Ref("refs/notes/x"), World::At(2)).status, IsOk());
   const auto fork = world_.Begin();
-  const auto id = fork->ForkRepository(source, Path("fork"), {});
+  const auto id = fork->ForkRepository(source, Path("fork"), {.network = false});
   ASSERT_THAT(id, IsOk());
   ASSERT_THAT(world_.Set(source, Branch("main"), World::At(3)).status, IsOk());
   EXPECT_THAT(fork->Commit().status, IsOk());

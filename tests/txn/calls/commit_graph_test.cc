@@ -136,7 +136,8 @@ class CommitGraphTest : public ::testing::Test {
 TEST_F(CommitGraphTest, SparesTheCommitsAndMostTreesAlsoInAFork) {
   RepositoryId fork;
   ASSERT_OK(world_.Do([&](txn::Transaction& t) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(id_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork,
+                             t.ForkRepository(id_, GitStore::Path("fork"), {.network = false}));
     return absl::OkStatus();
   }));
   for (const RepositoryId& id : {id_, fork}) {

@@ -29,7 +29,7 @@ class NetworkTest : public RepackWorld {
  protected:
   RepositoryId NetworkFork(const RepositoryId& source, const std::string& path) {
     return Made([&](txn::Transaction& txn) {
-      return txn.ForkRepository(source, GitStore::Path(path), {.network = true});
+      return txn.ForkRepository(source, GitStore::Path(path), {});
     });
   }
   std::optional<RepositoryId> PoolOf(const RepositoryId& id) {
@@ -213,7 +213,7 @@ TEST_P(NetworkTest, TheLinkedPacksOfAForkAreReservedFromItsQuota) {
     txn::QuotaReservation reservation(&store());
     return world_.Do([&](txn::Transaction& txn) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(const RepositoryId fork,
-                               txn.ForkRepository(source, GitStore::Path(path), {.network = true}));
+                               txn.ForkRepository(source, GitStore::Path(path), {}));
       REPOTXN_RETURN_IF_ERROR(txn::SetQuota(txn, fork, 1));
       return reservation.ReserveStaged(txn, fork);
     });
@@ -347,8 +347,8 @@ TEST_P(NetworkTest, ThePoolIsHiddenAndCannotBeChanged) {
   EXPECT_THAT(txn->OpenRepository(GitStore::Path(pool.path)), StatusIs(StatusCode::kNotFound));
   for (const absl::Status& refused :
        {txn->DeleteRepository(pool.id), txn->MoveRepository(pool.id, elsewhere),
-        txn->ForkRepository(pool.id, elsewhere, {}).status(), txn->JoinNetwork(pool.id).status(),
-        txn::SetReadOnly(*txn, pool.id, false)}) {
+        txn->ForkRepository(pool.id, elsewhere, {.network = false}).status(),
+        txn->JoinNetwork(pool.id).status(), txn::SetReadOnly(*txn, pool.id, false)}) {
     EXPECT_THAT(refused, StatusIs(StatusCode::kFailedPrecondition));
   }
   EXPECT_THAT(txn->MoveRepository(id_, GitStore::Path(pool.path + "0")),
@@ -431,11 +431,10 @@ TEST_P(NetworkTest, AJoinAndAPushThatNamesAFormerAlternateMeet) {
 
 TEST_P(NetworkTest, OneTransactionFoundsANetworkAndForksTwice) {
   ASSERT_OK(world_.Do([&](txn::Transaction& txn) -> absl::Status {
-    EXPECT_THAT(txn.ForkRepository(id_, GitStore::Path("r"), {.network = true}),
+    EXPECT_THAT(txn.ForkRepository(id_, GitStore::Path("r"), {}),
                 StatusIs(StatusCode::kAlreadyExists));
-    REPOTXN_RETURN_IF_ERROR(
-        txn.ForkRepository(id_, GitStore::Path("a"), {.network = true}).status());
-    return txn.ForkRepository(id_, GitStore::Path("b"), {}).status();
+    REPOTXN_RETURN_IF_ERROR(txn.ForkRepository(id_, GitStore::Path("a"), {}).status());
+    return txn.ForkRepository(id_, GitStore::Path("b"), {.network = false}).status();
   }));
 
   EXPECT_THAT(Pools(), SizeIs(1));

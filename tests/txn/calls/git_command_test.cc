@@ -95,7 +95,8 @@ TEST_P(GitCommandTest, GitSeesTheSnapshotAndDoesNotMoveIt) {
 
 TEST_P(GitCommandTest, GitSeesAForkAndAMigrationOfTheSameTransaction) {
   const RepositoryId source = id_;
-  ASSERT_OK_AND_ASSIGN(const RepositoryId fork, t_->ForkRepository(source, Path("fork"), {}));
+  ASSERT_OK_AND_ASSIGN(const RepositoryId fork,
+                       t_->ForkRepository(source, Path("fork"), {.network = false}));
   const ObjectId next = Commit(base_, {Edit::Put("c", "c\n")});
   id_ = fork;
   ASSERT_OK(t_->SetRefFormat(id_, RefFormat::kFiles));

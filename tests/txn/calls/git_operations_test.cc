@@ -221,7 +221,8 @@ TEST_P(GitOperationsTest, AMergeStagesObjectsThatOnlyARemovedPackHolds) {
 
 TEST_P(GitOperationsTest, CopiesOnlyWhatTheTargetLacks) {
   const RepositoryId upstream = id_;
-  ASSERT_OK_AND_ASSIGN(const RepositoryId fork, t_->ForkRepository(upstream, Path("fork"), {}));
+  ASSERT_OK_AND_ASSIGN(const RepositoryId fork,
+                       t_->ForkRepository(upstream, Path("fork"), {.network = false}));
   id_ = fork;
   const ObjectId committed = Commit(base_, {Edit::Put("c", "c\n")});
   const ObjectId secret = Commit(base_, {Edit::Put("secret", "s\n")});
@@ -399,7 +400,7 @@ TEST_P(GitOperationsTest, AnUndoWorksAfterAnUnlinkAndAfterAPrune) {
   Point("refs/heads/main", work);
   CommitAndBegin();
   const RepositoryId source = id_;
-  ASSERT_OK_AND_ASSIGN(id_, t_->ForkRepository(source, Path("fork"), {}));
+  ASSERT_OK_AND_ASSIGN(id_, t_->ForkRepository(source, Path("fork"), {.network = false}));
   CommitAndBegin();
   const wal::Lsn before = store().committed_lsn();
   Point("refs/heads/main", base_);

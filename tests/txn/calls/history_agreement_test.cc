@@ -218,7 +218,8 @@ TEST_P(HistoryAgreementTest, WalksWithoutInAndBeyondAGraphInAForkAndToShallowEnd
 
   RepositoryId fork;
   ASSERT_OK(world_.Do([&](txn::Transaction& t) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(id_, GitStore::Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork,
+                             t.ForkRepository(id_, GitStore::Path("fork"), {.network = false}));
     return absl::OkStatus();
   }));
   PushCommits(world_, "fork", commits, 200, 240);

@@ -85,9 +85,9 @@ TEST_P(LostObjectsInGitTest, AFetchBringsThemAgain) {
 TEST_P(LostObjectsInGitTest, AForkFetchesWhatItsPoolHasLost) {
   LoseTopic();
   const RepositoryId pool = id_;
-  id_ = t_->ForkRepository(pool, Path("staged"), {}).value();
+  id_ = t_->ForkRepository(pool, Path("staged"), {.network = false}).value();
   ASSERT_OK(Fetch(*t_));
-  id_ = t_->ForkRepository(pool, Path("committed"), {}).value();
+  id_ = t_->ForkRepository(pool, Path("committed"), {.network = false}).value();
   CommitAndBegin();
   ASSERT_OK(Fetch(*t_));
   ExpectBlobReturnsIn("refs/heads/topic");
@@ -148,7 +148,7 @@ TEST_P(LostObjectsInGitTest, ALocalRepackCopiesNoLentPack) {
 TEST_P(LostObjectsInGitTest, AForkFetchesWhatOnlyThePoolThatItUnlinksHas) {
   DropTopic();
   const RepositoryId pool = id_;
-  id_ = t_->ForkRepository(pool, Path("fork"), {}).value();
+  id_ = t_->ForkRepository(pool, Path("fork"), {.network = false}).value();
   CommitAndBegin();
   ASSERT_OK(t_->UnlinkAlternate(id_, pool));
   ASSERT_FALSE(*t_->ObjectExists(id_, topic_));

@@ -51,7 +51,7 @@ class PoolTest : public ::testing::TestWithParam<ObjectFormat> {
   absl::StatusOr<RepositoryId> Fork(const RepositoryId& source, const std::string& path) {
     RepositoryId id;
     const absl::Status status = world_.Do([&](Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, GitStore::Path(path), {}));
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, GitStore::Path(path), {.network = false}));
       return absl::OkStatus();
     });
     return status.ok() ? absl::StatusOr<RepositoryId>(id) : status;
@@ -219,7 +219,7 @@ TEST(ForkNetworkTest, OneMemberLeavesWhileTheOthersArePushedTo) {
   for (int i = 0; i < kForks; ++i) {
     ASSERT_THAT(world.Do([&](Transaction& txn) -> absl::Status {
                   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id,
-                                           txn.ForkRepository(pool, GitStore::Path(absl::StrCat("f", i)), {}));
+                                           txn.ForkRepository(pool, GitStore::Path(absl::StrCat("f", i)), {.network = false}));
                   forks.push_back(id);
                   return absl::OkStatus();
                 }),
@@ -292,7 +292,7 @@ TEST(ForkNetworkTest, EachForkTakesLittleSpaceWhateverThePoolHolds) {
     const absl::Time begun = absl::Now();
     ASSERT_THAT(world.Do([&](Transaction& txn) -> absl::Status {
                   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id,
-                                           txn.ForkRepository(pool, GitStore::Path(absl::StrCat("forks/f", i)), {}));
+                                           txn.ForkRepository(pool, GitStore::Path(absl::StrCat("forks/f", i)), {.network = false}));
                   members.push_back(id);
                   return absl::OkStatus();
                 }),

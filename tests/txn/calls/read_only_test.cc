@@ -92,7 +92,7 @@ TEST_F(ReadOnlySwitchTest, AllowsWhatKeepsTheContent) {
       [](auto& txn, auto& id) { return txn.DeleteRepository(id); },
       [](auto& txn, auto& id) { return txn.UndeleteRepository(id, Path("back")); },
       [&](auto& txn, auto& id) {
-        fork = txn.ForkRepository(id, Path("fork"), {}).value();
+        fork = txn.ForkRepository(id, Path("fork"), {.network = false}).value();
         return absl::OkStatus();
       },
   };

@@ -182,8 +182,10 @@ TEST_F(RefFormatTest, OldGitRefusesReftable) {
   const auto txn = world_.Begin();
   ExpectError(txn->CreateRepository(Path("new"), {.ref_format = RefFormat::kReftable}).status(),
               absl::StatusCode::kFailedPrecondition, "needs Git 2.45 or later");
-  ExpectError(txn->ForkRepository(id_, Path("f"), {.ref_format = RefFormat::kReftable}).status(),
-              absl::StatusCode::kFailedPrecondition, "needs Git 2.45 or later");
+  ExpectError(
+      txn->ForkRepository(id_, Path("f"), {.ref_format = RefFormat::kReftable, .network = false})
+          .status(),
+      absl::StatusCode::kFailedPrecondition, "needs Git 2.45 or later");
   ASSERT_OK(txn->Commit().status);
   EXPECT_EQ(world_.store().ListRepositories("", "", 10)->size(), 1U);
   EXPECT_EQ(StoredLevel(), 1U);

@@ -144,7 +144,7 @@ TEST_P(RepackInterleavingTest, OwnForkBesideRepack) {
   Push(4, "refs/heads/topic", 2);
   auto transaction = store().Begin({});
   RepositoryId fork;
-  auto forked = (*transaction)->ForkRepository(id_, GitStore::Path("fork"), {});
+  auto forked = (*transaction)->ForkRepository(id_, GitStore::Path("fork"), {.network = false});
   ASSERT_THAT(forked, IsOk());
   fork = *forked;
   LeaveBehind();

@@ -291,7 +291,7 @@ TEST_P(RepackTest, AForkThatComesMeanwhileIsLookedAt) {
   LeaveBehind();
   ASSERT_THAT(SetRef(id_, "refs/heads/topic", refs::RefValue::Object(Oid(4))), IsOk());
   auto forking = store().Begin({});
-  ASSERT_THAT((*forking)->ForkRepository(id_, GitStore::Path("fork"), {}), IsOk());
+  ASSERT_THAT((*forking)->ForkRepository(id_, GitStore::Path("fork"), {.network = false}), IsOk());
   DeleteRef("refs/heads/topic");
   auto repack = StageRepack(id_);
   ASSERT_TRUE((*forking)->Commit().committed());
@@ -306,7 +306,7 @@ TEST_P(RepackTest, AForkThatComesMeanwhileIsLookedAt) {
   // The other way round: what the fork begins with is gone.
   ASSERT_THAT(SetRef(id_, "refs/heads/topic", refs::RefValue::Object(Oid(4))), IsOk());
   forking = store().Begin({});
-  ASSERT_THAT((*forking)->ForkRepository(id_, GitStore::Path("second"), {}), IsOk());
+  ASSERT_THAT((*forking)->ForkRepository(id_, GitStore::Path("second"), {.network = false}), IsOk());
   DeleteRef("refs/heads/topic");
   RepackNow();
   forking->reset();

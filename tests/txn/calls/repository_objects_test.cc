@@ -337,7 +337,7 @@ TEST_P(RepositoryObjectsTest, WritesToNewRepositoriesForksAndPools) {
   ASSERT_OK(PutOnMain(*txn_, id_, "borrowed"));
   CommitAndFsck({pool});
   Open(id_);
-  const RepositoryId fork = txn_->ForkRepository(id_, Path("fork"), {}).value();
+  const RepositoryId fork = txn_->ForkRepository(id_, Path("fork"), {.network = false}).value();
   ASSERT_OK(Point(*txn_, fork, "HEAD", txn_->Objects(id_).value()->Resolve("main").value()));
   ASSERT_OK(PutOnMain(*txn_, fork, "own"));
   const RepositoryId fresh = txn_->CreateRepository(Path("fresh"), {GetParam()}).value();

@@ -35,7 +35,7 @@ class StatedErrorsTest : public repotxn::testing::GitCallsWorld {
     return {.name = refs::RefName::Literal(ref), .value = refs::RefValue::Object(oid)};
   }
   RepositoryId Fork(const RepositoryId& source, absl::string_view path) {
-    const RepositoryId fork = t_->ForkRepository(source, At(path), {}).value();
+    const RepositoryId fork = t_->ForkRepository(source, At(path), {.network = false}).value();
     CommitAndBegin();
     return fork;
   }
@@ -130,7 +130,7 @@ TEST_P(StatedErrorsTest, EachCallGivesItsCode) {
       STATED(kAlreadyExists, t_->MoveRepository(id_, At("team"))),
       STATED(kFailedPrecondition, t_->MoveRepository(Create("new"), At("x"))),
       STATED(kFailedPrecondition, t_->DeleteRepository(Create("new"))),
-      STATED(kFailedPrecondition, t_->ForkRepository(Create("new"), At("x"), {})),
+      STATED(kFailedPrecondition, t_->ForkRepository(Create("new"), At("x"), {.network = false})),
       STATED(kFailedPrecondition, t_->RepackObjects(Create("new"), {})),
       STATED(kFailedPrecondition, t_->CreatePool(Create("new"), At("x"))),
       STATED(kFailedPrecondition, t_->JoinNetwork(Create("new"))),
@@ -148,7 +148,7 @@ TEST_P(StatedErrorsTest, EachCallGivesItsCode) {
       // Forks and pools
       STATED(kFailedPrecondition, t_->MoveRepository(network, At("x"))),
       STATED(kFailedPrecondition, t_->DeleteRepository(network)),
-      STATED(kFailedPrecondition, t_->ForkRepository(network, At("x"), {})),
+      STATED(kFailedPrecondition, t_->ForkRepository(network, At("x"), {.network = false})),
       STATED(kFailedPrecondition, t_->CreatePool(fork, At("x"))),
       STATED(kAlreadyExists, t_->LinkAlternate(fork, id_)),
       STATED(kFailedPrecondition, t_->LinkAlternate(id_, fork)),

@@ -35,8 +35,7 @@ class UnlinkProofTest : public RepackWorld {
   void TearDown() override { world_.Close(); }
 
   RepositoryId NetworkFork(const RepositoryId& source, const std::string& path) {
-    return Made(
-        [&](Txn& t) { return t.ForkRepository(source, GitStore::Path(path), {.network = true}); });
+    return Made([&](Txn& t) { return t.ForkRepository(source, GitStore::Path(path), {}); });
   }
   RepositoryId PoolOf(const RepositoryId& id) {
     return txn::NetworkOf(**store().Begin({}), id).value().value_or(RepositoryId());
@@ -157,7 +156,7 @@ TEST_P(UnlinkProofTest, AForkOfAMemberDoesNotGetAStagedDeepening) {
   const auto deepen_and_fork = [&](Txn& t) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(t.LinkAlternate(member, whole));
     REPOTXN_RETURN_IF_ERROR(t.RemoveFile(member, "shallow"));
-    return t.ForkRepository(member, GitStore::Path("fork"), {}).status();
+    return t.ForkRepository(member, GitStore::Path("fork"), {.network = false}).status();
   };
   EXPECT_THAT(world_.Do(deepen_and_fork), StatusIs(StatusCode::kFailedPrecondition));
   EXPECT_EQ(ProbeCount("txn.proof_found_a_loss"), losses_);
@@ -170,7 +169,7 @@ TEST_P(UnlinkProofTest, AForkOfAMemberGetsACommittedDeepening) {
   Push(4, "refs/heads/old", 2, "member");
   const RepositoryId fork = Made([&](Txn& t) -> absl::StatusOr<RepositoryId> {
     REPOTXN_RETURN_IF_ERROR(t.RemoveFile(member, "shallow"));
-    return t.ForkRepository(member, GitStore::Path("fork"), {});
+    return t.ForkRepository(member, GitStore::Path("fork"), {.network = false});
   });
   ExpectSoundAtRest({member, fork});
 }

@@ -67,7 +67,7 @@ class RaceScene {
       return Tag(t, app, "v1", kept);
     });
     Win([this](txn::Transaction& t) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(app, Path("team/fork"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(app, Path("team/fork"), {.network = false}));
       return absl::OkStatus();
     });
   }
@@ -131,7 +131,8 @@ TEST(ConflictMessageTest, WhatItsOwnUnlinkGaveUpIsLostToNobody) {
     RepositoryId sibling;
     ObjectId theirs;
     s.Win([&](txn::Transaction& t) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(sibling, t.ForkRepository(s.app, Path("team/sibling"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(sibling,
+                               t.ForkRepository(s.app, Path("team/sibling"), {.network = false}));
       return t.LinkAlternate(s.pool, s.app);
     });
     s.Win([&](txn::Transaction& t) -> absl::Status {
@@ -364,7 +365,7 @@ TEST(ConflictMessageTest, ARepositoryIsNamedWhileItsCreationIsBeingSynced) {
   ASSERT_OK_AND_ASSIGN(const auto loser, scene.store().Begin({}));
   ASSERT_OK(loser->DeleteRepository(scene.pool));
   ASSERT_OK_AND_ASSIGN(const auto winner, scene.store().Begin({}));
-  ASSERT_OK(winner->ForkRepository(scene.pool, Path("team/young"), {}));
+  ASSERT_OK(winner->ForkRepository(scene.pool, Path("team/young"), {.network = false}));
   // Without background threads, nobody writes this entry yet.
   winner->CommitAsync(nullptr);
   EXPECT_THAT(std::string(loser->Commit().status.message()),

@@ -225,7 +225,7 @@ class MirrorWorkload {
         *id = txn.CreateRepository(path, {.head_target = "refs/heads/trunk"}).value_or(other);
         return absl::OkStatus();
       case 1:
-        return txn.ForkRepository(*id, path, {}).status();
+        return txn.ForkRepository(*id, path, {.network = false}).status();
       case 2:
         return Below(2) == 0 ? txn.DeleteRepository(other) : absl::OkStatus();
       case 3:
@@ -338,7 +338,7 @@ TEST(ConsumerMirrorTest, FollowsRefFormats) {
     expect_mirrored([&](txn::Transaction& txn) { return txn.SetRefFormat(id, format); });
     EXPECT_EQ(mirror.Visible()[id.ToHex() + " refs in"], name);
     expect_mirrored([&](txn::Transaction& txn) {
-      return txn.ForkRepository(id, Path(name + "-fork"), {}).status();
+      return txn.ForkRepository(id, Path(name + "-fork"), {.network = false}).status();
     });
     expect_mirrored([&](txn::Transaction& txn) {
       return txn.CreateRepository(Path(name), {.ref_format = format}).status();

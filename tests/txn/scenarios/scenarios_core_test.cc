@@ -588,7 +588,7 @@ TEST(RunMisuseTest, RefusesAnEmptyPathAtTheCall) {
   EXPECT_THAT(transaction->CreateRepository({}, {}), is_invalid);
   EXPECT_THAT(transaction->EnsureRepository({}, {}), is_invalid);
   EXPECT_THAT(transaction->MoveRepository(id, {}), is_invalid);
-  EXPECT_THAT(transaction->ForkRepository(id, {}, {}), is_invalid);
+  EXPECT_THAT(transaction->ForkRepository(id, {}, {.network = false}), is_invalid);
   EXPECT_THAT(transaction->CreatePool(id, {}), is_invalid);
   EXPECT_OK(transaction->PutFile(id, "description", {"text"}));
   EXPECT_OK(transaction->Commit().status);

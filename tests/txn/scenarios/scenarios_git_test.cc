@@ -73,7 +73,7 @@ class GitScenarioTest : public ::testing::Test {
   RepositoryId Fork(const RepositoryId& source, const std::string& path) {
     RepositoryId id;
     EXPECT_THAT(world_.Do([&](Transaction& txn) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, GitStore::Path(path), {}));
+      REPOTXN_ASSIGN_OR_RETURN(id, txn.ForkRepository(source, GitStore::Path(path), {.network = false}));
       return absl::OkStatus();
     }), IsOk());
     return id;

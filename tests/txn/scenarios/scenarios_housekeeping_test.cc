@@ -130,7 +130,7 @@ TEST_F(PackRefsScenarioTest, PoolAndMemberArePackedIndependently) {
   ASSERT_TRUE(world_.store()
                   .Run({},
                        [&](Transaction& txn) -> absl::Status {
-                         auto forked = txn.ForkRepository(id_, Path("fork"), {});
+                         auto forked = txn.ForkRepository(id_, Path("fork"), {.network = false});
                          if (forked.ok()) fork = *forked;
                          return forked.status();
                        })

@@ -195,7 +195,7 @@ TEST_F(KeyStoryTest, MeetsAWriteOfAnotherRepositoryOfThePartition) {
   const RepositoryId source = world_.Create("source");
   RepositoryId fork;
   ASSERT_THAT(world_.store().Run({}, [&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(source, Path("fork"), {}));
+    REPOTXN_ASSIGN_OR_RETURN(fork, txn.ForkRepository(source, Path("fork"), {.network = false}));
     return absl::OkStatus();
   }).status, IsOk());
   ASSERT_EQ(world_.Begin()->Describe(fork)->partition, world_.Begin()->Describe(source)->partition);

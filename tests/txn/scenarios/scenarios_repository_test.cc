@@ -115,7 +115,7 @@ std::vector<Deed> Deeds() {
       {"move it", [](Transaction& txn, const RepositoryId& id) { return txn.MoveRepository(id, Path("moved")); }},
       {"delete it", [](Transaction& txn, const RepositoryId& id) { return txn.DeleteRepository(id); }},
       {"fork it", [](Transaction& txn, const RepositoryId& id) {
-         return txn.ForkRepository(id, Path("fork"), {}).status();
+         return txn.ForkRepository(id, Path("fork"), {.network = false}).status();
        }, true, false},
       {"link it to a pool", [](Transaction& txn, const RepositoryId& id) {
          REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, txn.OpenRepository(Path("pool")));

@@ -110,7 +110,7 @@ class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
   RepositoryId Fork() {
     RepositoryId fork;
     EXPECT_THAT(world_.Do([&](Txn& t) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(id_, Path("fork"), {}));
+      REPOTXN_ASSIGN_OR_RETURN(fork, t.ForkRepository(id_, Path("fork"), {.network = false}));
       return absl::OkStatus();
     }),
                 IsOk());
@@ -484,7 +484,7 @@ TEST(WaitingPacksOfAClusterTest, AFollowerWritesThePoolsCopyBeforeItDeletesTheFo
   for (RepositoryId* fork : {&first, &second}) {
     const auto path = Path(fork == &first ? "first" : "second");
     run([&](Txn& t) -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(*fork, t.ForkRepository(source, path, {.network = true}));
+      REPOTXN_ASSIGN_OR_RETURN(*fork, t.ForkRepository(source, path, {}));
       return absl::OkStatus();
     });
     EXPECT_OK(CommitFile(owner, *fork, "same").status());

@@ -211,9 +211,10 @@ std::vector<Step> Workload() {
       Push("a", "two"),
       Merge("a", "merge of waiting packs"),
       background,
-      Commit(
-          "fork", "a",
-          [](auto&, auto& txn, auto id) { return txn.ForkRepository(id, Path("b"), {}).status(); }),
+      Commit("fork", "a",
+             [](auto&, auto& txn, auto id) {
+               return txn.ForkRepository(id, Path("b"), {.network = false}).status();
+             }),
       Push("a", "three"),
       Write("b", "four"),
       {"hold", [](Node& node) { return node.store().KeepFilesOf(Path("b")).status(); }},
