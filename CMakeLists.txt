@@ -2,15 +2,18 @@
 #
 # One library a folder, in the order of the floor plan (docs/internals/architecture.md): a folder links and includes only
 # what stands above it in this list. Sources are all *.cc of a folder, tests all *_test.cc below tests/<folder>.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 if(REPOTXN_PREFER_CLANG)
   include(cmake/prefer_clang.cmake)
 endif()
 project(repotxn VERSION 0.8.0 LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+include(cmake/require_compiler.cmake)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# There are no modules. The scan for them would read every source twice, and keep it out of unity builds.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
 option(REPOTXN_CLUSTER "Build repotxn::cluster and the server's cluster support, which need gRPC" ${PROJECT_IS_TOP_LEVEL})

@@ -4,8 +4,11 @@ ARG BASE=debian:12-slim
 FROM ${BASE} AS build
 WORKDIR /src
 # The dependencies come first, so that a change of the sources reuses their layer.
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
 COPY scripts/setup scripts/
+ENV PATH=/src/.cache/toolchain/path:$PATH
 RUN scripts/setup --server \
+ && scripts/setup --toolchain \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends dpkg-dev file
 COPY . .
 ARG CMAKE_OPTIONS=""

@@ -15,10 +15,11 @@ target_compile_options(repotxn_flags INTERFACE -Wall -Wextra -Wpedantic -Wshadow
 if(absl_VERSION VERSION_GREATER 20220623)
   # Later releases deprecate names whose replacements the oldest supported one lacks.
   target_compile_options(repotxn_flags INTERFACE -Wno-deprecated-declarations)
+else()
+  # This release includes <ciso646>, which libstdc++ answers with a #warning.
+  target_compile_options(repotxn_flags INTERFACE -Wno-cpp)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # At -O3 GCC 12 takes a literal assigned to a std::string for overlapping memory (its bug 105651).
-  target_compile_options(repotxn_flags INTERFACE $<$<CONFIG:Release>:-Wno-restrict>)
   if(CMAKE_UNITY_BUILD)
     # Collecting garbage takes GCC about a seventh of its time on these large units. Where memory
     # allows, it starts at 2 GiB. The generated code is the same.
@@ -40,7 +41,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   endif()
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  target_compile_options(repotxn_flags INTERFACE -Wthread-safety)
+  # Both compilers have __COUNTER__, which no published standard has yet.
+  target_compile_options(repotxn_flags INTERFACE -Wthread-safety -Wno-c2y-extensions)
 endif()
 if(REPOTXN_TESTING)
   target_compile_definitions(repotxn_flags INTERFACE REPOTXN_TESTING=1)
@@ -71,7 +73,7 @@ endif()
 if(REPOTXN_FUZZ)
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     message(FATAL_ERROR "The fuzzers need Clang's libFuzzer, but the compiler is ${CMAKE_CXX_COMPILER}: install "
-      "clang++ or name it in CXX, and remove ${CMAKE_BINARY_DIR}")
+      "clang++-22 or name it in CXX, and remove ${CMAKE_BINARY_DIR}")
   endif()
   # In every object, not only in the targets': a fuzzer that does not see the branches of what it tests is blind.
   add_compile_options(-fsanitize=fuzzer-no-link)

@@ -14,7 +14,7 @@ function(repotxn_install_pc name component)
 endfunction()
 
 list(TRANSFORM repotxn_installed PREPEND -lrepotxn_ OUTPUT_VARIABLE repotxn_pc_libs)
-set(repotxn_pc_cflags -std=c++20 -pthread)
+set(repotxn_pc_cflags -std=c++23 -pthread)
 if(REPOTXN_TESTING)
   list(APPEND repotxn_pc_cflags -DREPOTXN_TESTING=1)
 endif()

@@ -1,10 +1,10 @@
-# Chooses the compiler for the tests and fuzzers, before project(): the one in CXX, else the system's Clang, else
+# Chooses the compiler for the tests and fuzzers, before project(): the one in CXX, else Clang 22, else
 # CMake's default. Clang builds them faster, and has the thread-safety analysis and libFuzzer.
 
 if(NOT CMAKE_CXX_COMPILER)
   set(REPOTXN_FIRST_CXX "$ENV{CXX}" CACHE INTERNAL "The value of CXX when the compiler was chosen")
   if("$ENV{CXX}" STREQUAL "")
-    find_program(repotxn_clang clang++ NO_CACHE)
+    find_program(repotxn_clang clang++-22 NO_CACHE)
     if(repotxn_clang)
       set(CMAKE_CXX_COMPILER ${repotxn_clang} CACHE FILEPATH "The C++ compiler")
     endif()

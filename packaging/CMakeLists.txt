@@ -5,6 +5,14 @@ set(service COMPONENT service EXCLUDE_FROM_ALL)
 install(FILES repotxnd.service DESTINATION /lib/systemd/system ${service})
 install(FILES repotxnd.conf DESTINATION /etc/repotxn ${service})
 install(FILES ../LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright ${service})
+# Debian's C++ runtime is older than the compiler, so the package brings its own.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so OUTPUT_VARIABLE runtime
+  OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+file(REAL_PATH ${runtime} runtime)
+install(FILES ${runtime} DESTINATION ${CMAKE_INSTALL_LIBDIR}/repotxn RENAME libstdc++.so.6 ${service})
+cmake_path(RELATIVE_PATH CMAKE_INSTALL_FULL_LIBDIR BASE_DIRECTORY ${CMAKE_INSTALL_FULL_BINDIR} OUTPUT_VARIABLE to_libraries)
+set_property(TARGET repotxn repotxnd APPEND PROPERTY INSTALL_RPATH $ORIGIN/${to_libraries}/repotxn)
+set_property(TARGET repotxn_c APPEND PROPERTY INSTALL_RPATH $ORIGIN/repotxn)
 # repotxnd contains Chart.js.
 set(chart_copyright /usr/share/doc/libjs-chart.js/copyright)
 install(FILES ${chart_copyright} DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright.chart.js OPTIONAL ${service})

@@ -2,6 +2,7 @@
 import contextlib
 import json
 import os
+import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -39,8 +40,12 @@ class Image:
         empty = self._buildah("from", "scratch")
         self._buildah("add", empty, base, "/")
         self._buildah("commit", "--rm", empty, "localhost/base")
+        # The machine's micromamba stands in for its image, so that nothing is pulled.
+        (directory / "micromamba/bin").mkdir(parents=True)
+        shutil.copy(shutil.which("micromamba") or "micromamba", directory / "micromamba/bin")
         # The OCI format has no health check.
         self._buildah("bud", "--isolation=chroot", "--format=docker", "--pull-never", "--tag=localhost/repotxn",
+                      f"--build-context=mambaorg/micromamba:2={directory}/micromamba",
                       *(f"--build-arg={one}" for one in ["BASE=localhost/base", *build_arguments]), context)
         self.config = json.loads(self._buildah("inspect", "--type=image", "localhost/repotxn"))["Docker"]["config"]
         self.root = Path(self._buildah("mount", self._buildah("from", "--pull-never", "localhost/repotxn")))

@@ -17,7 +17,7 @@ repotxn_test(Lint.SummaryNamesSkipsAndCiRefusesThem runner/summarize_test LABELS
 repotxn_test(Lint.SetupInstallsOnlyWhatItCanAndMust lint/setup_test LABELS lint)
 repotxn_test(Lint.BuildsAreBoundedByMemory lint/jobs_test LABELS lint)
 repotxn_test(Lint.LintersFindNothing ${top}/scripts/lint --build-dir ${PROJECT_BINARY_DIR} LABELS lint TIMEOUT 3600)
-repotxn_test_files(lint/dropped_statuses lint/exempt_files lint/skip_system_headers.cc)
+repotxn_test_files(lint/dropped_statuses lint/exempt_files)
 
 # The installed package, used by programs that know nothing of this tree.
 set(build ${PROJECT_BINARY_DIR} ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
@@ -56,8 +56,7 @@ if(NOT REPOTXN_TESTING)
   return()
 endif()
 
-# What the tests test is optimized as the preset says, but they are not. That saves a quarter of their build, and the
-# warnings that GCC 12 makes up when it inlines strings (its bugs 105329 and 105651).
+# What the tests test is optimized as the preset says, but they are not. That saves a quarter of their build.
 add_compile_options(-O0)
 include(runner/unit_tests.cmake)
 add_subdirectory(support)

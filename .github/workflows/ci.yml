@@ -37,8 +37,9 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      # scripts/setup gets a current Git, sshd and SeaweedFS with it.
+      # scripts/setup gets the toolchain, a current Git, sshd and SeaweedFS with it.
       - uses: mamba-org/setup-micromamba@v2
+      - run: scripts/setup --toolchain >>"$GITHUB_PATH"
       - run: ${{ matrix.command }}
 
   fuzz:
@@ -54,6 +55,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
+      - run: scripts/setup --toolchain >>"$GITHUB_PATH"
       - run: scripts/fuzz
       - run: scripts/fuzz --seconds 1800 conflict_scenario conflict_scenario_git
       - uses: actions/upload-artifact@v4

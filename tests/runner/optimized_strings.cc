@@ -1,4 +1,4 @@
-// In C++20, libstdc++ 12 instantiates std::string in every object file. The linker keeps the first
+// From C++20 on, libstdc++ instantiates std::string in every object file. The linker keeps the first
 // copy and exports it, so the tests' unoptimized one would also serve the product, RocksDB and
 // libstdc++ itself. This file is optimized and linked first.
 #include <string>

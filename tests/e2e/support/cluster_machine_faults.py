@@ -90,7 +90,7 @@ def clock_that_moves(base):
     if not compiler:
         raise Skipped("the library that moves a process's clock needs a C++ compiler")
     source, library = os.path.join(os.path.dirname(os.path.abspath(__file__)), "moved_clock.cc"), os.path.join(base, "clock.so")
-    e2e.run([compiler, "-std=c++20", "-O1", "-shared", "-fPIC", "-o", library, source], dict(os.environ), timeout=300)
+    e2e.run([compiler, "-std=c++23", "-O1", "-shared", "-fPIC", "-o", library, source], dict(os.environ), timeout=300)
     return library
 
 

@@ -1,6 +1,6 @@
 // Makes calls on the files below one directory fail at random, while a test asks for it:
 //
-//   c++ -std=c++20 -shared -fPIC -o failing_disk.so failing_disk.cc
+//   c++ -std=c++23 -shared -fPIC -o failing_disk.so failing_disk.cc
 //   FAILING_DIRECTORY=DIR FAILING_CONTROL=FILE LD_PRELOAD=./failing_disk.so repotxnd ...
 //
 // DIR is absolute and has no symlinks. FILE holds a Control, which the test may change at any time.

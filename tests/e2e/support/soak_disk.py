@@ -29,7 +29,7 @@ class FailingDisk:
             sys.exit(77)
         library, control, self.git = (os.path.join(base, name) for name in ("disk.so", "disk.control", "disk-git"))
         source = os.path.join(os.path.dirname(os.path.abspath(__file__)), "failing_disk.cc")
-        e2e.run(["c++", "-std=c++20", "-shared", "-fPIC", "-o", library, source], dict(os.environ), timeout=300)
+        e2e.run(["c++", "-std=c++23", "-shared", "-fPIC", "-o", library, source], dict(os.environ), timeout=300)
         with open(control, "w+b") as file:
             file.truncate(ctypes.sizeof(Control))
             self.control = Control.from_buffer(mmap.mmap(file.fileno(), 0))

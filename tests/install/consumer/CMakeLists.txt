@@ -1,6 +1,6 @@
 # An application that uses repotxn. It sets no C++ standard and has its own storage/clock.h.
 # scripts/check-packaging copies examples next to this file.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 include(CTest)
 include_directories(${PROJECT_SOURCE_DIR})

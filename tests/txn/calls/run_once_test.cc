@@ -129,7 +129,7 @@ TEST_F(RunOnceTest, UsesAResultOnlyWhileWhatTheStepHasReadIsUnchanged) {
   // The attempt during which the input changes. Attempts 1 and 2 lose on the branch in any case.
   for (const int changed_in : {0, 1, 2, 3}) {
     int played = 0, asked = 0;
-    const CommitResult result = world_.store().Run({.retries_max = 9}, [&](Transaction& txn) {
+    const CommitResult result = world_.store().Run({.begin = {}, .retries_max = 9}, [&](Transaction& txn) {
       ++played;
       // Run must fail even if the body goes on without the result.
       txn.RunOnce("policy", [&] { return ++asked, txn.GetKey(keys, "input"); }).IgnoreError();
