@@ -272,7 +272,8 @@ struct RestoreOptions {
   // it, the restore fails with kFailedPrecondition and names the LSNs to choose from.
   std::optional<absl::Time> time{};
   // The history to restore. Unset: that of `backup`, or else the newest that has the LSN or
-  // reaches back to the time.
+  // reaches back to the time. A restored store counts as the newest only after Backups::Create().
+  // If it has written changes without that, the restore fails with kFailedPrecondition.
   std::optional<StoreId> incarnation{};
   // If set, only the repository that had this path, and the pools that it borrows from, get their
   // files. The result is a scratch store, good only for reading that repository.

@@ -54,7 +54,7 @@ class BackupService final : public Backups {
  private:
   bool is_archiving() const { return !source_.root()->options().archive_directory.empty(); }
   void StartWorker();
-  // Only a backup that `is_requested` takes the directory from an earlier store that is in use.
+  // Only a backup that `is_requested` takes the directory from another store.
   absl::StatusOr<BackupInfo> RunBackup(const std::string& path, backup::Directory* directory,
                                        const CreateBackupOptions& options, bool is_requested);
   void NoteResult(const absl::StatusOr<BackupInfo>& written, const absl::Status& result);

@@ -30,6 +30,7 @@ absl::StatusOr<BackupSource::Identity> BackupSource::ReadIdentity() const {
   REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(content));
   // A cluster's first incarnation is its store id, also when a node's directory is opened alone.
   Identity identity{ids.first, role_->is_only_copy() ? ids.second : ids.first};
+  identity.as_single = ids.second;
   if (root_->era() > 0) identity.incarnation = root_->incarnation();
   const auto family = state_->metadata()->Get(kFamilyKey);
   if (absl::IsNotFound(family.status())) return identity;
@@ -74,7 +75,14 @@ wal::Lsn BackupSource::ConfirmClusterEnd() const {
 }
 
 absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(Directory* directory,
-                                                                  bool insists) const {
+                                                                  bool insists) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<StoreId> holder, RenewClaim(directory, insists));
+  if (!insists) was_current_.store(!holder);
+  return holder;
+}
+
+absl::StatusOr<std::optional<StoreId>> BackupSource::RenewClaim(Directory* directory,
+                                                                bool insists) const {
   REPOTXN_RETURN_IF_ERROR(RecoverFamily(directory));
   REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(HistoryClaims claims, HistoryClaims::Load(directory));
@@ -90,12 +98,25 @@ absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(Directory* dir
   // Among the histories of one cluster the later wins, whichever a lagging node still has.
   const auto claimed_era = claims.current() && era ? era_of(*claims.current()) : std::nullopt;
   if (claimed_era > era) return claims.current();
-  if (claims.current() != identity.incarnation) {
-    REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
-    REPOTXN_RETURN_IF_ERROR(claims.Renew(
-        directory, {identity.incarnation, has_predecessor, insists || claimed_era.has_value()}));
+  if (claims.current() == identity.incarnation) return std::nullopt;
+  REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
+  std::optional<StoreId> holder = claims.current();
+  if (!holder && identity.is_restored && !insists) {
+    // A single server makes no claim while it is alone.
+    REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                             DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
+    if (!index.backups().empty()) holder = index.backups().back().info.incarnation;
   }
-  return claims.current() == identity.incarnation ? std::nullopt : claims.current();
+  const HistoryClaims::Claimant own{identity.incarnation, has_predecessor};
+  // A command has begun the cluster, or its new era.
+  const bool is_heir = claimed_era.has_value() || (is_replica() && holder == identity.as_single);
+  const bool claims_back = was_current_.load() && claims.current() && claims.IsEarlier(own);
+  if (insists || is_heir || claims_back || holder.value_or(own.incarnation) == own.incarnation) {
+    REPOTXN_RETURN_IF_ERROR(claims.Take(directory, own));
+    return std::nullopt;
+  }
+  REPOTXN_RETURN_IF_ERROR(claims.Yield(directory, own, *holder));
+  return holder;
 }
 
 bool BackupSource::PredatesRebuild(const BackupInfo& backup) const {

@@ -4,6 +4,7 @@
 #define REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
 
 #include <array>
+#include <atomic>
 #include <optional>
 
 #include "absl/functional/function_ref.h"
@@ -39,6 +40,8 @@ class BackupSource {
   struct Identity {
     StoreId family, incarnation;
     bool is_restored = false;
+    // On the node that a cluster has grown from, the incarnation of that single server.
+    StoreId as_single{};
   };
 
   BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, EntryApplier* applier,
@@ -72,9 +75,11 @@ class BackupSource {
   // asking the sequencer. Any other node returns Lsn::Max().
   wal::Lsn ConfirmClusterEnd() const;
 
-  // Renews the claim of the store's history to `directory` (services/backup/history_claims.h).
-  // Returns the history that it yields to. kFailedPrecondition if the directory is another store's.
-  absl::StatusOr<std::optional<StoreId>> ClaimHistory(Directory* directory, bool insists) const;
+  // Renews the claim of the store's history to `directory` (services/backup/history_claims.h). Only
+  // a command `insists`, which takes the directory from any other store. Without it, `directory`
+  // must be the store's usual one. Returns the history that it yields to. kFailedPrecondition if
+  // the directory is another store's.
+  absl::StatusOr<std::optional<StoreId>> ClaimHistory(Directory* directory, bool insists);
 
   // Set by LoadStatus(), before any other thread uses the object.
   const std::optional<RebuildMark>& last_rebuild() const { return last_rebuild_; }
@@ -99,6 +104,8 @@ class BackupSource {
   ConsumerTable* positions() const { return positions_; }
 
  private:
+  absl::StatusOr<std::optional<StoreId>> RenewClaim(Directory* directory, bool insists) const;
+
   StoreRoot* const root_;
   CommittedState* const state_;
   NodeRole* const role_;
@@ -107,6 +114,9 @@ class BackupSource {
   Checkpointer* const checkpointer_;
   ConsumerTable* const positions_;
   std::optional<RebuildMark> last_rebuild_;
+  // Whether the store's history was the current one at the last look. It is not stored, since an
+  // old image of a replaced store would then take the directory back.
+  std::atomic<bool> was_current_{false};
   storage::Mutex save_mutex_{storage::MutexRank::kRegistry};
   mutable storage::Mutex status_mutex_{storage::MutexRank::kLeaf};
   BackupStatus status_ ABSL_GUARDED_BY(status_mutex_);

@@ -147,7 +147,10 @@ class DirectoryVerifier {
 
   // Intact files do not help if what they hold was damaged in the store.
   void CheckNewestState() {
-    const auto plan = PlanRestore(directory_, index_, {});
+    auto plan = PlanRestore(directory_, index_, {});
+    // A trial that makes a restore ask for a choice must not turn this check off.
+    if (absl::IsFailedPrecondition(plan.status()))
+      plan = PlanRestore(directory_, index_, {.own_incarnation = index_.claims().current()});
     if (!plan.ok()) return;  // The listing shows what the directory covers.
     const absl::Status chosen = ChooseSources(directory_, index_, *plan, {}).status();
     if (chosen.ok()) return;

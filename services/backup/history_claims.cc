@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "services/backup/backup_format.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -52,16 +53,26 @@ std::optional<HistoryClaim> HistoryClaims::FirstOf(const StoreId& incarnation) c
   return std::nullopt;
 }
 
-absl::Status HistoryClaims::Renew(Directory* directory, const Claimant& claimant) {
+bool HistoryClaims::IsEarlier(const Claimant& claimant) const {
+  REPOTXN_DCHECK(!claims_.empty());
+  const std::optional<HistoryClaim> first = FirstOf(claimant.incarnation);
+  return first ? first < FirstOf(claims_.rbegin()->second) : !claimant.is_restored;
+}
+
+absl::Status HistoryClaims::Take(Directory* directory, const Claimant& claimant) {
   const StoreId& own = claimant.incarnation;
-  if (current() == own) return absl::OkStatus();
-  const uint32_t next = claims_.empty() ? 1 : claims_.rbegin()->first + 1;
-  if (!Includes(own)) {
-    if (!claimant.is_restored) REPOTXN_RETURN_IF_ERROR(Add(directory, {0, own}));
-  } else if (!claimant.insists && FirstOf(claims_.rbegin()->second) < FirstOf(own)) {
-    return absl::OkStatus();
-  }
-  return Add(directory, {next, own});
+  if (!Includes(own) && !claimant.is_restored) REPOTXN_RETURN_IF_ERROR(Add(directory, {0, own}));
+  return Add(directory, {NextNumber(), own});
+}
+
+absl::Status HistoryClaims::Yield(Directory* directory, const Claimant& claimant,
+                                  const StoreId& holder) {
+  if (Includes(claimant.incarnation)) return absl::OkStatus();
+  if (!Includes(holder)) REPOTXN_RETURN_IF_ERROR(Add(directory, {0, holder}));
+  const uint32_t number = claimant.is_restored ? NextNumber() : 0;
+  // The holder's claim comes first, so that no crash leaves the claimant current.
+  if (NextNumber() <= number + 1) REPOTXN_RETURN_IF_ERROR(Add(directory, {number + 1, holder}));
+  return Add(directory, {number, claimant.incarnation});
 }
 
 absl::Status HistoryClaims::Add(Directory* directory, const HistoryClaim& claim) {

@@ -3,12 +3,12 @@
 // was restored from is alive but idle.
 //
 // A claim is an empty file claims/<number>-<incarnation>, and the highest number counts. A restored
-// store claims when it first writes, since it usually replaces a lost one. If the earlier store is
-// still alive, it claims the directory back, and the later one yields until it is told to back up.
-// The lowest number of each history gives that order. A store that was never restored has number 0.
+// store may be a trial, so it only enters itself below the current history until it is told to back
+// up. If the earlier store is running at that moment, it claims the directory back. The lowest
+// number of each history gives that order. A store that was never restored has number 0.
 //
 // Thread-compatible. Stores that claim at the same moment may pick the same number; all readers
-// then agree on one of them, and the next Renew() puts the order right.
+// then agree on one of them, and the next Take() puts the order right.
 #ifndef REPOTXN_TXN_BACKUP_HISTORY_CLAIMS_H_
 #define REPOTXN_TXN_BACKUP_HISTORY_CLAIMS_H_
 
@@ -34,7 +34,6 @@ class HistoryClaims {
   struct Claimant {
     StoreId incarnation;
     bool is_restored = false;
-    bool insists = false;  // It also takes the directory from an earlier store.
   };
 
   // Errors: those of the directory.
@@ -45,12 +44,18 @@ class HistoryClaims {
   // False for the history of a release that made no claims.
   bool Includes(const StoreId& incarnation) const { return FirstOf(incarnation).has_value(); }
 
-  // Makes the claimant's history the current one, durably, unless it has to yield.
-  // Errors: those of the directory.
-  absl::Status Renew(Directory* directory, const Claimant& claimant);
+  // Whether the claimant's history is older than the current one, of which there must be one.
+  bool IsEarlier(const Claimant& claimant) const;
+
+  // Makes the claimant's history the current one, durably. Errors: those of the directory.
+  absl::Status Take(Directory* directory, const Claimant& claimant);
+  // Enters the claimant's history, unless it is included, and leaves `holder` current. A restore
+  // would take a history without any claim if it was the last to write. Errors: as above.
+  absl::Status Yield(Directory* directory, const Claimant& claimant, const StoreId& holder);
 
  private:
   std::optional<HistoryClaim> FirstOf(const StoreId& incarnation) const;
+  uint32_t NextNumber() const { return claims_.empty() ? 1 : claims_.rbegin()->first + 1; }
   absl::Status Add(Directory* directory, const HistoryClaim& claim);
 
   std::set<HistoryClaim> claims_;

@@ -230,6 +230,8 @@ class RestorePlanner {
                                             best->info.id, " but has a lower LSN"));
     }
     if (best->info.incarnation == histories.front()) {
+      for (const StoreId& other : histories)
+        REPOTXN_RETURN_IF_ERROR(CheckIsNoSuccessor(*best, other, activity));
       if (histories.size() > 1) WarnOfOverlap(histories[0], histories[1], activity);
       return best;
     }
@@ -239,6 +241,43 @@ class RestorePlanner {
                                           best->info.incarnation.ToHex(), ", because the newer ",
                                           newer, " cannot restore ", Wanted()));
     return best;
+  }
+
+  // A restored store that was never told to back up may be a trial, or may have served ever since.
+  // If it has changes of its own and wrote last, only the operator knows which.
+  absl::Status CheckIsNoSuccessor(const Descriptor& chosen, const StoreId& other,
+                                  const Activity& activity) const {
+    const StoreId& current = chosen.info.incarnation;
+    if (current == options_.own_incarnation || activity.at(other) <= activity.at(current) ||
+        !ReachesWantedLsn(other)) {
+      return absl::OkStatus();
+    }
+    const Descriptor* last = nullptr;
+    for (const Descriptor& backup : index_.backups()) {
+      if (backup.info.incarnation == other && IsEarlyEnough(backup)) last = &backup;
+    }
+    if (last == nullptr) {
+      if (options_.lsn || options_.time) return absl::OkStatus();
+      return NotCovered(
+          absl::StrCat("incarnation ", other.ToHex(), " has an archive but no backup"));
+    }
+    const wal::LogPosition end = index_.Follow(*last, DirectoryIndex::Marked::kTry).end;
+    const auto has_its_state = [&](const Descriptor& backup) {
+      return backup.info.incarnation == current &&
+             index_.Reaches(index_.Follow(backup, DirectoryIndex::Marked::kTry), end);
+    };
+    if (std::ranges::any_of(index_.backups(), has_its_state)) return absl::OkStatus();
+    const auto option = [&](const Descriptor& start) {
+      const wal::Lsn newest = index_.Follow(start, DirectoryIndex::Marked::kTry).end.lsn;
+      return options_.time ? absl::StrCat("add --backup ", start.info.id)
+                           : absl::StrCat("use --at ", start.info.incarnation.ToHex(), ".",
+                                          options_.lsn.value_or(newest).value());
+    };
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot restore ", Wanted(), ": incarnation ", current.ToHex(), " is the current one, but ",
+        other.ToHex(), " has changes of its own and wrote later, until ",
+        RestoreTimeText(activity.at(other).first), ". If that was a trial, ", option(chosen),
+        "; if it was in service, ", option(*last)));
   }
 
   // If a restored copy ran beside the store, the last one to write need not be the wanted one.

@@ -119,7 +119,7 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
         {"backup_displaced",
          absl::StrCat("restores take incarnation ", backup.displaced_by->ToHex(),
                       ", which also uses the backup directory; if this store replaces that one, "
-                      "stop it and take a backup")});
+                      "stop that one and run `backup create` here")});
   }
   if (!backup.archive_error.empty()) {
     reasons.push_back({"archive_failing", "the log cannot be archived: " + backup.archive_error});

@@ -70,11 +70,16 @@ TEST(BackupArchive, ADirectoryThatLeavesItsClusterBeginsAnIncarnation) {
       EXPECT_NE(crashed.store().incarnation(), owner.incarnation());
     }
 
+    single.clock().SetWallClock(nodes.world(2).clock().Now() + absl::Minutes(1));
     single.store().backups()->SetArchiveFileSystem(&directory);
     ASSERT_OK(single.store().Run({}, put).status);
-    // With an archive, the store takes the backup by itself.
-    ASSERT_OK(has_archive ? single.store().RunBackgroundWork()
-                          : single.store().backups()->Create(&directory, {}).status());
+    if (has_archive) {
+      // The store takes a backup by itself, but may be a copy of a node whose cluster still runs.
+      ASSERT_OK(single.store().RunBackgroundWork());
+      EXPECT_EQ(single.store().backups()->Status().displaced_by, owner.incarnation());
+      EXPECT_THAT(Restored(&directory), ::testing::HasSubstr("has changes of its own"));
+    }
+    ASSERT_OK(single.store().backups()->Create(&directory, {}));
     const BackupStatus status = single.store().backups()->Status();
     EXPECT_EQ(status.diverged + status.missing_backup + status.archive_error, "");
     EXPECT_TRUE(VerifyBackups(&directory, {}).value().ok());

@@ -253,6 +253,10 @@ TEST(BackupRestore, TheRestoredStoreHasItsOwnHistoryInTheSameDirectory) {
   ASSERT_OK(scene.backups().ArchiveNow());
   EXPECT_THAT(Restored(&scene.directory), HasSubstr("has an archive but no backup"));
   ASSERT_OK(scene.world.store().RunBackgroundWork());  // Writes one.
+  EXPECT_THAT(Restored(&scene.directory), HasSubstr("has changes of its own"));
+  EXPECT_EQ(Restored(&scene.directory, {.incarnation = scene.world.store().incarnation()}),
+            scene.now());
+  scene.Backup();
   EXPECT_EQ(Restored(&scene.directory), scene.now());
   EXPECT_EQ(Restored(&scene.directory, {.incarnation = first.incarnation}), old_end);
 

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/child/git_program.h"
@@ -163,12 +164,77 @@ TEST_F(BackupWatchTest, ABackupFromTheFutureDoesNotSilenceTheAlarm) {
   EXPECT_THAT(site_.Reasons(), IsEmpty());
 }
 
-TEST_F(BackupWatchTest, ADrillYieldsToAStoreThatIsAliveButIdle) {
+TEST_F(BackupWatchTest, StartingATrialRestoreDoesNotMakeItCurrent) {
+  const BackupInfo early = site_.Backup();
+  site_.Commit();
+  const BackupInfo late = site_.Backup();
+  site_.Drop();
+  Site trial(&directory_, 2);
+  trial.RestoreAndStart(site_.clock().Now() + absl::Hours(1), {.backup = early.id});
+  trial.Wait();
+  trial.Drop();
+  trial.Start();
+  trial.Wait();
+
+  EXPECT_THAT(trial.Reasons(), ElementsAre("backup_displaced"));
+  EXPECT_EQ(Restore().value().backup, late.id);
+  EXPECT_THAT(PruneBackups(&directory_, {.keep_last = 1}).value().kept,
+              Contains(Field(&BackupInfo::id, late.id)));
+}
+
+TEST_F(BackupWatchTest, ARestoredStoreThatServesWithoutACommandIsArchivedAndNotPassedOver) {
+  const BackupInfo own = site_.Backup();
+  site_.Drop();
+  Site successor(&directory_, 2);
+  successor.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
+  successor.Wait();
+  successor.Commit();
+  successor.Wait();
+  const StoreId incarnation = successor.store().incarnation();
+  const wal::Lsn newest = successor.store().committed_lsn();
+
+  const absl::Status refusal = Restore().status();
+  EXPECT_THAT(refusal, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(std::string(refusal.message()),
+              ::testing::EndsWith(absl::StrCat("--at ", incarnation.ToHex(), ".", newest.value())));
+  EXPECT_THAT(Restore({.time = successor.clock().Now()}),
+              StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_EQ(Restore({.time = own.time}).value().backup, own.id);
+  EXPECT_EQ(Restore({.own_incarnation = own.incarnation}).value().backup, own.id);
+  EXPECT_EQ(Restore({.lsn = newest, .incarnation = incarnation}).value().lsn, newest);
+  EXPECT_TRUE(VerifyBackups(&directory_, {}).value().ok());
+
+  const BackupInfo chosen = successor.Backup();
+  EXPECT_THAT(successor.Reasons(), IsEmpty());
+  EXPECT_EQ(Restore().value().backup, chosen.id);
+  EXPECT_EQ(PruneBackups(&directory_, {.keep_last = 1}).value().kept.size(), 1U);
+}
+
+TEST_F(BackupWatchTest, NeitherAnOldImageNorAnEarlierTrialDisplacesTheSuccessor) {
+  site_.Backup();
+  site_.Wait();
+  site_.Drop();
+  Site trial(&directory_, 2), successor(&directory_, 3);
+  trial.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
+  trial.Wait();
+  successor.RestoreAndStart(site_.clock().Now() + absl::Hours(2));
+  successor.Commit();
+  const BackupInfo chosen = successor.Backup();
+  site_.Start();
+
+  for (Site* site : {&site_, &trial, &site_}) {
+    site->Wait();
+    EXPECT_THAT(site->Reasons(), ElementsAre("backup_displaced"));
+  }
+  EXPECT_EQ(Restore().value().backup, chosen.id);
+}
+
+TEST_F(BackupWatchTest, ADrillThatWasToldToBackUpYieldsToAStoreThatIsAliveButIdle) {
   const BackupInfo own = site_.Backup();
   site_.Wait();
   Site drill(&directory_, 2);
   drill.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
-  drill.Wait();
+  drill.Backup();
   // So far it may be the successor of a lost store, but not for that store itself.
   EXPECT_EQ(Restore().value().source_incarnation, drill.store().incarnation());
   EXPECT_EQ(Restore({.own_incarnation = own.incarnation}).value().backup, own.id);
@@ -177,7 +243,6 @@ TEST_F(BackupWatchTest, ADrillYieldsToAStoreThatIsAliveButIdle) {
       IsEmpty());
 
   site_.Wait();
-  drill.Commit();
   drill.Wait();
   EXPECT_THAT(site_.Reasons(), IsEmpty());
   EXPECT_THAT(drill.Reasons(), ElementsAre("backup_displaced"));
@@ -197,7 +262,7 @@ TEST_F(BackupWatchTest, ARestoredStoreOutranksItsOwnDrillAndSurvivesARebuild) {
   site_.Drop();
   Site successor(&directory_, 2), drill(&directory_, 3);
   successor.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
-  successor.Wait();
+  successor.Backup();
   drill.RestoreAndStart(site_.clock().Now() + absl::Hours(2));
   for (Site* site : {&drill, &successor, &drill}) site->Wait();
   EXPECT_EQ(Restore().value().source_incarnation, successor.store().incarnation());
@@ -377,6 +442,7 @@ TEST_P(ClonedStoreTest, ARestoreOfOneHistoryReplacesBoth) {
   Site successor(&directory_, 3);
   successor.RestoreAndStart(real_.clock().Now() + absl::Hours(1),
                             {.history = ListBackups(&directory_).value().histories.back().name});
+  successor.Backup();
   successor.Wait();
   EXPECT_THAT(successor.Reasons(), IsEmpty());
   EXPECT_TRUE(VerifyBackups(&directory_, {}).value().ok());
