@@ -14,8 +14,8 @@
 
 namespace repotxn::admin {
 
-// Each right includes the ones before it. kWrite is the token file's `rw`.
-enum class Right : uint8_t { kNone, kRead, kPush, kWrite, kAdmin = kWrite };
+// Each right includes the ones before it.
+enum class Right : uint8_t { kNone, kRead, kPush, kAdmin };
 
 // A path and everything below it, by whole components: "team" covers "team" and "team/app", but
 // not "team2". The default value covers the whole store.

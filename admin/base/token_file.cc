@@ -1,7 +1,6 @@
 #include "admin/base/token_file.h"
 
 #include <algorithm>
-#include <initializer_list>
 #include <map>
 #include <optional>
 #include <utility>
@@ -10,7 +9,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/types/span.h"
 #include "storage/status_macros.h"
@@ -42,12 +40,11 @@ struct TokenLine {
   std::vector<TokenWord> words;
 };
 
-// The words of a line by their role. Null if absent.
+// The words of a line by their role. The name and the prefix are null if absent.
 struct TokenFields {
   const TokenWord* name = nullptr;
   const TokenWord* right = nullptr;
   const TokenWord* prefix = nullptr;
-  TokenWords comment;
 };
 
 absl::Status MalformedTokenLine(absl::string_view cause) {
@@ -67,9 +64,7 @@ absl::Status InTokenLine(absl::string_view file_name, int number, absl::string_v
 std::optional<Right> RightNamed(absl::string_view word) {
   if (absl::EqualsIgnoreCase(word, "ro")) return Right::kRead;
   if (absl::EqualsIgnoreCase(word, "push")) return Right::kPush;
-  if (absl::EqualsIgnoreCase(word, "admin") || absl::EqualsIgnoreCase(word, "rw")) {
-    return Right::kAdmin;
-  }
+  if (absl::EqualsIgnoreCase(word, "admin")) return Right::kAdmin;
   return std::nullopt;
 }
 
@@ -110,70 +105,17 @@ absl::StatusOr<std::vector<TokenLine>> SplitTokenLines(absl::string_view file,
       "the token file ", file_name, file_name.empty() ? "" : " ", "contains no token"));
 }
 
-// Returns the length of the non-ASCII space or punctuation mark that starts `text`, or 0.
-size_t UnicodeSeparatorBytes(absl::string_view text) {
-  if (text.size() >= 2 && text.front() == '\xc2') return 2;  // U+0080 to U+00BF
-  // U+2000 to U+303F, and U+FEC0 to U+FF3F (byte order mark, full-width punctuation).
-  for (const absl::string_view prefix : {"\xe2", "\xe3\x80", "\xef\xbb", "\xef\xbc"}) {
-    if (text.size() >= 3 && absl::StartsWith(text, prefix)) return 3;
+bool StartsWithUnicodePunctuation(absl::string_view text) {
+  // U+0080 to U+00BF, U+2000 to U+303F, and U+FEC0 to U+FF3F (byte order mark, full-width marks).
+  for (const absl::string_view prefix : {"\xc2", "\xe2", "\xe3\x80", "\xef\xbb", "\xef\xbc"}) {
+    if (absl::StartsWith(text, prefix)) return true;
   }
-  return 0;
-}
-
-// Splits `word` at punctuation and lowercases the parts. Characters in `ignored` are dropped
-// without splitting.
-std::vector<std::string> SplitAtPunctuation(absl::string_view word, absl::string_view ignored) {
-  std::string spaced;
-  bool follows_ascii = true;
-  while (!word.empty()) {
-    const auto byte = static_cast<unsigned char>(word.front());
-    const size_t separator_bytes = UnicodeSeparatorBytes(word);
-    // After ASCII these bytes cannot be UTF-8. They are punctuation in Windows-1252.
-    const bool is_separator = separator_bytes > 0 || (follows_ascii && byte >= 0x80 && byte < 0xc0);
-    follows_ascii = absl::ascii_isascii(byte);
-    if (!is_separator && (absl::ascii_isalnum(byte) || !absl::ascii_isascii(byte))) {
-      spaced.push_back(absl::ascii_tolower(byte));
-    } else if (!absl::StrContains(ignored, word.front())) {
-      spaced.push_back(' ');
-    }
-    word.remove_prefix(std::max<size_t>(separator_bytes, 1));
-  }
-  return absl::StrSplit(spaced, ' ', absl::SkipEmpty());
-}
-
-bool HasAnyWord(const std::vector<std::string>& words,
-                std::initializer_list<absl::string_view> wanted) {
-  return std::find_first_of(words.begin(), words.end(), wanted.begin(), wanted.end()) !=
-         words.end();
-}
-
-// True for names such as "read-only", "r/o", "alice,ro" and "ci-ro".
-bool NameSuggestsReadOnly(absl::string_view name) {
-  if (absl::StrContains(name, '@')) absl::ConsumeSuffix(&name, ".ro");  // A mail domain.
-  return HasAnyWord(SplitAtPunctuation(name, ""), {"ro", "read", "readonly"}) ||
-         HasAnyWord(SplitAtPunctuation(name, kJoiners),
-                    {"r", "ro", "r0", "rd", "rx", "ronly", "rdonly", "reader", "readable", "view",
-                     "viewer", "viewonly", "pull", "pullonly", "fetch", "fetchonly", "cloneonly",
-                     "nowrite", "nopush"});
-}
-
-// True for words such as "push-only", "alice,push" and "#push". A name such as "ci-push" says what
-// the token is for, and is common in files without rights.
-bool SuggestsPushOnly(absl::string_view word) {
-  return HasAnyWord(SplitAtPunctuation(word, kJoiners), {"push", "pushonly"});
+  return false;
 }
 
 bool SuggestsPrefix(absl::string_view word) {
   return absl::EndsWith(word, "/") || absl::EndsWith(word, "/*") ||
          absl::StartsWithIgnoreCase(word, "prefix=");
-}
-
-// True if fields are joined to the token with the wrong separator, as in "TOKEN:alice:ro".
-bool TokenContainsRight(absl::string_view token) {
-  std::vector<std::string> parts = SplitAtPunctuation(token, kJoiners);
-  if (!parts.empty()) parts.erase(parts.begin());
-  return HasAnyWord(parts, {"ro", "read", "readonly", "push", "admin"}) ||
-         (!parts.empty() && parts.back() == "rw");
 }
 
 // True for the first word of "TOKEN, alice, ro", but not for a password full of punctuation.
@@ -219,7 +161,8 @@ bool LooksLikeComment(absl::string_view word) {
     if (word.size() % 4 != 0 || !absl::Base64Unescape(word, &decoded)) return true;
   }
   return word.front() == ';' || absl::StartsWith(word, "/*") || absl::StartsWith(word, "<!--") ||
-         (word.front() == '[' && word.back() == ']') || SplitAtPunctuation(word, "").empty();
+         (word.front() == '[' && word.back() == ']') ||
+         std::ranges::all_of(word, absl::ascii_ispunct);
 }
 
 absl::Status CheckTokenWord(const TokenLine& line) {
@@ -228,7 +171,7 @@ absl::Status CheckTokenWord(const TokenLine& line) {
   if (!word.is_quoted && LooksLikeComment(token)) {
     return absl::InvalidArgumentError("expected a token, or a comment that starts with '#'");
   }
-  if (UnicodeSeparatorBytes(token) > 0) {
+  if (StartsWithUnicodePunctuation(token)) {
     return absl::InvalidArgumentError(
         "the token starts with a non-ASCII punctuation mark; expected plain quotes or none");
   }
@@ -246,18 +189,17 @@ absl::Status CheckTokenWord(const TokenLine& line) {
 }
 
 absl::StatusOr<TokenFields> AssignTokenFields(TokenWords words) {
-  // In "TOKEN #7 ro" the second word is a name. As a comment it would leave the right admin.
-  const bool has_hash_name =
-      words.size() > 2 && RightNamed(words[2].text) &&
-      (words.size() == 3 || words[3].starts_comment() || absl::StrContains(words[3].text, '/'));
-  size_t end = has_hash_name ? 3 : 1;
+  size_t end = 1;
   while (end < words.size() && !words[end].starts_comment()) ++end;
-  TokenFields fields;
-  fields.comment = words.subspan(end);
   words = words.first(end);
+  TokenFields fields;
   for (const TokenWord& word : words) {
     if (word.has_stray_quote())
       return MalformedTokenLine("a quote is not closed at the end of a word");
+    if (!word.is_quoted && absl::EqualsIgnoreCase(word.text, "rw")) {
+      return MalformedTokenLine(
+          "rw is no right: write push to allow fetches and pushes, or admin to allow everything");
+    }
   }
   words.remove_prefix(1);
   const size_t count = words.size();
@@ -278,32 +220,10 @@ absl::StatusOr<TokenFields> AssignTokenFields(TokenWords words) {
       return MalformedTokenLine("too many words after the right (a token has at most one prefix)");
     }
   }
-  if (words.size() > 1) {
-    return MalformedTokenLine(fields.right == nullptr
-                                  ? "the right is missing or unknown"
-                                  : "too many words (quote a name that has spaces)");
-  }
+  if (fields.right == nullptr) return MalformedTokenLine("the right is missing or unknown");
+  if (words.size() > 1) return MalformedTokenLine("too many words (quote a name that has spaces)");
   if (!words.empty()) fields.name = &words.front();
   return fields;
-}
-
-// Refuses a line that gets the right admin by default although it seems to ask for less.
-absl::Status CheckDefaultRightIsMeant(const TokenWord& token, const TokenFields& fields) {
-  if (!token.is_quoted && TokenContainsRight(token.text)) {
-    return MalformedTokenLine("the token seems to contain a right");
-  }
-  std::vector<absl::string_view> words;
-  if (fields.name != nullptr) words.push_back(fields.name->text);
-  for (const TokenWord& word : fields.comment) words.push_back(word.text);
-  for (const absl::string_view word : words) {
-    if (NameSuggestsReadOnly(word)) {
-      return MalformedTokenLine("the line looks read-only but would allow writes");
-    }
-    if (SuggestsPushOnly(word) || SuggestsPrefix(word)) {
-      return MalformedTokenLine("the line looks restricted but would allow everything");
-    }
-  }
-  return absl::OkStatus();
 }
 
 // Refuses a name that may be a misplaced token, right or prefix.
@@ -313,17 +233,13 @@ absl::Status CheckTokenName(const TokenWord& token, const TokenFields& fields) {
   if (LooksGenerated(name) && LooksLikeWords(token.text)) {
     return MalformedTokenLine("the second word looks like the token (quote it if it is the name)");
   }
-  if (fields.right == nullptr) return absl::OkStatus();
-  const bool is_rw = absl::EqualsIgnoreCase(fields.right->text, "rw");
-  const bool is_ro = RightNamed(fields.right->text) == Right::kRead;
-  // "push rw" is not ambiguous: files that use rw predate the right push.
-  const std::optional<Right> other = RightNamed(name);
-  if (other && other < RightNamed(fields.right->text) && !(is_rw && other == Right::kPush)) {
+  const std::optional<Right> right = RightNamed(fields.right->text);
+  if (const std::optional<Right> other = RightNamed(name); other && other < right) {
     return MalformedTokenLine("the line has two rights (quote the first if it is the name)");
   }
-  // For the same reason a name such as "ci/deploy" is accepted with ro and rw.
+  // A name such as "ci/deploy" is accepted where taking it for one cannot allow a write.
   const bool may_be_prefix =
-      SuggestsPrefix(name) || (absl::StrContains(name, '/') && !is_ro && !is_rw);
+      SuggestsPrefix(name) || (absl::StrContains(name, '/') && right != Right::kRead);
   if (fields.prefix == nullptr && may_be_prefix) {
     return MalformedTokenLine("the name looks like a prefix (quote it if it is the name)");
   }
@@ -348,9 +264,8 @@ absl::StatusOr<TokenEntry> ParseTokenLine(const TokenLine& line) {
   entry.token = token.text;
   entry.line = line.number;
   if (fields.name != nullptr) entry.name = fields.name->text;
-  const std::string right = fields.right == nullptr ? "rw" : fields.right->text;
+  const std::string& right = fields.right->text;
   entry.right = RightNamed(right).value_or(Right::kNone);
-  entry.is_implicit_admin = absl::EqualsIgnoreCase(right, "rw");
   if (fields.prefix != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(entry.prefix, ParsePrefixWord(fields.prefix->text));
   }
@@ -358,7 +273,6 @@ absl::StatusOr<TokenEntry> ParseTokenLine(const TokenLine& line) {
   const bool is_only_admin =
       fields.name == nullptr && fields.prefix == nullptr && absl::EqualsIgnoreCase(right, "admin");
   if (is_only_admin) entry.name = right;
-  if (fields.right == nullptr) REPOTXN_RETURN_IF_ERROR(CheckDefaultRightIsMeant(token, fields));
   return entry;
 }
 

@@ -21,13 +21,10 @@ struct TokenEntry {
   std::string name;
   Right right = Right::kNone;
   PathPrefix prefix;
-  // The right is admin because the line has `rw` or no right.
-  bool is_implicit_admin = false;
   int line = 0;
 };
 
-// Parses a server's file: one or more lines of the form `token [name] [right [prefix/]]`. The right
-// defaults to admin, so a line that omits it but appears to ask for less is an error. `file_name`
+// Parses a server's file: one or more lines of the form `token [name] right [prefix/]`. `file_name`
 // is for messages.
 absl::StatusOr<std::vector<TokenEntry>> ParseTokenFile(absl::string_view text,
                                                        absl::string_view file_name = "");

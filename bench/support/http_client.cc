@@ -16,10 +16,10 @@ absl::StatusOr<std::string> PostToGit(int port, const std::string& path, const s
   address.sin_family = AF_INET;
   address.sin_port = htons(static_cast<uint16_t>(port));
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  const std::string request =
-      absl::StrCat("POST ", path, "/", service, " HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n",
-                   "Content-Type: application/x-", service,
-                   "-request\r\nContent-Length: ", body.size(), "\r\n\r\n", body);
+  const std::string request = absl::StrCat(
+      "POST ", path, "/", service, " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n",
+      "Content-Type: application/x-", service, "-request\r\nContent-Length: ", body.size(),
+      "\r\n\r\n", body);
   std::string answer;
   bool is_sent = connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof(address)) == 0;
   for (size_t sent = 0; is_sent && sent < request.size();) {

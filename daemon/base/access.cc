@@ -54,17 +54,6 @@ absl::StatusOr<AccessList> AccessList::Load(const std::string& file) {
   return Parse(text.str(), file);
 }
 
-std::string AccessList::Warning() const {
-  std::vector<int> lines;
-  for (const admin::TokenEntry& token : tokens_) {
-    if (token.is_implicit_admin) lines.push_back(token.line);
-  }
-  if (lines.empty()) return "";
-  return absl::StrCat(lines.size() == 1 ? "line " : "lines ", absl::StrJoin(lines, ", "),
-                      ": rw, or no right, means admin, which can install hooks and so run code on "
-                      "the server; write push or admin instead");
-}
-
 std::string AccessList::Digest() const {
   std::set<std::string> entries;
   for (const admin::TokenEntry& entry : tokens_) {

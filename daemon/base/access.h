@@ -40,8 +40,6 @@ class AccessList {
   // What the value of an Authorization header (empty: none) allows.
   Caller Judge(absl::string_view authorization) const;
   bool is_open() const { return is_open_; }
-  // Names the lines that have the right admin without saying so. Empty if there are none.
-  std::string Warning() const;
   // In hex. It is equal for lists that permit the same, whatever their order and comments.
   std::string Digest() const;
 

@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/base/check.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/repository_path.h"
 
@@ -15,15 +14,38 @@ namespace {
 
 // `authority` is the value of a Host header: HOST, HOST:PORT or [IPv6]:PORT.
 bool IsLoopbackAuthority(absl::string_view authority) {
-  if (absl::ConsumePrefix(&authority, "[")) {
-    return IsLoopback(authority.substr(0, authority.find(']')));
-  }
-  return IsLoopback(authority.substr(0, authority.find(':')));
+  const size_t port = authority.find_last_not_of("0123456789");
+  if (port != authority.npos && authority[port] == ':') authority = authority.substr(0, port);
+  return authority == "[::1]" || IsLoopback(authority);
 }
 
-// A server without tokens trusts local programs, but a browser also acts for remote pages. With DNS
-// rebinding such a page has the same origin as the server, under a host name that is not loopback.
-absl::Status CheckNotFromWebPage(const HttpRequest& request, const Route& route) {
+// Whether proxies add this header to what they pass on. `name` is in lower case.
+bool IsProxyHeader(absl::string_view name) {
+  return name == "forwarded" || name == "via" || absl::StartsWith(name, "forwarded-") ||
+         absl::StartsWith(name, "x-forwarded") || absl::StartsWith(name, "x-original-") ||
+         absl::EndsWith(name, "real-ip") || absl::EndsWith(name, "client-ip") ||
+         absl::EndsWith(name, "connecting-ip");
+}
+
+// A server without tokens listens on loopback, which a proxy or a rebound DNS name opens to others.
+absl::Status CheckIsFromThisMachine(const HttpRequest& request) {
+  // Only a program that writes its own requests can leave the header out.
+  if (request.headers.contains("host") && !IsLoopbackAuthority(request.Header("host"))) {
+    return absl::PermissionDeniedError(
+        "a server without tokens refuses requests for another Host; ask for localhost or "
+        "127.0.0.1, or start it with --token-file");
+  }
+  for (const auto& [name, value] : request.headers) {
+    if (!IsProxyHeader(name)) continue;
+    return absl::PermissionDeniedError(
+        "a server without tokens refuses requests that a proxy has forwarded; start it with "
+        "--token-file");
+  }
+  return absl::OkStatus();
+}
+
+// A server without tokens trusts local programs, but a browser also acts for remote pages.
+absl::Status CheckWithoutTokens(const HttpRequest& request, const Route& route) {
   const absl::string_view host = request.Header("host");
   if (request.headers.contains("origin")) {
     absl::string_view origin = request.Header("origin");
@@ -35,16 +57,13 @@ absl::Status CheckNotFromWebPage(const HttpRequest& request, const Route& route)
     }
   }
   if (route.needs == Right::kNone) return absl::OkStatus();
-  // Browsers send no Origin with a GET that is same-origin, or that loads an image or a link. Host
-  // alone cannot decide, because a reverse proxy passes on its own name.
+  // Browsers send no Origin with a GET that loads an image or a link.
   const absl::string_view site = request.Header("sec-fetch-site");
-  const bool is_browser = absl::StartsWith(request.Header("user-agent"), "Mozilla/");
-  if (site == "cross-site" || site == "same-site" || (is_browser && !IsLoopbackAuthority(host))) {
+  if (site == "cross-site" || site == "same-site") {
     return absl::PermissionDeniedError(
-        "a server without tokens answers a browser only at a loopback address, and not for other "
-        "sites; use --token-file");
+        "a server without tokens does not answer a browser for other sites; use --token-file");
   }
-  return absl::OkStatus();
+  return CheckIsFromThisMachine(request);
 }
 
 absl::Status CheckCaller(const Caller& caller, const Route& route) {
@@ -101,9 +120,6 @@ absl::Status Authorizer::Reload() {
   AccessList list = AccessList::Open();
   if (!token_file_.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(list, AccessList::Load(token_file_));
-    if (const std::string warning = list.Warning(); !warning.empty()) {
-      storage::LogWarning(absl::StrCat("token file ", token_file_, ", ", warning));
-    }
   }
   auto tokens = std::make_shared<const AccessList>(std::move(list));
   const storage::MutexLock lock(&mutex_);
@@ -123,7 +139,7 @@ Authorization Authorizer::Authorize(const HttpRequest& request, const Route& rou
   Authorization result;
   result.caller = tokens->Judge(request.Header("authorization"));
   result.status =
-      tokens->is_open() ? CheckNotFromWebPage(request, route) : CheckCaller(result.caller, route);
+      tokens->is_open() ? CheckWithoutTokens(request, route) : CheckCaller(result.caller, route);
   if (result.status.ok()) result.status = CheckNotCrossSite(request, route);
   return result;
 }

@@ -25,8 +25,8 @@ struct Authorization {
 
 class Authorizer {
  public:
-  // Without a token file, every client but a foreign web page has the right admin. Returns the
-  // errors of AccessList::Load().
+  // Without a token file, every local client has the right admin, but no proxy or foreign web page
+  // has. Returns the errors of AccessList::Load().
   static absl::StatusOr<std::unique_ptr<Authorizer>> Open(const std::string& token_file);
 
   // Reads the token file again. After an error the previous tokens stay in force. Requests that are

@@ -74,7 +74,7 @@ inline int StatusOfAnswer(const std::string& answer) {
 }
 
 inline std::string PostHead(const std::string& path, const std::string& more) {
-  return absl::StrCat("POST ", path, " HTTP/1.1\r\nHost: test\r\nConnection: close\r\n", more,
+  return absl::StrCat("POST ", path, " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n", more,
                       "\r\n");
 }
 

@@ -32,7 +32,7 @@ class TokenTest : public ServedStore {
   void SetUp() override {
     options_.token_file = store_.path() + "/tokens";
     std::ofstream(options_.token_file) << "reader-token-0123456789 alice ro\n"
-                                          "writer-token-0123456789 bob rw\n";
+                                          "writer-token-0123456789 bob admin\n";
     Serve();
   }
   std::string UrlWith(const std::string& token, const std::string& repository) {

@@ -25,7 +25,7 @@ std::string WithSecret(const std::string& text) {
 void ExpectTokenLineRefused(const std::string& line) {
   SCOPED_TRACE(line);
   const absl::Status status =
-      ParseTokenFile(WithSecret("writer-0123456789ab rw\n" + line)).status();
+      ParseTokenFile(WithSecret("writer-0123456789ab admin\n" + line)).status();
   EXPECT_TRUE(absl::IsInvalidArgument(status));
   EXPECT_THAT(status.ToString(), HasSubstr("line 2: "));
   EXPECT_THAT(status.ToString(), Not(HasSubstr("0123456789")));
@@ -35,23 +35,17 @@ void ExpectTokenLineRefused(const std::string& line) {
 std::string Summary(const TokenEntry& entry) {
   const char* const right = entry.right == Right::kRead   ? " ro"
                             : entry.right == Right::kPush ? " push"
-                            : entry.is_implicit_admin     ? " rw"
                                                           : " admin";
   return entry.name + right + (entry.prefix.is_whole_store() ? "" : " " + entry.prefix.path());
 }
 
 TEST(TokenFileTest, ReadsNameAndRight) {
   const std::vector<std::pair<std::string, std::string>> cases = {
-      {"$", " rw"},
       {"$ RO", " ro"},
-      {"$ Rw", " rw"},
       {"$\tci\tRO\r\n", "ci ro"},
-      {"$ rob", "rob rw"},
-      {"$ r.smith", "r.smith rw"},
-      {"$ ana@example.ro", "ana@example.ro rw"},
-      {"$ B\u00edro", "B\u00edro rw"},
-      {"$ reader rw", "reader rw"},
-      {"$ #7 ro", "#7 ro"},
+      {"$ ana@example.ro push", "ana@example.ro push"},
+      {"$ B\u00edro push", "B\u00edro push"},
+      {"$ 'rw' push", "rw push"},
       {"$ ro # rw", " ro"},
       {"$ ci ro # until May", "ci ro"},
       {"\ufeff$ ro", " ro"},
@@ -61,20 +55,17 @@ TEST(TokenFileTest, ReadsNameAndRight) {
       {"\"$\" 'Ana B' \"RO\"", "Ana B ro"},
       {"$ o'brien ro# it's new", "o'brien ro"},
       {"$ ci ro ; until May", "ci ro"},
-      {"$ bob # until May", "bob rw"},
       {"$ PUSH", " push"},
       {"$ bob Admin", "bob admin"},
       {"$ admin", "admin admin"},
-      {"$ admin rw", "admin rw"},
       {"$ admin ro", "admin ro"},
-      {"$ push rw", "push rw"},
-      {"$ ci-push", "ci-push rw"},
-      {"$ ci/deploy rw", "ci/deploy rw"},
+      {"$ ci-push push", "ci-push push"},
+      {"$ ci/deploy ro", "ci/deploy ro"},
       {"$ \"ci/deploy\" push", "ci/deploy push"},
       {"$ push team/", " push team"},
-      {"$ #7 ro team/", "#7 ro team"},
+      {"$ '#7' ro team/", "#7 ro team"},
       {"$ bob admin /Org/team/* # lead", "bob admin Org/team"},
-      {"$ bob rw team/app", "bob rw team/app"},
+      {"$ bob push team/app", "bob push team/app"},
       {"\ufeff#revoked-0123456789\n$ ro", " ro"}};
   for (const auto& [text, expected] : cases) {
     SCOPED_TRACE(text);
@@ -83,6 +74,17 @@ TEST(TokenFileTest, ReadsNameAndRight) {
     EXPECT_EQ(entries[0].token, kSecret);
     EXPECT_EQ(Summary(entries[0]), expected);
   }
+}
+
+TEST(TokenFileTest, EveryLineStatesItsRight) {
+  for (const char* line :
+       {"$", "$ bob", "$ 'bob'", "$ bob # admin", "$ # admin", "$ #was admin", "$ ; admin team/",
+        "$ rw", "$ Rw", "$ bob rw", "$ bob 'rw'", "$ bob rw# note", "$ admin rw", "$ rw admin",
+        "$ push rw", "$ rw team/", "$ bob rw team/app"}) {
+    ExpectTokenLineRefused(line);
+  }
+  EXPECT_THAT(ParseTokenFile(WithSecret("$ bob rw")).status().ToString(), HasSubstr("write push"));
+  EXPECT_THAT(ParseTokenFile(WithSecret("$ bob")).status().ToString(), HasSubstr("ro|push|admin"));
 }
 
 TEST(TokenFileTest, LineThatLooksReadOnlyNeverWrites) {
@@ -95,11 +97,11 @@ TEST(TokenFileTest, LineThatLooksReadOnlyNeverWrites) {
 }
 
 TEST(TokenFileTest, CommentNeverBecomesAToken) {
-  for (const char* line :
-       {";$", "//$ bob rw", "/*$*/", "[production-tokens]", "--------------------"}) {
+  for (const char* line : {";$ ro", "//$ bob push", "/*$*/ ro", "[production-tokens] ro",
+                           "-------------------- admin"}) {
     ExpectTokenLineRefused(line);
   }
-  EXPECT_OK(ParseTokenFile("//8AbCdEfGhIjKlMnOp+ro0=").status());
+  EXPECT_OK(ParseTokenFile("//8AbCdEfGhIjKlMnOp+ro0= ro").status());
 }
 
 TEST(TokenFileTest, RestrictionIsNeverDropped) {

@@ -48,7 +48,7 @@ class AdminCommandTest : public ::testing::TestWithParam<Where> {
     daemon::ServerOptions options;
     options.store = root();
     options.token_file = directory_.path() + "/tokens";
-    std::ofstream(options.token_file) << "writer-token-0123456789 rw\nreader-token-0123456789 ro\n";
+    std::ofstream(options.token_file) << "writer-token-0123456789 admin\nreader-token-0123456789 ro\n";
     auto server = daemon::Server::Start(options);
     ASSERT_OK(server.status());
     server_ = *std::move(server);
@@ -316,7 +316,7 @@ TEST_P(AdminCommandTest, HousekeepingIsPlannedRunAndTold) {
   EXPECT_EQ(all["tasks"], json::array());
 
   EXPECT_EQ(RunJson({"housekeeping", "pause"})["paused"], true);
-  EXPECT_EQ(RunJson({"housekeeping", "status"})["paused"], GetParam() == Where::kServer);
+  EXPECT_EQ(RunJson({"housekeeping", "status"})["paused"], true);
   EXPECT_EQ(RunJson({"housekeeping", "resume"})["paused"], false);
   ExpectRefused({{{"housekeeping", "run", "absent"}, "not_found"}, {{"housekeeping", "plan", "absent"}, "not_found"}});
   for (const Words& words : {Words{"housekeeping", "run", "demo", "--expire", "soon"},

@@ -17,8 +17,8 @@ constexpr char kFile[] =
     "# who may do what\n"
     "\n"
     "reader-token-0123456789 alice ro\n"
-    "writer-token-0123456789 bob rw\r\n"
-    "plain-token-01234567890\n"
+    "writer-token-0123456789 bob admin\r\n"
+    "plain-token-01234567890 admin\n"
     "short-form-token-012345 ro\n";
 
 // Goal: exactly the tokens of the file are let in, with exactly their right. Fails when a token is
@@ -39,9 +39,9 @@ TEST_F(AccessListTest, TakesTokensAsBearerAndAsBasicPassword) {
   const AccessList list = Parsed(kFile);
   EXPECT_EQ(list.Judge("Bearer reader-token-0123456789").right, Right::kRead);
   EXPECT_EQ(list.Judge("Bearer reader-token-0123456789").name, "alice");
-  EXPECT_EQ(list.Judge(Basic("anyone", "writer-token-0123456789")).right, Right::kWrite);
+  EXPECT_EQ(list.Judge(Basic("anyone", "writer-token-0123456789")).right, Right::kAdmin);
   EXPECT_EQ(list.Judge(Basic("", "writer-token-0123456789")).name, "bob");
-  EXPECT_EQ(list.Judge("bearer plain-token-01234567890").right, Right::kWrite);
+  EXPECT_EQ(list.Judge("bearer plain-token-01234567890").right, Right::kAdmin);
   EXPECT_EQ(list.Judge("Bearer short-form-token-012345").right, Right::kRead);
 }
 
@@ -58,14 +58,14 @@ TEST_F(AccessListTest, GivesNothingToAnybodyElse) {
 }
 
 TEST_F(AccessListTest, LetsEverybodyWriteWhenOpen) {
-  EXPECT_EQ(AccessList::Open().Judge("").right, Right::kWrite);
+  EXPECT_EQ(AccessList::Open().Judge("").right, Right::kAdmin);
 }
 
 TEST_F(AccessListTest, RefusesFilesThatAreNotMeantSo) {
   for (const char* text :
        {"", "# nothing\n", "short ro\n", "reader-token-0123456789 alice maybe\n",
         "reader-token-0123456789 alice ro more\n",
-        "reader-token-0123456789 a ro\nreader-token-0123456789 b rw\n"}) {
+        "reader-token-0123456789 a ro\nreader-token-0123456789 b admin\n"}) {
     EXPECT_THAT(AccessList::Parse(text), StatusIs(absl::StatusCode::kInvalidArgument)) << text;
   }
 }
