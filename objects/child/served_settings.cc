@@ -169,11 +169,10 @@ std::vector<std::string> ConfiguredServerHooks(const ParsedConfig& config) {
       is_disabled[std::string(name)] = !BoolOf(setting).value_or(true);
     } else if (absl::ConsumeSuffix(&name, ".event")) {
       const std::string event = setting.value.value_or("");
-      const ServedSetting* const row = FindServedSetting(absl::StrCat("hooks/", event));
       bool& has_event = has_server_event[std::string(name)];
       // An empty value clears the list of events.
       if (event.empty()) has_event = false;
-      if (row != nullptr && row->support == SettingSupport::kObeyed) has_event = true;
+      if (IsServedHook(event)) has_event = true;
     }
   }
   std::vector<std::string> names;
@@ -229,6 +228,11 @@ absl::StatusOr<std::vector<std::string>> FindSettingsThatBreakPushes(const Parse
         "hooks/ or core.hooksPath, and remove the section"));
   }
   return messages;
+}
+
+bool IsServedHook(absl::string_view name) {
+  const ServedSetting* const row = FindServedSetting(absl::StrCat("hooks/", name));
+  return row != nullptr && row->support == SettingSupport::kObeyed;
 }
 
 std::string UnsupportedHookMessage(absl::string_view path) {

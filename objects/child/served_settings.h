@@ -42,6 +42,9 @@ absl::StatusOr<std::vector<std::string>> FindUnsupportedSettings(const ParsedCon
 // server-side hook which would not run. Errors: those of IsFsckMessageId().
 absl::StatusOr<std::vector<std::string>> FindSettingsThatBreakPushes(const ParsedConfig& config);
 
+// Whether `name`, such as "update", is that of a hook that repotxn runs.
+bool IsServedHook(absl::string_view name);
+
 // A message if `path` in a repository is a hook that Git's server would run and repotxn never runs;
 // otherwise empty.
 std::string UnsupportedHookMessage(absl::string_view path);

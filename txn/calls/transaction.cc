@@ -410,8 +410,11 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
     if (before.kind == FileState::Kind::kDirectory) {
       return absl::FailedPreconditionError("path is a directory");
     }
-    const bool keeps_mode = value.mode == FileValue::kUnsetMode && before.kind == FileState::Kind::kFile;
-    value.mode = keeps_mode ? before.mode : value.mode_if_new();
+    if (value.mode == FileValue::kUnsetMode) {
+      const auto old_mode = before.kind == FileState::Kind::kFile ? std::optional(before.mode) : std::nullopt;
+      REPOTXN_ASSIGN_OR_RETURN(value.mode, DefaultFileMode(path, value.content, old_mode));
+    }
+    value.mode = value.mode_if_new();
     const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
     REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));

@@ -1,5 +1,7 @@
 #include "txn/staging/file_rules.h"
 
+#include <vector>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -74,7 +76,32 @@ absl::Status CheckIndexFile(absl::string_view content, ObjectFormat format) {
       "invalid file named index: expected a Git index with a valid checksum");
 }
 
+// core.hooksPath may name any directory, now or later, and a hook may run those in NAME.d. There,
+// only the content tells a hook from other data.
+bool LooksLikeHook(absl::string_view path, absl::string_view content) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(path, '/');
+  const bool has_hook_name = objects::IsServedHook(parts.back());
+  if (has_hook_name && parts.size() == 2 && parts.front() == "hooks") return true;
+  if (!absl::StartsWith(content, "#!") && !absl::StartsWith(content, "\177ELF")) return false;
+  absl::string_view parent = parts.size() > 1 ? parts[parts.size() - 2] : "";
+  return has_hook_name || (absl::ConsumeSuffix(&parent, ".d") && objects::IsServedHook(parent));
+}
+
 }  // namespace
+
+absl::StatusOr<uint32_t> DefaultFileMode(absl::string_view path, absl::string_view content,
+                                         std::optional<uint32_t> old_mode) {
+  // Otherwise such a hook would be stored, and silently never run.
+  if (const std::string fault = objects::UnsupportedHookMessage(path); !fault.empty()) {
+    return absl::InvalidArgumentError(fault);
+  }
+  const bool is_hook = LooksLikeHook(path, content);
+  if (!old_mode) return is_hook ? 0755 : 0644;
+  if (!is_hook || (*old_mode & 0111) != 0) return *old_mode;
+  return absl::InvalidArgumentError(
+      "the hook is not executable, so it would not run: give the mode 0755, or 0644 to keep it "
+      "switched off");
+}
 
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
                             RepositoryFormats formats, OldContentReader read_old) {

@@ -5,6 +5,7 @@
 #define REPOTXN_TXN_FILE_RULES_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -28,6 +29,11 @@ using OldContentReader = absl::FunctionRef<absl::StatusOr<std::string>()>;
 // the unsupported settings that it has; `read_old` is called only if `content` has any.
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
                             RepositoryFormats formats, OldContentReader read_old);
+
+// The mode of a file that is written without one: `old_mode` if it exists, 0755 for a new hook, and
+// otherwise 0644. kInvalidArgument for a hook that would stay switched off.
+absl::StatusOr<uint32_t> DefaultFileMode(absl::string_view path, absl::string_view content,
+                                         std::optional<uint32_t> old_mode);
 
 // kFailedPrecondition if Git needs the file.
 absl::Status CheckFileRemoval(absl::string_view path, RepositoryFormats formats);
