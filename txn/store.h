@@ -173,6 +173,7 @@ struct Replication {
   wal::Sequencer* sequencer = nullptr;
   wal::PeerLink* link = nullptr;
   bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
+  bool is_new_copy = false;  // The directory was copied from another node, and has not been open since.
 };
 
 // Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.
@@ -184,6 +185,8 @@ struct Environment {
   const Replication* replication = nullptr;
   // Opens the metadata store; called once, after the root is locked. Unset: RocksDB in meta/.
   std::function<absl::StatusOr<std::unique_ptr<storage::MetadataStore>>()> open_metadata = nullptr;
+  // The caller has written the log for Open() to replay, as a restore does, so its tail is no sign of a crash.
+  bool has_prepared_log = false;
 };
 
 struct BeginOptions {
@@ -208,8 +211,7 @@ struct BeginOptions {
 };
 
 // On a cluster node, a read first waits until the node shows every write that was acknowledged before the call. While no node
-// reaches etcd, it shows those of the nodes that answer. kUnavailable: the node cannot catch up, or reaches neither etcd nor
-// another node.
+// reaches etcd, that takes an answer from every member. kUnavailable: the node cannot catch up, or lacks such an answer.
 struct ReadOptions {
   // Reads what this node has, at once.
   bool allows_stale_reads = false;
@@ -272,6 +274,9 @@ struct StoreMetrics {
   // Committed packs that are only in memory and in the log, and the disk space that they will take.
   int64_t waiting_packs = 0;
   int64_t waiting_bytes = 0;
+  // As in RecoveryReport.
+  bool follows_crash = false;
+  uint64_t entries_redone = 0;
 };
 
 // What opening found and did.
@@ -284,6 +289,9 @@ struct RecoveryReport {
   std::vector<std::string> lost_found;
   // Pack files of replayed entries that have no intact copy.
   std::vector<std::string> damage = {};
+  // The last process that had the store open did not close it, which Open() also logs as a warning. A directory that was never
+  // open, such as a new store or a copy, has neither this nor `was_clean`.
+  bool follows_crash = false;
 };
 
 class Store {

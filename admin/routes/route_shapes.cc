@@ -138,7 +138,8 @@ ShapeTable UpkeepShapes() {
        {"controlHousekeeping", "paused:bool tasks:[{}]", "paused:bool run:bool " + run}},
       {"POST repositories/-/expunge",
        {"expungeObjects",
-        "ok!:bool dry_run:bool removals:[{}] holders:[{}] backups:[any] warnings:[string]",
+        "ok!:bool dry_run:bool removals:[{}] holders:[{}] backups:[any] "
+        "backups_searched:bool warnings:[string]",
         "objects!:[string] dry_run:bool wait_seconds:int backup_directory"}},
       {"POST verify", {"verify", "ok!:bool findings!:[{}] notes:[{}] looked_at:{} node"}},
       {"GET scrub", {"getScrub", scrub}},
@@ -150,6 +151,7 @@ ShapeTable UpkeepShapes() {
         "healthy!:bool reasons!:[{severity! code! message!}] time incarnation committed_lsn:int "
         "materialized_lsn:int applied_lsn:int oldest_snapshot_lsn:int commits:int conflicts:int "
         "open_transactions:int disk:{} backup:{} scrub:{} bucket:{}? cluster:{}? "
+        "crash_recovery:{}? "
         "holds:[{holder! keeps! repository:string? since_lsn:int? replaced_packs!:int}]"}},
       {"GET activity", {"getActivity", "from_owner!:bool samples!:[{}]"}},
       {"GET conflicts", {"listConflicts", "from_owner!:bool conflicts!:[{}] contended_keys!:[{}]"}},

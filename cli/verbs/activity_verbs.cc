@@ -145,7 +145,11 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
                           : absl::StrCat("at LSN ", ActivityCell(archive, "lsn"), ", ",
                                          ActivityCell(archive, "lag_entries"), " entries behind")},
       {"last scrub", scrubbed.is_null() ? "never" : PrintableValue(scrubbed)}};
-  // An older server sends no such field.
+  // An older server sends neither of these fields.
+  if (const Json recovery = body.value("crash_recovery", Json()); !recovery.is_null()) {
+    rows.push_back({"last start", absl::StrCat("recovered from a crash; log entries redone: ",
+                                               ActivityCell(recovery, "entries_redone"))});
+  }
   if (const Json bucket = body.value("bucket", Json()); !bucket.is_null()) {
     for (auto& row : BucketSummaryRows(bucket)) rows.push_back(std::move(row));
   }

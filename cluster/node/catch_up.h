@@ -43,6 +43,8 @@ class CatchUp {
   // Returns `damage` if there is no other node that could have the store.
   absl::Status ReplaceDamagedStore(const absl::Status& damage);
 
+  bool has_copied() const { return complete_at_.has_value(); }
+
   // Follows the log until the store shows one moment and is close to the head. Does nothing unless
   // a copy was made.
   //

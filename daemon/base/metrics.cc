@@ -262,6 +262,10 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
        metrics.background_is_failing ? 1.0 : 0.0},
       {"poisoned", "gauge", "1 if a failure has stopped the store from accepting writes.",
        metrics.poisoned ? 1.0 : 0.0},
+      {"crash_recovered", "gauge", "1 if the store had not been closed cleanly before this start.",
+       metrics.follows_crash ? 1.0 : 0.0},
+      {"entries_redone", "gauge", "Log entries that were replayed at this start.",
+       number(metrics.entries_redone)},
   };
   for (const Sample& sample : samples) {
     const std::string name = absl::StrCat("repotxn_store_", sample.name);

@@ -133,6 +133,7 @@ absl::Status LogReplay::Recover(const Inspector& inspect) {
   options.ref_history_retention = since_epoch;
   Environment environment;
   environment.file_system = store_;
+  environment.has_prepared_log = true;
   REPOTXN_ASSIGN_OR_RETURN(const auto store, Store::Open(environment, options));
   if (const auto& damage = store->recovery_report().damage; !damage.empty()) {
     return absl::DataLossError(damage.front());

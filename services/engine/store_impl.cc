@@ -15,6 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
 #include "txn/commit/feature_level.h"
+#include "txn/commit/freshness.h"
 #include "txn/format/bundle.h"
 #include "txn/format/not_found.h"
 #include "txn/retention/unlink_condemned.h"
@@ -41,6 +42,13 @@ constexpr int kOpeningsMax = 4;
 void WarnUnlessFreed(const absl::Status& status) {
   if (!status.ok())
     storage::LogWarning(absl::StrCat("cannot make room on the full disk: ", status.message()));
+}
+
+void LogIfCrashed(const RecoveryReport& report) {
+  if (!report.follows_crash) return;
+  storage::LogWarning(
+      absl::StrCat("the store had not been closed cleanly, and has recovered; log entries redone: ",
+                   report.entries_redone));
 }
 
 }  // namespace
@@ -92,6 +100,7 @@ absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
     const absl::Status recovered = store->Recover(environment, /*shrinks_log=*/attempt > 2);
     if (recovered.ok()) {
+      LogIfCrashed(store->recovery_report_);
       store->Start(environment.replication);
       REPOTXN_RETURN_IF_ERROR(threads.status());
       return store;
@@ -106,6 +115,10 @@ absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
 
 absl::Status Store::Impl::OpenState(const Environment& environment) {
   REPOTXN_ASSIGN_OR_RETURN(const bool has_data, root_.Open(environment.replication));
+  // A directory that nobody has had open lacks CLEAN too. Recover() looks for that file.
+  const bool is_new_copy =
+      environment.replication != nullptr && environment.replication->is_new_copy;
+  recovery_report_.follows_crash = has_data && !is_new_copy && !environment.has_prepared_log;
   if (environment.replication == nullptr) {
     const absl::Status outside_cluster = CheckNotNodeDirectory(*root_.file_system());
     if (!absl::IsFailedPrecondition(outside_cluster)) REPOTXN_RETURN_IF_ERROR(outside_cluster);
@@ -185,6 +198,7 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
   root_.waiting()->ClearRoom();
   REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
   recovery_report_.was_clean = local.was_clean;
+  if (local.was_clean) recovery_report_.follows_crash = false;
   recovery_report_.torn_bytes_cut = log->torn_bytes();
 
   state_->Start(tail);
@@ -227,7 +241,12 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
 
   Assemble(std::move(log), tail, std::move(local.positions), std::move(set_aside));
   REPOTXN_RETURN_IF_ERROR(feed_->table()->LoadOptions());
-  if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
+  if (role_->is_replica()) {
+    REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
+  } else {
+    REPOTXN_RETURN_IF_ERROR(
+        stored_pause_.emplace(state_->metadata(), &maintenance_->housekeeper).Load());
+  }
   REPOTXN_RETURN_IF_ERROR(root_.RemoveCleanMarker());
   if (pipeline_->log()->HasSpareSpace()) return absl::OkStatus();
   // The background work makes the spare segment once there is room.
@@ -518,6 +537,8 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.committed_lsn = state_->committed_lsn().value();
   metrics.materialized_lsn = applier_->materialized_lsn().value();
   metrics.oldest_snapshot_lsn = state_->registry()->OldestInUse().value();
+  metrics.follows_crash = recovery_report_.follows_crash;
+  metrics.entries_redone = recovery_report_.entries_redone;
   metrics.disk_is_full = root_.space()->is_full();
   metrics.background_is_failing = !background_.failure().ok() || !applier_->deferred()->empty() ||
                                   root_.waiting()->has_failure();

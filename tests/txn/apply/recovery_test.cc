@@ -1,4 +1,5 @@
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/world.h"
 
@@ -242,6 +243,36 @@ TEST_F(StoreRecoveryTest, HasTheCleanMarkerExactlyWhileClosedCleanly) {
   ASSERT_THAT(world_.Open(), IsOk());
   EXPECT_FALSE(world_.store().recovery_report().was_clean);
   EXPECT_EQ(Value("main"), "c2");
+}
+
+TEST_F(StoreRecoveryTest, TellsOfACrashAndOfNothingElse) {
+  storage::SetLogLevel(storage::LogLevel::kWarning);
+  const auto log_of_opening = [&] {
+    std::string log;
+    storage::SetLogSink(
+        [&](storage::LogLevel, absl::string_view line) { absl::StrAppend(&log, line); });
+    EXPECT_THAT(world_.Open(), IsOk());
+    storage::SetLogSink({});
+    return log;
+  };
+  EXPECT_FALSE(world_.store().recovery_report().follows_crash) << "a new store";
+
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+  ASSERT_TRUE(Set("main", 2).committed());
+  world_.CrashAndKeep({CrashSurvival::kNothing, 0, 0});
+  EXPECT_THAT(log_of_opening(), ::testing::HasSubstr("has recovered; log entries redone: 1"));
+  EXPECT_TRUE(world_.store().recovery_report().follows_crash);
+  EXPECT_TRUE(world_.store().Metrics().follows_crash);
+  EXPECT_EQ(world_.store().Metrics().entries_redone, 1u);
+
+  ASSERT_THAT(world_.store().Close(), IsOk());
+  world_.Drop();
+  EXPECT_EQ(log_of_opening(), "");
+  EXPECT_FALSE(world_.store().Metrics().follows_crash);
+
+  world_.CrashAndKeep({CrashSurvival::kNothing, 0, 0});
+  EXPECT_THAT(log_of_opening(), ::testing::HasSubstr("has recovered"))
+      << "a crash with nothing to redo";
 }
 
 // B8, LOG-33
