@@ -1,13 +1,12 @@
 // Finds the log position that a read must show to include every acknowledged write.
 //
-// A write is acknowledged only after etcd has it, so a linearizable read of the log's head that
+// A write is acknowledged only after etcd has it, so a current read of the log's head that
 // starts after a request arrived is such a position. That needs neither an owner nor a write.
 // Concurrent callers share one read, but never one that started before their call.
 //
 // If etcd is slow or does not answer this node, the other nodes are asked to read the head. If it
-// answers none of them, the result is the highest position that a reachable node has committed.
-// That still includes every write that a reachable node acknowledged, so reads are fresh from the
-// moment etcd returns, even before this node has reconnected.
+// answers none of them, the result is the highest position that a member has committed, provided
+// that every member answers. Any one of them may have acknowledged a write that the others lack.
 //
 // Thread-safe.
 #ifndef REPOTXN_CLUSTER_READ_INDEX_H_
@@ -29,18 +28,20 @@ namespace repotxn::cluster {
 
 struct ReadPoint {
   wal::Lsn lsn;
-  // Whether etcd confirmed it. If not, an unreachable node may have acknowledged a later write.
+  // Whether etcd confirmed it. If not, it is the newest that the members have told.
   bool is_confirmed = false;
-  // Neither etcd nor any other node answered.
+  // Only from Poll(): neither etcd nor any other node answered.
   bool is_isolated = false;
   // The other node that supplied `lsn`, or none.
   wal::NodeName source = {};
+  // Only from Poll(): why an acknowledged write may lie beyond `lsn`, as kUnavailable, or OK.
+  absl::Status doubt = {};
 };
 
 class ReadIndex {
  public:
-  // Use Node::reads(). `store` must be a replica, and Read() of `sequencer` linearizable. `nodes`
-  // are asked while the members are unknown. The pointers must outlive this object.
+  // Use Node::reads(). `store` must be a replica. `nodes` are asked while the members are unknown.
+  // The pointers must outlive this object.
   ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
             std::vector<wal::NodeName> nodes, absl::Duration lease);
   // Confirms no position below `known`, which returns an entry that another node has committed. It
@@ -52,10 +53,14 @@ class ReadIndex {
   ~ReadIndex();
 
   // The first calls of an outage wait for half a lease, or about a lease if nodes are silent too.
-  // Later calls do not wait for a source that is known to be down.
+  // Later calls do not wait for a source that is known to be down. If a member is missing too, they
+  // wait until etcd has had the time to elect a leader.
   //
-  // Errors: kUnavailable `timeout` passed, or Stop() was called.
+  // Errors: kUnavailable neither etcd nor every member answers, `timeout` passed, or Stop() was
+  // called.
   absl::StatusOr<ReadPoint> Locate(absl::Duration timeout);
+  // For probes. Like Locate(), but a missing member is told at once, in the result's `doubt`.
+  absl::StatusOr<ReadPoint> Poll(absl::Duration timeout);
   // Like Locate(), but waits for a confirmed position.
   absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout);
 

@@ -1,5 +1,7 @@
 #include "wal/sequencer.h"
 
+#include <utility>
+
 #include "storage/status_macros.h"
 
 namespace repotxn::wal {
@@ -11,6 +13,13 @@ absl::StatusOr<std::vector<std::vector<SequencerRow>>> Sequencer::ReadMany(
     REPOTXN_ASSIGN_OR_RETURN(reads.emplace_back(), Read(range, timeout));
   }
   return reads;
+}
+
+absl::StatusOr<std::vector<std::vector<SequencerRow>>> Sequencer::ReadCurrent(
+    const std::vector<KeyRange>& ranges, absl::Duration timeout) {
+  absl::StatusOr<Decision> decision = Propose({{}, {}, ranges}, timeout);
+  if (!decision.ok()) return absl::UnavailableError(decision.status().message());
+  return std::move(decision->reads);
 }
 
 }  // namespace repotxn::wal

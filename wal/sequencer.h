@@ -85,6 +85,10 @@ class Sequencer {
   // Read() of each range, in order. An engine may answer them all in one round trip.
   virtual absl::StatusOr<std::vector<std::vector<SequencerRow>>> ReadMany(const std::vector<KeyRange>& ranges,
                                                                           absl::Duration timeout);
+  // No hint: what at most 8 ranges held at one moment after the call began. By default it is a proposal that changes
+  // nothing. kUnavailable.
+  virtual absl::StatusOr<std::vector<std::vector<SequencerRow>>> ReadCurrent(const std::vector<KeyRange>& ranges,
+                                                                             absl::Duration timeout);
 
   // Returns when `key` holds something else than `known`, when `timeout` has passed, or for nothing: look again. A
   // hint. kUnavailable at once, or after a moment, when the engine cannot be reached.

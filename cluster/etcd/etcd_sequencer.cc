@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "cluster/etcd/etcd_announcer.h"
 #include "cluster/etcd/etcd_client.h"
 #include "cluster/etcd/etcd_messages.h"
@@ -87,6 +89,21 @@ absl::StatusOr<wal::Decision> Decide(const wal::Proposal& proposal, absl::Durati
 
 }  // namespace
 
+bool HasEtcdStaleReadFix(absl::string_view version) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(version, absl::ByAnyChar(".-+"));
+  int major = 0;
+  int minor = 0;
+  int patch = 0;
+  if (parts.size() < 3 || !absl::SimpleAtoi(parts[0], &major) ||
+      !absl::SimpleAtoi(parts[1], &minor) || !absl::SimpleAtoi(parts[2], &patch)) {
+    return false;
+  }
+  const int first_fixed = minor == 4 ? 42 : minor == 5 ? 28 : minor == 6 ? 9 : 0;
+  // A candidate for the first release with the fix may still lack it.
+  if (absl::StrContains(version, '-')) --patch;
+  return major > 3 || (major == 3 && minor >= 4 && patch >= first_fixed);
+}
+
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> EtcdSequencer::Create(const EtcdOptions& options) {
   REPOTXN_RETURN_IF_ERROR(CheckEtcdOptions(options));
   return std::unique_ptr<EtcdSequencer>(new EtcdSequencer(options));
@@ -94,6 +111,7 @@ absl::StatusOr<std::unique_ptr<EtcdSequencer>> EtcdSequencer::Create(const EtcdO
 
 EtcdSequencer::EtcdSequencer(const EtcdOptions& options)
     : prefix_(options.prefix),
+      endpoints_(options.endpoints.size()),
       client_(std::make_unique<EtcdClient>(options)),
       announcer_(std::make_unique<EtcdAnnouncer>(client_.get())) {}
 EtcdSequencer::~EtcdSequencer() = default;
@@ -133,6 +151,11 @@ absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> EtcdSequencer::ReadM
     prefix_.Remove(ranges[reads.size() - 1], &reads.back());
   }
   return reads;
+}
+
+absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> EtcdSequencer::ReadCurrent(const std::vector<wal::KeyRange>& ranges,
+                                                                                       absl::Duration timeout) {
+  return are_reads_current_ ? ReadMany(ranges, timeout) : Sequencer::ReadCurrent(ranges, timeout);
 }
 
 absl::Status EtcdSequencer::CheckAccess(const std::string& key, absl::Duration timeout) {
@@ -188,6 +211,9 @@ absl::Status EtcdSequencer::Withdraw(const std::string& key) { return Explain(an
 
 absl::StatusOr<SpaceUse> EtcdSequencer::Space() {
   const std::vector<etcdserverpb::StatusResponse> members = client_->AskMembers();
+  // Any member may come to lead or to answer, so one that does not tell its version counts as old.
+  const auto has_fix = [](const auto& member) { return HasEtcdStaleReadFix(member.version()); };
+  are_reads_current_ = members.size() == endpoints_ && std::ranges::all_of(members, has_fix);
   if (members.empty()) return absl::UnavailableError("no etcd member is reachable");
   SpaceUse use;
   for (const etcdserverpb::StatusResponse& member : members) {

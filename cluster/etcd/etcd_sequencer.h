@@ -11,6 +11,7 @@
 #ifndef REPOTXN_CLUSTER_ETCD_SEQUENCER_H_
 #define REPOTXN_CLUSTER_ETCD_SEQUENCER_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -19,6 +20,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/base/row_watch.h"
 #include "cluster/etcd/etcd_contact.h"
@@ -43,6 +45,10 @@ struct SpaceUse {
   int64_t revision = 0;
 };
 
+// Whether this version of etcd, such as "3.5.28", has the fix for stale reads from a paused member.
+// False if the text is no version.
+bool HasEtcdStaleReadFix(absl::string_view version);
+
 class EtcdSequencer final : public wal::Sequencer {
  public:
   // Does not connect yet. Errors: those of CheckEtcdOptions().
@@ -51,10 +57,13 @@ class EtcdSequencer final : public wal::Sequencer {
   ~EtcdSequencer() override;
 
   absl::StatusOr<wal::Decision> Propose(const wal::Proposal& proposal, absl::Duration timeout) override;
-  // The newest that is there, though only a hint by contract.
   absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange& range, absl::Duration timeout) override;
   absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> ReadMany(const std::vector<wal::KeyRange>& ranges,
                                                                        absl::Duration timeout) override;
+  // A plain read if the last Space() has found HasEtcdStaleReadFix() at every endpoint. Otherwise it goes through etcd's
+  // log, which costs the members a sync, and which a full etcd before 3.4.20 and 3.5.7 refuses.
+  absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> ReadCurrent(const std::vector<wal::KeyRange>& ranges,
+                                                                          absl::Duration timeout) override;
   absl::Status AwaitChange(const std::string& key, const std::optional<std::string>& known,
                            absl::Duration timeout) override;
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) override;
@@ -95,6 +104,8 @@ class EtcdSequencer final : public wal::Sequencer {
   absl::Status Explain(const absl::Status& status) const;
 
   const EtcdPrefix prefix_;
+  const size_t endpoints_;
+  std::atomic<bool> are_reads_current_ = false;
   const std::unique_ptr<EtcdClient> client_;
   const std::unique_ptr<EtcdAnnouncer> announcer_;  // uses the client
 };

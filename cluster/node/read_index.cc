@@ -8,9 +8,11 @@
 #include <stop_token>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/health/recovery.h"
@@ -26,7 +28,9 @@
 namespace repotxn::cluster {
 namespace {
 
-// The reply is an LSN in decimal, after kUnconfirmedMark if the node has no etcd.
+// The request is the number of the caller's configuration and the names that it takes for members,
+// separated by spaces. An older release sends nothing. The reply is an LSN in decimal, after
+// kUnconfirmedMark if the node has no etcd.
 constexpr absl::string_view kReadIndexMethod = "node.read_index";
 constexpr absl::string_view kUnconfirmedMark = "?";
 
@@ -45,6 +49,7 @@ constexpr absl::Duration kReadPatience = absl::Seconds(10);
 struct IndexSource {
   std::function<absl::StatusOr<ReadPoint>()> ask;
   absl::Duration timeout;
+  wal::NodeName node;  // That is asked, if any.
   uint64_t wanted = 0, started = 0, finished = 0, answered = 0;
   ReadPoint answer;  // Of the round `answered`.
   // Renewed by each failure. It expires, so that a resumed process does not trust an old verdict.
@@ -67,6 +72,7 @@ class ReadIndex::Impl {
         link_(link),
         nodes_(std::move(nodes)),
         known_(std::move(known)),
+        follows_crash_(store->recovery_report().follows_crash),
         lease_(lease),
         timeouts_(lease),
         // A latency of a third of the lease is not an outage.
@@ -74,8 +80,9 @@ class ReadIndex::Impl {
     etcd_.ask = [this] { return ReadHead(); };
     etcd_.timeout = etcd_timeout_;
     puller_.ask = [this] { return Pull(); };
-    link_->Serve(kReadIndexMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
-                                          const wal::ByteSink&) { return AnswerPeer(); });
+    link_->Serve(kReadIndexMethod,
+                 [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                        const wal::ByteSink&) { return AnswerPeer(request.header); });
   }
 
   // The sources join their threads as they are destroyed.
@@ -95,13 +102,25 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<ReadPoint> Locate(absl::Duration timeout, const std::stop_token& cancel = {}) {
+    const absl::Duration until = storage::MonotonicNow() + timeout;
+    while (true) {
+      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Poll(until - storage::MonotonicNow(), cancel));
+      if (point.doubt.ok()) return point;
+      // The loss of one machine often silences a member and etcd's leader together.
+      if (storage::MonotonicNow() >= until || OutageLength() >= ElectionTime()) return point.doubt;
+      const storage::MutexLock lock(&mutex_);
+      Pause();
+    }
+  }
+
+  absl::StatusOr<ReadPoint> Poll(absl::Duration timeout, const std::stop_token& cancel = {}) {
     const std::stop_callback wake(cancel, [this] {
       const storage::MutexLock waking(&mutex_);
       finished_.SignalAll();
     });
     const absl::Duration begun = storage::MonotonicNow();
     const std::vector<wal::NodeName> names = Peers();
-    const wal::Lsn local = store_->committed_lsn();
+    const ReadPoint local = {.lsn = store_->committed_lsn(), .doubt = CheckHasOwnWrites()};
     const storage::MutexLock lock(&mutex_);
     const Ticket own = TicketFor(&etcd_);
     std::vector<Ticket> others;
@@ -125,7 +144,7 @@ class ReadIndex::Impl {
   absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout, const std::stop_token& cancel = {}) {
     const absl::Duration until = storage::MonotonicNow() + timeout;
     do {
-      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - storage::MonotonicNow(), cancel));
+      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Poll(until - storage::MonotonicNow(), cancel));
       if (point.is_confirmed) return point;
       const storage::MutexLock lock(&mutex_);
       Pause();
@@ -152,14 +171,12 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<wal::Lsn> CatchUp(const storage::WaitLimit& limit, bool is_patient) {
-    // etcd elects a leader within the default lease, however short this cluster's is. In a longer
-    // outage, waiting would only use up the threads that reads need.
-    const absl::Duration patience = std::max(lease_, kDefaultLease);
+    const absl::Duration patience = ElectionTime();
     absl::Duration timeout = patience;
     if (limit.clock != nullptr) timeout = std::min(timeout, limit.deadline - limit.clock->Now());
     const absl::StatusOr<ReadPoint> point = is_patient && OutageLength() < patience
                                                 ? Confirm(timeout, limit.cancellation)
-                                                : Locate(timeout, limit.cancellation);
+                                                : Poll(timeout, limit.cancellation);
     if (!point.ok() || !point->is_confirmed) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
       return Unconfirmed();
@@ -180,9 +197,6 @@ class ReadIndex::Impl {
     const absl::StatusOr<ReadPoint> point = Locate(patience, limit.cancellation);
     if (!point.ok()) REPOTXN_RETURN_IF_ERROR(limit.Check());
     REPOTXN_RETURN_IF_ERROR(point.status());
-    // The others may be committing without this node, and a read has no way to say so.
-    if (point->is_isolated)
-      return absl::UnavailableError("the node reaches neither etcd nor another node");
     return Reach(point->lsn, limit, patience, /*outwaits_faults=*/false);
   }
 
@@ -193,7 +207,7 @@ class ReadIndex::Impl {
   }
 
   std::vector<wal::NodeName> Peers() const {
-    const auto record = replica_->log()->record();
+    const auto record = LastRecord();
     std::vector<wal::NodeName> names = record ? record->replicas : nodes_;
     const wal::NodeName self = replica_->log()->self().plain();
     std::erase_if(names, [&](const wal::NodeName& name) { return name.plain() == self; });
@@ -228,6 +242,50 @@ class ReadIndex::Impl {
     return absl::OkStatus();
   }
 
+  // The record that etcd has shown, or else the one from before the restart.
+  std::optional<wal::ReplicaRecord> LastRecord() const {
+    auto record = replica_->log()->record();
+    return record ? std::move(record) : replica_->log()->View().record;
+  }
+
+  // An owner acknowledges a write once etcd has it, so a crash can take it from the owner's own
+  // log.
+  absl::Status CheckHasOwnWrites() const {
+    if (!follows_crash_ || replica_->log()->record()) return absl::OkStatus();
+    const auto record = LastRecord();
+    if (record && record->owner != replica_->log()->self()) return absl::OkStatus();
+    return absl::UnavailableError(
+        "this node may lack acknowledged writes: it has not reached etcd since its crash");
+  }
+
+  std::string DescribeMembers() const {
+    const auto record = LastRecord();
+    std::string text = absl::StrCat(record ? record->configuration : 0, " ",
+                                    replica_->log()->self().plain().text());
+    for (const wal::NodeName& name : Peers()) absl::StrAppend(&text, " ", name.plain().text());
+    return text;
+  }
+
+  // A node that was away while a member joined would take the answers of the others for all.
+  absl::Status CheckKnowsMembers(absl::string_view described) const {
+    const std::vector<absl::string_view> words = absl::StrSplit(described, ' ');
+    const auto record = LastRecord();
+    uint64_t configuration = 0;
+    if (!record || !absl::SimpleAtoi(words.front(), &configuration) ||
+        configuration >= record->configuration) {
+      return absl::OkStatus();
+    }
+    for (const wal::NodeName& member : record->replicas) {
+      if (std::find(words.begin() + 1, words.end(), member.plain().text()) == words.end())
+        return absl::UnavailableError("the members have changed, and etcd does not answer");
+    }
+    return absl::OkStatus();
+  }
+
+  // etcd elects a leader within the default lease, however short this cluster's is. In a longer
+  // outage, waiting would only use up the threads that reads need.
+  absl::Duration ElectionTime() const { return std::max(lease_, kDefaultLease); }
+
   absl::Duration OutageLength() const {
     const storage::MutexLock lock(&mutex_);
     return etcd_.IsDown() ? storage::MonotonicNow() - etcd_.down_since : absl::ZeroDuration();
@@ -251,19 +309,26 @@ class ReadIndex::Impl {
   }
 
   // No value: an answer is still to come.
-  std::optional<ReadPoint> PollPeers(const std::vector<Ticket>& tickets, wal::Lsn local)
+  std::optional<ReadPoint> PollPeers(const std::vector<Ticket>& tickets, const ReadPoint& local)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    ReadPoint newest = {.lsn = local, .is_isolated = !tickets.empty()};
+    ReadPoint newest = local;
+    newest.is_isolated = !tickets.empty();
     bool is_final = etcd_.IsDown();
     for (const Ticket& ticket : tickets) {
       if (!ticket.IsAnswered()) {
         Request(ticket);
         is_final = is_final && ticket.source->IsDown();
+        newest.doubt.Update(absl::UnavailableError(
+            absl::StrCat("this node may lack acknowledged writes: neither etcd nor node ",
+                         ticket.source->node.plain().text(), " confirms the newest entry")));
         continue;
       }
       const ReadPoint& answer = ticket.source->answer;
       if (answer.is_confirmed) return answer;
-      if (answer.lsn > newest.lsn) newest = answer;
+      if (answer.lsn > newest.lsn) {
+        newest.lsn = answer.lsn;
+        newest.source = answer.source;
+      }
       newest.is_isolated = false;
     }
     return is_final ? std::optional(newest) : std::nullopt;
@@ -274,6 +339,7 @@ class ReadIndex::Impl {
     IndexSource* const peer = &peers_[name];
     peer->ask = [this, name] { return AskPeer(name); };
     peer->timeout = PeerTimeout();
+    peer->node = name;
     return peer;
   }
 
@@ -328,7 +394,9 @@ class ReadIndex::Impl {
   absl::StatusOr<ReadPoint> ReadHead() {
     const wal::Lsn known = NewestKnown();
     REPOTXN_ASSIGN_OR_RETURN(
-        const auto rows, sequencer_->Read({replica_->log()->keys().head(), "", 0}, etcd_timeout_));
+        const auto reads,
+        sequencer_->ReadCurrent({{replica_->log()->keys().head(), "", 0}}, etcd_timeout_));
+    const std::vector<wal::SequencerRow>& rows = reads.front();
     wal::LogHead head;
     if (!rows.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(head, wal::DecodeHead(rows.front().value));
@@ -345,7 +413,8 @@ class ReadIndex::Impl {
 
   absl::StatusOr<ReadPoint> AskPeer(const wal::NodeName& name) {
     const wal::Lsn known = known_();
-    const auto reply = link_->Call(name, kReadIndexMethod, "", {}, {}, PeerTimeout());
+    const auto reply =
+        link_->Call(name, kReadIndexMethod, DescribeMembers(), {}, {}, PeerTimeout());
     if (absl::IsUnimplemented(reply.status())) {
       // An older node tells only how far it is.
       if (const auto view = AskForView(link_, name)) {
@@ -365,13 +434,18 @@ class ReadIndex::Impl {
                      .source = name};
   }
 
-  absl::StatusOr<std::string> AnswerPeer() {
+  absl::StatusOr<std::string> AnswerPeer(absl::string_view members) {
+    absl::Status doubt = CheckHasOwnWrites();
+    doubt.Update(CheckKnowsMembers(members));
     const wal::Lsn local = store_->committed_lsn();
     const storage::MutexLock lock(&mutex_);
     const Ticket ticket = TicketFor(&etcd_);
     while (!is_stopped_) {
       if (ticket.IsAnswered()) return absl::StrCat(etcd_.answer.lsn.value());
-      if (etcd_.IsDown()) return absl::StrCat(kUnconfirmedMark, local.value());
+      if (etcd_.IsDown()) {
+        REPOTXN_RETURN_IF_ERROR(doubt);
+        return absl::StrCat(kUnconfirmedMark, local.value());
+      }
       Request(ticket);
       finished_.Wait(&mutex_);
     }
@@ -384,6 +458,7 @@ class ReadIndex::Impl {
   wal::PeerLink* const link_;
   const std::vector<wal::NodeName> nodes_;
   const std::function<wal::Lsn()> known_;
+  const bool follows_crash_;
   const absl::Duration lease_;
   const Timeouts timeouts_;
   // Before the sequencer extends it for a long lease.
@@ -412,6 +487,7 @@ ReadIndex::~ReadIndex() = default;
 absl::StatusOr<ReadPoint> ReadIndex::Locate(absl::Duration timeout) {
   return impl_->Locate(timeout);
 }
+absl::StatusOr<ReadPoint> ReadIndex::Poll(absl::Duration timeout) { return impl_->Poll(timeout); }
 absl::StatusOr<ReadPoint> ReadIndex::Confirm(absl::Duration timeout) {
   return impl_->Confirm(timeout);
 }

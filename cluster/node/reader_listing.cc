@@ -71,7 +71,7 @@ absl::Status ReaderListing::Renew() {
                                              {keys_.position(self_), "", 0},
                                              {keys_.node(self_), "", 0},
                                              {keys_.head(), "", 0}};
-  REPOTXN_ASSIGN_OR_RETURN(const auto reads, sequencer_->ReadMany(ranges, kAnswerTimeout));
+  REPOTXN_ASSIGN_OR_RETURN(const auto reads, sequencer_->ReadCurrent(ranges, kAnswerTimeout));
   const auto &reader = reads[0], &position = reads[1], &alive = reads[2], &head = reads[3];
   if (reader.empty() || position.empty()) {
     {

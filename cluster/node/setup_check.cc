@@ -5,10 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "cluster/base/node_certificate.h"
 #include "cluster/etcd/etcd_client.h"
 #include "cluster/etcd/etcd_compactor.h"
@@ -86,12 +84,8 @@ class SetupCheck {
       const absl::Status again = (*etcd)->CheckAccess(keys_.record(), kSetupTimeout);
       if (!again.ok()) return Add(subject, kError, again.message());
       Add(subject, kOk, absl::StrCat(detail, " (etcd may tell it only to root)"));
-    } else if (HasEtcdStaleReadFix(version)) {
-      Add(subject, kOk, detail);
     } else {
-      Add(subject, kWarning,
-          absl::StrCat(detail, "; before 3.4.42, 3.5.28 and 3.6.9 a paused member can answer a ",
-                       "read with old data"));
+      Add(subject, kOk, detail);
     }
     if (etcd_ != nullptr) return;
     etcd_ = *std::move(etcd);
@@ -199,19 +193,6 @@ std::vector<SetupFinding> CheckSetup(const NodeOptions& options) {
   if (const absl::Status valid = CheckNodeOptions(options); !valid.ok())
     return {{"file", SetupFinding::Result::kError, std::string(valid.message())}};
   return SetupCheck(options).Run();
-}
-
-bool HasEtcdStaleReadFix(absl::string_view version) {
-  const std::vector<absl::string_view> parts = absl::StrSplit(version, absl::ByAnyChar(".-+"));
-  int major = 0;
-  int minor = 0;
-  int patch = 0;
-  if (parts.size() < 3 || !absl::SimpleAtoi(parts[0], &major) ||
-      !absl::SimpleAtoi(parts[1], &minor) || !absl::SimpleAtoi(parts[2], &patch)) {
-    return false;
-  }
-  const int first_fixed = minor == 4 ? 42 : minor == 5 ? 28 : minor == 6 ? 9 : 0;
-  return major > 3 || (major == 3 && minor >= 4 && patch >= first_fixed);
 }
 
 }  // namespace repotxn::cluster

@@ -26,10 +26,6 @@ struct SetupFinding {
 // Blocks for a few seconds for each endpoint and node that does not answer.
 std::vector<SetupFinding> CheckSetup(const NodeOptions& options);
 
-// Whether this version of etcd, such as "3.5.28", has the fix for stale reads from a paused member.
-// False if the text is no version.
-bool HasEtcdStaleReadFix(absl::string_view version);
-
 }  // namespace repotxn::cluster
 
 #endif  // REPOTXN_CLUSTER_NODE_SETUP_CHECK_H_

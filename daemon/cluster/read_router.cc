@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "admin/base/position.h"
 #include "daemon/base/metrics.h"
@@ -45,10 +46,6 @@ bool IsUploadAdvertisement(const Route& route) {
   return route.kind == RequestKind::kAdvertise && route.is_upload;
 }
 
-absl::Status NodeIsIsolated() {
-  return absl::UnavailableError("the node reaches neither etcd nor another node");
-}
-
 }  // namespace
 
 absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
@@ -62,9 +59,14 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Confirm(deadline - absl::Now()));
   } else if (must_be_current ||
              (!demand.is_strict.has_value() && !reads_locally_ && !request.is_delegated)) {
-    REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Locate(deadline - absl::Now()));
+    const absl::StatusOr<cluster::ReadPoint> found = node_->reads()->Locate(deadline - absl::Now());
+    if (!found.ok()) {
+      return absl::UnavailableError(absl::StrCat(
+          found.status().message(), "; ask another node",
+          must_be_current ? "" : ", or accept old data with the header `Repotxn-Strict: false`"));
+    }
+    point = *found;
   }
-  if (must_be_current && point.is_isolated) return NodeIsIsolated();
   if (!point.is_confirmed) ++unconfirmed_;
   UnconfirmedResponse marked(&out);
   Read read = {.route = route,
@@ -109,9 +111,7 @@ absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
         !store_->Health().ok()) {
       return behind();
     }
-    // Without etcd this node cannot catch up, and the response is marked.
-    is_current =
-        index->AwaitApplied(read.point.is_confirmed ? needed : read.at_least, kCatchUpWait);
+    is_current = index->AwaitApplied(needed, kCatchUpWait);
   }
   if (read.route.runs_on_owner) {
     local(read.body.NewReader(), read.out);  // Another node would only forward it back.
@@ -224,7 +224,7 @@ void ReadRouter::NoteBrokenFetch(const Route& route) {
 absl::Status ReadRouter::Readiness() {
   if (!node_->is_member() && !node_->is_reader())
     return absl::UnavailableError("the node is not a member of the cluster");
-  const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(kCatchUpWait);
+  const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Poll(kCatchUpWait);
   const bool must_be_current = !node_->may_serve_stale_reads();
   // etcd is slow, or an outage has just begun. Reads wait for the outcome.
   if (!point.ok()) return must_be_current ? point.status() : absl::OkStatus();
@@ -232,7 +232,9 @@ absl::Status ReadRouter::Readiness() {
       !store_->replica()->log()->record()) {
     return absl::UnavailableError("the cluster is not initialized");
   }
-  if (point->is_isolated) return NodeIsIsolated();
+  // Local reads need no member, but a node that reaches nobody is still the last one to ask.
+  if (!reads_locally_ || must_be_current || point->is_isolated)
+    REPOTXN_RETURN_IF_ERROR(point->doubt);
   if (must_be_current && !CatchUp(point->lsn))
     return absl::UnavailableError("the reader is catching up");
   // A node that lags still serves its reads through the node that has just answered.

@@ -163,9 +163,11 @@ void SharedState::SyncAfterTakeOver() {
 absl::Status SharedState::Exchange(const std::string& key, const RowEdit& edit) {
   const std::string prefix = log_->keys().shared();
   const uint64_t epoch = Epoch();
-  REPOTXN_ASSIGN_OR_RETURN(
-      std::vector<wal::SequencerRow> shown,
-      sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, kSharedCallTimeout));
+  const std::vector<wal::KeyRange> all = {{prefix, storage::PrefixEnd(prefix), 0}};
+  // An edit that changes nothing in an old row would be reported as done without a proposal.
+  REPOTXN_ASSIGN_OR_RETURN(auto reads, edit ? sequencer_->ReadCurrent(all, kSharedCallTimeout)
+                                            : sequencer_->ReadMany(all, kSharedCallTimeout));
+  std::vector<wal::SequencerRow> shown = std::move(reads.front());
   bool is_applied = false;
   for (int proposals = 0;; ++proposals) {
     SharedRows changes = MergeLocally(DecodeSharedRows(shown, prefix), /*is_complete=*/true);

@@ -3,7 +3,6 @@
 #include <string>
 
 #include "absl/time/clock.h"
-#include "cluster/node/setup_check.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/cluster/test_certificates.h"
@@ -40,15 +39,6 @@ TEST(NodeCertificateTest, NamesWhatTheOtherNodesWouldRefuse) {
   EXPECT_THAT(refusal(a.certificate, a.key, now - absl::Hours(3)), HasSubstr("not yet valid"));
   EXPECT_THAT(refusal(a.key, a.key, now), HasSubstr("not a PEM certificate"));
   EXPECT_THAT(refusal(a.certificate, "", now), HasSubstr("PEM key"));
-}
-
-TEST(SetupCheckTest, KnowsWhichVersionsOfEtcdReadStaleData) {
-  for (const char* fixed : {"3.4.42", "3.5.28", "3.6.9", "3.6.10", "3.7.0", "4.0.0"}) {
-    EXPECT_TRUE(HasEtcdStaleReadFix(fixed)) << fixed;
-  }
-  for (const char* old : {"3.3.50", "3.4.41", "3.5.27", "3.6.8", "3.6", "unknown"}) {
-    EXPECT_FALSE(HasEtcdStaleReadFix(old)) << old;
-  }
 }
 
 }  // namespace

@@ -276,6 +276,38 @@ TEST_F(EtcdSequencerTest, CompactionKeepsTheNewestRevisionsAndEveryNewestValue) 
   EXPECT_THAT(sequencer->Read({"/old", "", 0}, kPatience), IsOkAndHolds(ElementsAre(SequencerRow{"/old", "19"})));
 }
 
+TEST(EtcdVersions, KnowsWhichVersionsOfEtcdReadStaleData) {
+  for (const char* fixed : {"3.4.42", "3.5.28", "3.6.9", "3.6.10", "3.7.0", "4.0.0"}) {
+    EXPECT_TRUE(HasEtcdStaleReadFix(fixed)) << fixed;
+  }
+  for (const char* old :
+       {"3.3.50", "3.4.41", "3.5.27", "3.6.8", "3.7.0-alpha.0", "3.6", "unknown"}) {
+    EXPECT_FALSE(HasEtcdStaleReadFix(old)) << old;
+  }
+}
+
+// What a member applies from etcd's log cannot be old, whoever was paused meanwhile.
+TEST(EtcdVersions, ACurrentReadGoesThroughTheLogUnlessTheFixIsKnownToBeThere) {
+  auto cluster = EtcdCluster::Start({.members = 1});
+  if (absl::IsNotFound(cluster.status())) GTEST_SKIP() << "there is no etcd on this machine";
+  ASSERT_OK(cluster);
+  const std::unique_ptr<EtcdSequencer> sequencer = Connect((*cluster)->endpoints());
+  ASSERT_OK(sequencer->Propose({{}, {{"/head", "1", ""}}, {}}, kPatience));
+  EtcdClient observer({.endpoints = (*cluster)->endpoints(), .patience = kPatience});
+  const auto is_logged = [&] {
+    const etcdserverpb::StatusResponse before = observer.AskMembers().at(0);
+    EXPECT_THAT(sequencer->ReadCurrent({{"/head", "", 0}, {"/none", "", 0}}, kPatience),
+                IsOkAndHolds(ElementsAre(ElementsAre(SequencerRow{"/head", "1"}), IsEmpty())));
+    const etcdserverpb::StatusResponse after = observer.AskMembers().at(0);
+    EXPECT_EQ(after.header().revision(), before.header().revision());
+    return after.raftindex() > before.raftindex();
+  };
+
+  EXPECT_TRUE(is_logged());
+  ASSERT_OK(sequencer->Space());
+  EXPECT_NE(is_logged(), HasEtcdStaleReadFix(observer.AskMembers().at(0).version()));
+}
+
 // etcd also says "no space" of transactions that it has applied, when they made it pass its quota. Several writers fill
 // a small one; what each of them was told is what is in its log.
 TEST(EtcdSpace, WhoIsToldThatThereIsNoSpaceHasNothingInTheLog) {
@@ -308,6 +340,7 @@ TEST(EtcdSpace, WhoIsToldThatThereIsNoSpaceHasNothingInTheLog) {
               StatusIs(absl::StatusCode::kResourceExhausted));
   EXPECT_OK(sequencer->Read({"/new", "", 0}, kPatience));
   EXPECT_OK(sequencer->ReadMany({{"/new", "", 0}}, kPatience));
+  EXPECT_OK(sequencer->ReadCurrent({{"/new", "", 0}}, kPatience));
   ASSERT_OK_AND_ASSIGN(const SpaceUse after, sequencer->Space());
   EXPECT_TRUE(after.is_full);
   EXPECT_GT(after.file_bytes, before.file_bytes);

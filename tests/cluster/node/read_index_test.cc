@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "cluster/health/peer_positions.h"
+#include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/replica/log_restore.h"
 #include "tests/runner/labels.h"
@@ -23,6 +24,8 @@ REPOTXN_LABEL("*", kThreads);
 
 namespace repotxn::cluster {
 namespace {
+
+using ::testing::HasSubstr;
 
 constexpr absl::Duration kIndexPatience = absl::Seconds(30);
 
@@ -51,6 +54,9 @@ class ReadIndexTest : public ::testing::Test {
     return replicas_.world(0).store().committed_lsn();
   }
   void CutFromEtcd(size_t node) { replicas_.engine().CutOff(absl::StrCat("reader", node)); }
+  static std::string DoubtOf(ReadIndex& index) {
+    return index.Poll(kIndexPatience).value().doubt.ToString();
+  }
 
   testing::Replicas replicas_{3};
   std::vector<std::unique_ptr<wal::Sequencer>> etcd_;
@@ -83,13 +89,70 @@ TEST_F(ReadIndexTest, FindsTheNewestWriteThroughWhateverAnswers) {
   EXPECT_TRUE(absl::IsUnavailable(reader->Confirm(absl::Milliseconds(10)).status()));
 
   replicas_.network().SetDown(replicas_.names()[2], true);
-  ASSERT_OK_AND_ASSIGN(const ReadPoint alone, reader->Locate(kIndexPatience));
+  ASSERT_OK_AND_ASSIGN(const ReadPoint alone, reader->Poll(kIndexPatience));
   EXPECT_TRUE(alone.is_isolated);
-  EXPECT_EQ(alone.lsn, replicas_.world(2).store().committed_lsn());
+  EXPECT_TRUE(absl::IsUnavailable(reader->Locate(absl::Milliseconds(10)).status()));
 
   replicas_.engine().Reconnect("reader2");
   ASSERT_OK_AND_ASSIGN(const ReadPoint back, reader->Confirm(kIndexPatience));
   EXPECT_EQ(back.lsn, replicas_.world(0).store().committed_lsn());
+}
+
+TEST_F(ReadIndexTest, WithoutEtcdOneSilentMemberIsEnoughToRefuse) {
+  const auto reader = Index(2), follower = Index(1), owner = Index(0);
+  Write();
+  for (size_t node = 0; node < 3; ++node) CutFromEtcd(node);
+  replicas_.network().SetDown(replicas_.names()[0], true);
+
+  ASSERT_OK_AND_ASSIGN(const ReadPoint polled, reader->Poll(kIndexPatience));
+  EXPECT_FALSE(polled.is_isolated);
+  const absl::Status located = reader->Locate(kIndexPatience).status();
+  EXPECT_TRUE(absl::IsUnavailable(located));
+  EXPECT_THAT(located.ToString(), HasSubstr("neither etcd nor node n0"));
+}
+
+TEST_F(ReadIndexTest, AnOwnerThatHasCrashedVouchesForNothingUntilItReachesEtcd) {
+  Write();
+  ASSERT_OK(replicas_.FollowAll());
+  for (size_t node = 0; node < 3; ++node) {
+    ASSERT_OK(replicas_.replica(node).log()->ReadRecord());
+    ASSERT_OK(replicas_.world(node).store().RunBackgroundWork());
+    ASSERT_OK(replicas_.world(node).store().Checkpoint());
+    CutFromEtcd(node);
+  }
+  const auto restart = [&](size_t node) {
+    replicas_.Crash(node);
+    replicas_.engine().CutOff(replicas_.names()[node].text());
+    ASSERT_OK(replicas_.Open(node));
+  };
+  restart(1);
+  {
+    const auto reader = Index(2), follower = Index(1), owner = Index(0);
+    EXPECT_EQ(DoubtOf(*reader), "OK");
+  }
+  Write();
+  restart(0);
+  const auto reader = Index(2), follower = Index(1), owner = Index(0);
+  EXPECT_THAT(DoubtOf(*reader), HasSubstr("node n0"));
+  EXPECT_THAT(DoubtOf(*owner), HasSubstr("since its crash"));
+
+  replicas_.engine().Reconnect(replicas_.names()[0].text());
+  ASSERT_OK(replicas_.Follow(0));
+  ASSERT_OK(replicas_.replica(0).log()->ReadRecord());
+  EXPECT_EQ(DoubtOf(*owner), "OK");
+}
+
+TEST_F(ReadIndexTest, ANodeThatHasMissedANewMemberIsNotAnswered) {
+  ASSERT_OK(replicas_.replica(2).log()->ReadRecord());
+  const size_t joining = replicas_.Grow();
+  ASSERT_OK(replicas_.Open(joining));
+  ASSERT_OK(replicas_.Follow(joining));
+  ASSERT_OK(replicas_.replica(0).ChangeMembers({replicas_.names()[joining], {}}));
+  const auto reader = Index(2), follower = Index(1), owner = Index(0);
+  for (size_t node = 0; node < 3; ++node) CutFromEtcd(node);
+
+  ASSERT_EQ(reader->Peers().size(), 2U);
+  EXPECT_THAT(DoubtOf(*reader), HasSubstr("node n0"));
 }
 
 TEST_F(ReadIndexTest, ConfirmsNothingWhileAPeerHasEntriesThatEtcdHasLost) {
@@ -129,12 +192,16 @@ class LateSequencer final : public wal::Sequencer {
  public:
   explicit LateSequencer(wal::Sequencer* etcd) : etcd_(etcd) {}
 
-  absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange& range,
-                                                      absl::Duration timeout) override {
-    auto rows = etcd_->Read(range, timeout);
+  absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> ReadCurrent(
+      const std::vector<wal::KeyRange>& ranges, absl::Duration timeout) override {
+    auto rows = etcd_->ReadCurrent(ranges, timeout);
     if (!has_read.HasBeenNotified()) has_read.Notify();
     may_answer.WaitForNotification();
     return rows;
+  }
+  absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange&,
+                                                      absl::Duration) override {
+    return Unexpected();
   }
   absl::StatusOr<wal::Decision> Propose(const wal::Proposal&, absl::Duration) override {
     return Unexpected();
@@ -152,7 +219,7 @@ class LateSequencer final : public wal::Sequencer {
 
  private:
   static absl::Status Unexpected() {
-    ADD_FAILURE() << "a read index only reads";
+    ADD_FAILURE() << "a read index makes only current reads";
     return absl::UnimplementedError("");
   }
 
