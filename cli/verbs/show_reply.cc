@@ -105,6 +105,8 @@ ExitCode CodeOf(const admin::Reply& reply) {
     return body.value("outcome", "") == "unknown" ? ExitCode::kUnknown : ExitCode::kRefused;
   }
   if (!body.value("healthy", true)) return ExitCode::kFoundWrong;
+  // `cluster members` has a field of that name too, but only guesses it from the leases.
+  if (body.contains("risks") && !body.value("writable", true)) return ExitCode::kFoundWrong;
   const bool is_wrong =
       body.value("damaged", false) || !body.value("identical", true) || !body.value("ok", true);
   // A comparison that has left out a node proves nothing about it.

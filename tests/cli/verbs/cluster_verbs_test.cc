@@ -1,8 +1,10 @@
 #include <map>
+#include <sstream>
 #include <string>
 #include <vector>
 
 #include "cli/verbs/admin_verbs.h"
+#include "cli/verbs/show_reply.h"
 #include "gtest/gtest.h"
 #include "tests/support/status_matchers.h"
 
@@ -43,6 +45,19 @@ TEST(ClusterVerbsTest, AskAServerForWhatTheySay) {
     EXPECT_EQ(call->method, "POST");
     EXPECT_EQ(call->path, one.path);
     EXPECT_EQ(call->body, one.body + "\n");
+  }
+}
+
+TEST(ClusterVerbsTest, StatusFailsExactlyWhenNothingCanBeWritten) {
+  for (const bool json : {false, true}) {
+    for (const bool is_writable : {false, true}) {
+      admin::Reply reply;
+      reply.body = {{"writable", is_writable}, {"at_risk", true}, {"risks", {"node c is down"}}};
+      std::ostringstream out, err;
+      EXPECT_EQ(ShowReply(*FindAdminVerb({"cluster", "status"}), json, reply, out, err),
+                is_writable ? ExitCode::kOk : ExitCode::kFoundWrong);
+      EXPECT_NE(out.str().find("node c is down"), std::string::npos);
+    }
   }
 }
 

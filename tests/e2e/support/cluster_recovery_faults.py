@@ -61,7 +61,7 @@ def restore_etcd(scene):
         return not any(node.status().get("writes_here") for node in scene.nodes)
 
     wait_for("nodes that do not write", nobody_writes, REFUSED_SECONDS)
-    status = json.loads(command(scene, scene.nodes[1], "cluster", "status", "--json"))
+    status = json.loads(command(scene, scene.nodes[1], "cluster", "status", "--json", codes=(1,)))
     if not any("restored from a backup" in risk for risk in status["risks"]):
         e2e.fail(f"etcd ends at {status['head_lsn']} of {known}, and at risk is {status['risks']}")
     outcome = scene.probe(scene.nodes[0])
