@@ -41,8 +41,8 @@ class RepositoryObjects {
   virtual ObjectFormat format() const = 0;
 
   // Accepts HEAD, a full or short ref name or a full object id, followed by any of ~N, ^N, ^{} and
-  // ^{type}, and last by :path. As in Git, a tag hides a branch of the same short name. Every ref
-  // that is tried, found or not, is a declared read.
+  // ^{type}, and last by :path. A short name that stands for refs with different values, such as a
+  // tag and a branch, is kInvalidArgument. Every ref that it may stand for is a declared read.
   virtual absl::StatusOr<ObjectId> Resolve(absl::string_view revision) = 0;
 
   // Type and size, for an object of any size.

@@ -6,6 +6,7 @@
 #define REPOTXN_TXN_STORED_OBJECTS_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -37,6 +38,13 @@ class StoredObjects : public RepositoryObjects {
   virtual absl::StatusOr<bool> IsReached(const ObjectId& commit,
                                          absl::Span<const ObjectId> tips) = 0;
 };
+
+// The ref that the name of a revision stands for, with its resolved value; none if there is no such
+// ref. Refs that the patterns `hidden` hide count as absent. kInvalidArgument if it stands for
+// several refs that differ: otherwise whoever may push a tag could replace a protected branch.
+absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(
+    Transaction& transaction, const RepositoryId& id, const std::string& name,
+    absl::Span<const std::string> hidden = {});
 
 // Ends a read-only transaction as soon as its next ReadBlobStream() or RunGit() streams. A slow
 // client then keeps nothing of other repositories, not even what an expunge removes there.

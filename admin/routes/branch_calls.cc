@@ -198,7 +198,7 @@ absl::Status CheckKindsAreKept(txn::RepositoryObjects& git, const ObjectId& pare
 // The parent of a new branch's first commit, or no id.
 absl::StatusOr<ObjectId> StartOfBranch(const ShownContent& shown, const BranchWrite& write,
                                        const std::optional<std::string>& start) {
-  if (start) return shown.ResolveUnambiguous(*start);
+  if (start) return shown.ResolveCommit(*start);
   if (write.expected) return ObjectId();
   // A mistyped name must not silently begin an unrelated history.
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection branches,
@@ -277,7 +277,7 @@ absl::StatusOr<Reply> MergeBranches(const Matched& matched) {
     // Merge() would peel a tag, and the result would then replace it.
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo ours, shown.git().Info(tip));
     REPOTXN_RETURN_IF_ERROR(objects::CheckObjectType(tip, ours.type, objects::ObjectType::kCommit));
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, shown.ResolveUnambiguous(from));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, shown.ResolveCommit(from));
     REPOTXN_ASSIGN_OR_RETURN(const txn::MergeResult merge,
                              txn::Merge(shown.transaction(), shown.id(), tip, theirs,
                                         {methods.at(method), write.message, write.author.At(now),

@@ -120,28 +120,13 @@ absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
   return shown;
 }
 
-absl::StatusOr<std::vector<refs::NamedRef>> ShownContent::RefsNamed(const std::string& name) const {
-  std::vector<refs::NamedRef> found;
-  for (const std::string& candidate : objects::RefsNamedBy(name)) {
-    const absl::StatusOr<refs::RefName> ref = refs::RefName::Parse(candidate);
-    if (!ref.ok() || objects::IsRefHidden(hidden_, candidate)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
-                             protocol::ReadResolved(*transaction_, id_, *ref));
-    if (!value.is_object()) continue;
-    found.push_back({*ref, value});
-    // A full name is never ambiguous.
-    if (candidate == name) break;
-  }
-  return found;
-}
-
 absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) const {
   REPOTXN_ASSIGN_OR_RETURN(const objects::Revision parsed, objects::ParseRevision(revision));
   const auto oid = ObjectId::FromHex(absl::AsciiStrToLower(parsed.name), git_->format());
   if (!oid.ok()) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto named, RefsNamed(parsed.name));
-    if (!named.empty())
-      return git_->Resolve(named.front().name.text() + revision.substr(parsed.name.size()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto ref,
+                             txn::FindNamedRef(*transaction_, id_, parsed.name, hidden_));
+    if (ref) return git_->Resolve(ref->name.text() + revision.substr(parsed.name.size()));
     if (parsed.name == "HEAD") return absl::NotFoundError("the branch of HEAD has no commit yet");
   }
   if (hidden_.empty()) return git_->Resolve(revision);
@@ -157,18 +142,6 @@ absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) cons
 absl::StatusOr<ObjectId> ShownContent::ResolveCommit(const std::string& revision) const {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, Resolve(revision));
   return git_->Resolve(oid.ToHex() + "^{commit}");
-}
-
-absl::StatusOr<ObjectId> ShownContent::ResolveUnambiguous(const std::string& revision) const {
-  REPOTXN_ASSIGN_OR_RETURN(const objects::Revision parsed, objects::ParseRevision(revision));
-  REPOTXN_ASSIGN_OR_RETURN(const auto named, RefsNamed(parsed.name));
-  for (const refs::NamedRef& other : named) {
-    if (other.value.SameAs(named.front().value)) continue;
-    return absl::InvalidArgumentError(
-        absl::StrCat("ambiguous revision ", objects::QuoteInput(parsed.name), ": expected ",
-                     named.front().name.text(), " or ", other.name.text()));
-  }
-  return ResolveCommit(revision);
 }
 
 absl::StatusOr<bool> ShownContent::IsReached(const ObjectId& oid) const {

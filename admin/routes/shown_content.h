@@ -50,9 +50,6 @@ class ShownContent {
   absl::StatusOr<ObjectId> Resolve(const std::string& revision) const;
   // The same, peeled to a commit.
   absl::StatusOr<ObjectId> ResolveCommit(const std::string& revision) const;
-  // The same for a write. kInvalidArgument if the name stands for several refs that differ, such as
-  // a tag and a branch: otherwise whoever may push a tag could change what is merged.
-  absl::StatusOr<ObjectId> ResolveUnambiguous(const std::string& revision) const;
 
   // Runs a Git command that reads, limited to `path` unless that is empty. No other argument may
   // be a client's text by itself.
@@ -69,8 +66,6 @@ class ShownContent {
  private:
   ShownContent(const Matched* matched, txn::Transaction* transaction)
       : matched_(matched), transaction_(transaction) {}
-  // The shown refs that `name` may stand for, in Git's order, with their resolved values.
-  absl::StatusOr<std::vector<refs::NamedRef>> RefsNamed(const std::string& name) const;
   absl::StatusOr<bool> IsReached(const ObjectId& oid) const;
 
   const Matched* matched_;

@@ -65,8 +65,10 @@ absl::StatusOr<Revision> ParseRevision(absl::string_view text) {
 }
 
 std::vector<std::string> RefsNamedBy(const std::string& name) {
-  return {name == "@" ? "HEAD" : name, "refs/" + name,         "refs/tags/" + name,
-          "refs/heads/" + name,        "refs/remotes/" + name, "refs/remotes/" + name + "/HEAD"};
+  if (name == "@" || name == "HEAD") return {"HEAD"};
+  if (name.starts_with("refs/")) return {name};
+  return {"refs/" + name, "refs/tags/" + name, "refs/heads/" + name, "refs/remotes/" + name,
+          "refs/remotes/" + name + "/HEAD"};
 }
 
 absl::StatusOr<ObjectId> FollowRevision(ObjectSource& source, const ObjectId& start,

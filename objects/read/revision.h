@@ -29,8 +29,9 @@ struct Revision {
 // Errors: kInvalidArgument.
 absl::StatusOr<Revision> ParseRevision(absl::string_view text);
 
-// The refs that the name of a revision may stand for, in Git's order of precedence. Some may be no
-// valid names.
+// The refs that the name of a revision may stand for, in Git's order. Some may be no valid names.
+// Unlike in Git, HEAD and a full name stand only for themselves, so that a tag cannot take the
+// place of one that is absent.
 std::vector<std::string> RefsNamedBy(const std::string& name);
 
 // Applies the steps and the path to `start`, the value of the name. Errors: as in

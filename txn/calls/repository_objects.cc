@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "objects/config/parsed_config.h"
 #include "objects/format/input_errors.h"
 #include "objects/read/ancestry.h"
 #include "objects/read/commit_log.h"
@@ -33,13 +34,8 @@ using objects::ObjectType;
 
 absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& id,
                                           const std::string& name) {
-  const auto read = [&](const refs::RefName& ref) { return txn.ReadRef(id, ref); };
-  for (const std::string& candidate : objects::RefsNamedBy(name)) {
-    const auto ref = refs::RefName::Parse(candidate);
-    if (!ref.ok()) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef resolved, refs::ResolveSymbolic(*ref, read));
-    if (resolved.value.is_object()) return resolved.value.oid();
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto ref, FindNamedRef(txn, id, name));
+  if (ref) return ref->value.oid();
   if (refs::FindRefNameFault(name) && refs::FindRefNameFault("refs/heads/" + name))
     return objects::InvalidInput("revision", name, "a ref name or a full object id");
   return absl::NotFoundError(absl::StrCat("unknown revision ", objects::QuoteInput(name),
@@ -299,6 +295,26 @@ class CalledObjects final : public objects::ObjectSource {
 };
 
 }  // namespace
+
+absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(Transaction& transaction,
+                                                           const RepositoryId& id,
+                                                           const std::string& name,
+                                                           absl::Span<const std::string> hidden) {
+  const auto read = [&](const refs::RefName& ref) { return transaction.ReadRef(id, ref); };
+  std::optional<refs::NamedRef> found;
+  for (const std::string& candidate : objects::RefsNamedBy(name)) {
+    const auto ref = refs::RefName::Parse(candidate);
+    if (!ref.ok() || objects::IsRefHidden(hidden, candidate)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef resolved, refs::ResolveSymbolic(*ref, read));
+    if (!resolved.value.is_object()) continue;
+    if (!found) found = {*ref, resolved.value};
+    if (resolved.value.SameAs(found->value)) continue;
+    return absl::InvalidArgumentError(absl::StrCat("ambiguous revision ", objects::QuoteInput(name),
+                                                   ": expected ", found->name.text(), " or ",
+                                                   candidate));
+  }
+  return found;
+}
 
 absl::StatusOr<std::vector<ObjectId>> RepositoryObjects::Log(const ObjectId& tip,
                                                              const objects::LogOptions& options) {

@@ -134,13 +134,13 @@ TEST_P(RepositoryObjectsTest, AgreesWithGitOnRevisionsAndAncestry) {
   const ObjectId inner = odb->WriteTag({all[14], ObjectType::kCommit, "i", author_}).value();
   ASSERT_OK(Point(*txn_, id_, "refs/tags/v",
                   odb->WriteTag({inner, ObjectType::kTag, "v", author_}).value()));
-  ASSERT_OK(Point(*txn_, id_, "refs/heads/v", all[13]));
+  ASSERT_OK(Point(*txn_, id_, "refs/heads/w", all[13]));
   ASSERT_OK(Point(*txn_, id_, "refs/remotes/o/HEAD", all[12]));
   ASSERT_OK(Point(*txn_, id_, "HEAD", all[15]));
   CommitAndFsck();
 
   std::vector<std::string> revisions;
-  for (const char* name : {"HEAD", "@", "main", "v", "heads/v", "refs/tags/v", "o", "heads",
+  for (const char* name : {"HEAD", "@", "main", "v", "heads/w", "refs/tags/v", "o", "heads",
                            "main/x", "none", commits_[1].c_str()}) {
     for (const char* suffix : {"",          "~",       "~0",
                                "~2",        "~99",     "^",
