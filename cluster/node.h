@@ -145,6 +145,9 @@ class Node {
   // Declares a setting of the embedder that should be equal on all nodes. WarningsOf() a survey shows the values where it is not,
   // except those that start with kHiddenSetting. The other nodes get the value, so give a digest in place of a secret.
   void DeclareSetting(const std::string& name, const std::string& value);
+  // Declares why the embedder refuses some writes on this node, or with "" that it no longer does. Surveys show "node NAME " and
+  // `fault` as a risk, and the node leaves the log to one without a fault.
+  void DeclareFault(std::string fault);
 
   // Hands over when it can, takes the announcement away, closes the store.
   absl::Status Stop();

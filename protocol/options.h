@@ -63,6 +63,9 @@ struct ReceivePackOptions {
   size_t hook_jobs_max = 128;
   // Lets everybody push. Otherwise a push needs a Request::actor or ServerOptions::authorize.
   bool allows_anonymous = false;
+  // Runs before the first hook, also for the API's commits. An error refuses the push, as
+  // on a node whose hooks_directory differs from that of the other nodes.
+  std::function<absl::Status()> check_hooks = nullptr;
 };
 
 struct UploadPackOptions {

@@ -148,7 +148,13 @@ NodeReport LocalCondition::Report() {
     }
     AddWeakness(&report);
   }
+  if (report.fault.empty()) report.fault = declared_fault_;
   return report;
+}
+
+void LocalCondition::SetDeclaredFault(std::string fault) {
+  const storage::MutexLock lock(&mutex_);
+  declared_fault_ = std::move(fault);
 }
 
 void LocalCondition::AddWeakness(NodeReport* report) const {

@@ -51,6 +51,8 @@ class LocalCondition {
   // The result of the node's latest round of work.
   void NoteRound(const absl::Status& round) ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteHandOver() ABSL_LOCKS_EXCLUDED(mutex_);
+  // As Node::DeclareFault().
+  void SetDeclaredFault(std::string fault) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   absl::Status ProbeStore() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -67,6 +69,7 @@ class LocalCondition {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Status apply_failure_ ABSL_GUARDED_BY(mutex_);
   absl::Status round_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("node has just started");
+  std::string declared_fault_ ABSL_GUARDED_BY(mutex_);
   std::string write_failure_ ABSL_GUARDED_BY(mutex_);
   // The free space that a failed write needed.
   int64_t needed_bytes_ ABSL_GUARDED_BY(mutex_) = 0;

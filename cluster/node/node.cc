@@ -327,10 +327,14 @@ class Node::Impl {
     // Only a copy from a node of this etcd shows that the data belongs there.
     if (!binding.ok()) REPOTXN_RETURN_IF_ERROR(catch_up.ReplaceDamagedStore(binding));
     REPOTXN_RETURN_IF_ERROR(catch_up.CopyIfNeeded());
-    auto opened = txn::Store::Open(root, store_options, &replication_);
+    const auto open = [&] {
+      replication_.is_new_copy = catch_up.has_copied();
+      return txn::Store::Open(root, store_options, &replication_);
+    };
+    auto opened = open();
     if (absl::IsDataLoss(opened.status())) {
       REPOTXN_RETURN_IF_ERROR(catch_up.ReplaceDamagedStore(opened.status()));
-      opened = txn::Store::Open(root, store_options, &replication_);
+      opened = open();
     }
     REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
     REPOTXN_RETURN_IF_ERROR(RecallPromise(*file_system_, store_->replica()->log()));
@@ -447,6 +451,7 @@ absl::Status Node::CheckReachesOwner() const { return impl_->CheckReachesOwner()
 absl::Status Node::ReloadCertificates() { return impl_->ReloadCertificates(); }
 absl::Time Node::certificate_expiry() const { return impl_->profile()->certificate_expiry(); }
 void Node::DeclareSetting(const std::string& name, const std::string& value) { impl_->profile()->SetSetting(name, value); }
+void Node::DeclareFault(std::string fault) { impl_->condition()->SetDeclaredFault(std::move(fault)); }
 absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl_->ReadBarrier(timeout); }
 absl::StatusOr<ClusterStatus> Node::Status() { return impl_->Status(); }
 Survey Node::TakeSurvey() { return impl_->TakeSurvey(); }

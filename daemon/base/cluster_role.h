@@ -70,6 +70,8 @@ class ClusterRole {
                             LocalRead local) = 0;
   // Waits until this node has every acknowledged write. Returns whether that is confirmed.
   virtual bool CatchUp() = 0;
+  // Why this node must run no push, because its hooks differ from those of the others, or OK.
+  virtual absl::Status CheckHooks() = 0;
   // Learns of a failed push of `bytes`, which may show a fault of this machine.
   virtual void NoteWriteFailure(const absl::Status& failure, int64_t bytes) = 0;
 

@@ -1,5 +1,6 @@
 #include "daemon/cluster/cluster_node.h"
 
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -9,6 +10,7 @@
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/cluster_status.h"
 #include "daemon/cluster/etcd_space.h"
+#include "daemon/cluster/hook_agreement.h"
 #include "daemon/cluster/read_router.h"
 #include "daemon/cluster/starting_server.h"
 #include "daemon/cluster/tunnel.h"
@@ -29,7 +31,10 @@ class ClusterNode final : public ClusterRole {
         tunnel_(node_->link(), cluster::Node::kEmbedderCallsMax,
                 ForwardProbeTimeout(node_->options().lease)),
         reads_(node_.get(), api_.forwarder(), options.local_reads) {
-    if (authorizer_ != nullptr) DeclareTokens();
+    if (authorizer_ == nullptr) return;
+    DeclareTokens();
+    // A reader never owns the log, so it runs no hooks.
+    if (!node_->is_reader()) hooks_.emplace(node_.get(), options.push.hooks_directory);
   }
 
   ClusterApi* api() { return &api_; }
@@ -65,6 +70,7 @@ class ClusterNode final : public ClusterRole {
     if (point.ok() && point->lsn == wal::Lsn::Zero() && !has_owner) return false;
     return point.ok() && node_->reads()->AwaitApplied(point->lsn, lease()) && point->is_confirmed;
   }
+  absl::Status CheckHooks() override { return hooks_ ? hooks_->Check() : absl::OkStatus(); }
   void NoteWriteFailure(const absl::Status& failure, int64_t bytes) override {
     node_->NoteWriteFailure(failure, bytes);
   }
@@ -115,6 +121,7 @@ class ClusterNode final : public ClusterRole {
   void CloseTunnel() override { tunnel_.Close(); }
   void GiveLogAway(absl::Duration patience) override { api_.GiveLogAway(patience); }
   absl::Status Stop() override {
+    if (hooks_) hooks_->Stop();
     // This asks etcd, because is_member() lags behind a removal.
     DropEventsFileOf(node_->options().self, node_.get());
     return node_->Stop();
@@ -131,6 +138,7 @@ class ClusterNode final : public ClusterRole {
   ClusterApi api_;
   TunnelServer tunnel_;
   ReadRouter reads_;
+  std::optional<HookAgreement> hooks_;
 };
 
 absl::StatusOr<cluster::NodeOptions> ReadClusterFile(const std::string& path) {

@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "daemon/routes/git_stream.h"
 #include "services/bucket_cache.h"
+#include "txn/calls/moved_path.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -59,6 +60,14 @@ void NotePushFailure(txn::Store* store, ClusterRole* cluster, const txn::Reposit
   cluster->NoteWriteFailure(failure, bytes);
 }
 
+// Tells the caller where a repository has moved, if the token covers that path.
+protocol::Result ResultFor(const Caller& caller, protocol::Result result) {
+  const std::optional<std::string> moved_to = txn::NewPathNamedBy(result.status);
+  if (moved_to && caller.prefix.Covers(*moved_to))
+    result.status = absl::Status(result.status.code(), result.status.message());
+  return result;
+}
+
 }  // namespace
 
 protocol::Result WatchPush(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
@@ -78,7 +87,7 @@ protocol::Result WatchPush(txn::Store* store, ClusterRole* cluster, const txn::R
   return result;
 }
 
-void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path,
+void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path, const Caller& caller,
                           const HttpRequest& request, ResponseWriter& out) {
   HttpGitStream stream(nullptr, out,
                        is_upload ? "application/x-git-upload-pack-advertisement"
@@ -86,7 +95,7 @@ void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path,
   const protocol::Result result =
       server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, "", request), stream);
   if (!is_upload) NotePushFailure(store_, cluster_, path, result.status, 0);
-  stream.Finish(result);
+  stream.Finish(ResultFor(caller, result));
 }
 
 void GitRoutes::Fetch(const txn::RepositoryPath& path, const HttpRequest& request,
@@ -99,7 +108,7 @@ void GitRoutes::Fetch(const txn::RepositoryPath& path, const HttpRequest& reques
   stream.Finish(server_.ServeStateless(FetchOf(path, request), stream));
 }
 
-void GitRoutes::Push(const txn::RepositoryPath& path, absl::string_view actor,
+void GitRoutes::Push(const txn::RepositoryPath& path, const Caller& caller,
                      const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   if (request.Header("content-type") != "application/x-git-receive-pack-request") {
     return out.Reply(415, "text/plain",
@@ -107,8 +116,8 @@ void GitRoutes::Push(const txn::RepositoryPath& path, absl::string_view actor,
   }
   WatchPush(store_, cluster_, path, body, [&](const BodyReader& counted) {
     HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
-    protocol::Result result = server_.ServeStateless(PushOf(path, actor, request), stream);
-    stream.Finish(result);
+    protocol::Result result = server_.ServeStateless(PushOf(path, caller.name, request), stream);
+    stream.Finish(ResultFor(caller, result));
     return result;
   });
 }

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 
+#include "daemon/base/access.h"
 #include "daemon/base/cluster_role.h"
 #include "daemon/http/http_message.h"
 #include "protocol/server.h"
@@ -23,13 +24,13 @@ class GitRoutes {
       : store_(store), cluster_(cluster), server_(store, options) {}
 
   // Answers GET info/refs. 404 when the repository is absent and would not be created by a push.
-  void Advertise(bool is_upload, const txn::RepositoryPath& path, const HttpRequest& request,
-                 ResponseWriter& out);
+  void Advertise(bool is_upload, const txn::RepositoryPath& path, const Caller& caller,
+                 const HttpRequest& request, ResponseWriter& out);
   // Answers POST git-upload-pack.
   void Fetch(const txn::RepositoryPath& path, const HttpRequest& request, const BodyReader& body,
              ResponseWriter& out);
-  // Answers POST git-receive-pack. `actor` is who pushes, for the log; may be empty.
-  void Push(const txn::RepositoryPath& path, absl::string_view actor, const HttpRequest& request,
+  // Answers POST git-receive-pack.
+  void Push(const txn::RepositoryPath& path, const Caller& caller, const HttpRequest& request,
             const BodyReader& body, ResponseWriter& out);
   protocol::Server* server() { return &server_; }
   protocol::FetchMetrics Metrics() const { return server_.Metrics(); }

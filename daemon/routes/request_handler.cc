@@ -52,13 +52,14 @@ class WatchedWriter final : public ResponseFilter {
   int status_ = 500;
 };
 
-protocol::ServerOptions GitOptionsOf(const ServerOptions& options) {
+protocol::ServerOptions GitOptionsOf(const ServerOptions& options, ClusterRole* cluster) {
   protocol::ServerOptions git = {.push = options.push, .fetch = options.fetch};
   // The router has chosen the node that answers a fetch, as the request's headers demand.
   git.fetch.allows_stale_reads = true;
   protocol::ReceivePackOptions& receive = git.push;
   // The authorizer has decided before a request gets here.
   receive.allows_anonymous = true;
+  if (cluster != nullptr) receive.check_hooks = [cluster] { return cluster->CheckHooks(); };
   receive.pack_bytes_max = options.http.body_bytes_max;
   protocol::PushRequestLimits& limits = receive.request_limits;
   const size_t bytes_per_ref = limits.bytes_max / limits.commands_max;
@@ -86,7 +87,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       body_bytes_max_(options.http.body_bytes_max),
       packing_timeout_(options.packing_timeout),
       append_metrics_(std::move(append_metrics)),
-      git_(store, GitOptionsOf(options), cluster),
+      git_(store, GitOptionsOf(options, cluster), cluster),
       rest_(store, git_.server(), BackupHostOf(options.backup_directory, options.store, cluster),
             cluster) {}
 
@@ -234,10 +235,10 @@ void RequestHandler::Git(const Route& route, const Caller& caller, const HttpReq
   const auto path = txn::RepositoryPath::ParseUrl(route.repository);
   if (!path.ok()) return ReplyTextError(path.status(), out);
   if (route.kind == RequestKind::kAdvertise) {
-    git_.Advertise(route.is_upload, *path, request, out);
+    git_.Advertise(route.is_upload, *path, caller, request, out);
   } else {
     route.is_upload ? git_.Fetch(*path, request, body, out)
-                    : git_.Push(*path, caller.name, request, body, out);
+                    : git_.Push(*path, caller, request, body, out);
   }
 }
 

@@ -153,6 +153,8 @@ PushGuards::PushGuards(const PushContext& context, const PushRequest& request,
 absl::Status PushGuards::FindHooks(txn::Transaction& txn, const std::optional<RepositoryId>& id,
                                    const PushPolicy& policy) {
   REPOTXN_ASSIGN_OR_RETURN(server_hooks_, ReadServerHooks(context_.options->hooks_directory));
+  if (context_.options->check_hooks)
+    REPOTXN_RETURN_IF_ERROR(CallHost("the check of the hooks", context_.options->check_hooks));
   REPOTXN_ASSIGN_OR_RETURN(hooks_,
                            id ? ReadHookSet(txn, *id, policy, server_hooks_) : server_hooks_);
   return id ? HintAtMissingHooksPath(txn, *id, policy, &hooks_) : absl::OkStatus();
