@@ -14,6 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/capture.h"
@@ -71,13 +72,24 @@ class HookDirectory {
   // Returns what was written since the last successful call, for transaction `id`. New objects are
   // hashed and checked like pushed ones, with the errors of ObjectStaging::IndexPack().
   virtual absl::StatusOr<HookWrites> Collect(const TransactionId& id) = 0;
+  // What Collect() would return now, without the objects. It leaves the writes for that call.
+  virtual absl::StatusOr<HookWrites> Preview() = 0;
+
+  // Gives the refs of `copies`, which are of one existing repository, the same newest values, while
+  // programs may run in them. A write to such a ref that was not collected yet is dropped. A copy
+  // whose refs cannot be changed is logged and made unusable for Git; its writes can still be
+  // collected. After an error no copy has changed.
+  static absl::Status Refresh(absl::Span<HookDirectory* const> copies);
 };
 
 // Stages `writes` for repository `id`. If somebody else has changed one of the refs or files since
 // the hooks saw it, the result is kFailedPrecondition, unless it has the new value already or both
 // only appended to a file. A change of the ref format does not count as a change of `config`. After
 // an error, abort the transaction.
-absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes);
+//
+// With `left_out`, a write that is refused is only described there, and the others are staged.
+absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes,
+                             std::vector<std::string>* left_out = nullptr);
 
 }  // namespace repotxn::txn
 

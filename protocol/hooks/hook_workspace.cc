@@ -27,12 +27,22 @@ std::vector<std::string> WarningsOf(const txn::HookWrites& writes) {
   for (const std::string& dropped : writes.dropped) {
     if (warnings.size() == kHookWarningsMax) {
       warnings.push_back(absl::StrCat(writes.dropped.size() - kHookWarningsMax,
-                                      " more files that a hook wrote were not kept"));
+                                      " more writes of a hook were not kept"));
       break;
     }
     warnings.push_back(storage::CleanLine(absl::StrCat("a hook's write was not kept: ", dropped)));
   }
   return warnings;
+}
+
+HookWorkspace::~HookWorkspace() {
+  if (copies_ != nullptr) copies_->Remove(directory_.get());
+}
+
+void HookWorkspace::Join(HookCopies* copies) {
+  if (copies_ != nullptr || !directory_->repository()) return;
+  copies_ = copies;
+  copies_->Add(directory_.get());
 }
 
 absl::StatusOr<bool> HookWorkspace::Call(HookPlace place, const HookCall& call,
@@ -61,23 +71,35 @@ bool HookWorkspace::HasJobs(const std::vector<storage::RunningProcess>& processe
 }
 
 HookWorkspace::Outcome HookWorkspace::CommitWrites(int retries_max) {
+  if (!repository_) return {};
+  if (copies_ == nullptr) return CollectAndCommit(retries_max);
+  // A refresh between the collection and its commit would take the writes back.
   Outcome outcome;
-  if (!repository_) return outcome;
+  copies_->Exclusively(*directory_->repository(),
+                       [&](HookCopies::Copies&) { outcome = CollectAndCommit(retries_max); });
+  return outcome;
+}
+
+HookWorkspace::Outcome HookWorkspace::CollectAndCommit(int retries_max) {
+  Outcome outcome;
   txn::RunOptions run;
   run.begin.transaction_id = store_->NewTransactionId();
   run.is_id_new = true;
   run.retries_max = retries_max;
-  const absl::StatusOr<txn::HookWrites> writes = directory_->Collect(run.begin.transaction_id);
+  absl::StatusOr<txn::HookWrites> writes = directory_->Collect(run.begin.transaction_id);
   outcome.has_written = !writes.ok() || !writes->empty();
   txn::CommitResult result;
   result.status = writes.status();
-  if (writes.ok()) outcome.warnings = WarningsOf(*writes);
   if (writes.ok() && !writes->empty()) {
+    std::vector<std::string> left_out;
     result = store_->Run(run, [&](txn::Transaction& txn) {
+      left_out.clear();
       txn.SetActor(client_.actor, client_.origin);
-      return txn::StageHookWrites(txn, *repository_, *writes);
+      return txn::StageHookWrites(txn, *repository_, *writes, &left_out);
     });
+    writes->dropped.insert(writes->dropped.end(), left_out.begin(), left_out.end());
   }
+  if (writes.ok()) outcome.warnings = WarningsOf(*writes);
   if (!result.status.ok()) {
     const bool is_unknown = result.outcome == txn::CommitOutcome::kUnknown;
     outcome.warnings.push_back(storage::CleanLine(

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "protocol/hooks/git_hook.h"
+#include "protocol/hooks/hook_copies.h"
 #include "protocol/request.h"
 #include "storage/id128.h"
 #include "storage/os/host_programs.h"
@@ -21,14 +22,18 @@
 
 namespace repotxn::protocol {
 
-// One warning for the client for each thing that could not be collected.
+// One line for the client for each write that is not kept.
 std::vector<std::string> WarningsOf(const txn::HookWrites& writes);
 
 class HookWorkspace {
  public:
   HookWorkspace(txn::Store* store, std::unique_ptr<txn::HookDirectory> directory, Request client)
       : store_(store), directory_(std::move(directory)), client_(std::move(client)) {}
+  ~HookWorkspace();
+  HookWorkspace(const HookWorkspace&) = delete;
+  HookWorkspace& operator=(const HookWorkspace&) = delete;
 
+  txn::Store& store() const { return *store_; }
   txn::HookDirectory& directory() { return *directory_; }
   const Request& client() const { return client_; }
 
@@ -39,6 +44,11 @@ class HookWorkspace {
   // Whether one of `processes` is in a hook's process group or works in the copy, or something
   // still holds a hook's output. Reads and drops that output.
   bool HasJobs(const std::vector<storage::RunningProcess>& processes);
+
+  // Lets the copy follow the repository's refs from now on, unless it was made before the
+  // repository existed. Only CommitWrites() may then collect its writes. `copies` must outlive this
+  // object.
+  void Join(HookCopies* copies);
 
   // Lets CommitWrites() write to repository `id`, once the push has committed.
   void KeepWritesIn(const RepositoryId& id) { repository_ = id; }
@@ -54,12 +64,14 @@ class HookWorkspace {
 
  private:
   void DropJobOutput();
+  Outcome CollectAndCommit(int retries_max);
 
   txn::Store* const store_;
   const std::unique_ptr<txn::HookDirectory> directory_;
   const Request client_;
   std::optional<RepositoryId> repository_;
   HookRemains remains_;
+  HookCopies* copies_ = nullptr;  // Null until it has joined them.
 };
 
 }  // namespace repotxn::protocol

@@ -161,10 +161,22 @@ absl::StatusOr<txn::HookWrites> PushHooks::Collect(PushReport* report) {
     absl::StrAppend(&written_refs_, TransactionValue(ref.before, format), " ",
                     TransactionValue(ref.after, format), " ", ref.name.text(), "\n");
   }
-  for (const std::string& warning : WarningsOf(*writes)) Warn(warning);
-  // The effect of such a command is nothing but what the hook wrote.
-  if (writes->is_damaged) RefuseDelegated(reason::kProcReceiveFailed, report);
+  if (!CanKeep(*writes)) report->RefuseAll(reason::kHookWriteNotKept);
   return writes;
+}
+
+bool PushHooks::CanKeep(const txn::HookWrites& writes) const {
+  for (const std::string& line : WarningsOf(writes))
+    context_.print(absl::StrCat("error: ", line, "\n"));
+  return writes.dropped.empty();
+}
+
+bool PushHooks::CanKeepPreparedWrites() const {
+  const absl::StatusOr<txn::HookWrites> writes = workspace_->directory().Preview();
+  if (writes.ok()) return CanKeep(*writes);
+  context_.print(absl::StrCat("error: cannot keep what the hooks wrote: ",
+                              CleanLine(storage::ClientMessage(writes.status())), "\n"));
+  return false;
 }
 
 bool PushHooks::Prepare(const PushReport& report) {
@@ -184,7 +196,7 @@ bool PushHooks::Prepare(const PushReport& report) {
     return lines.empty() || Ask(Hook::kReferenceTransaction, programs, {"prepared"}, lines);
   };
   if (accepts(ServerPrograms(Hook::kReferenceTransaction), written_refs_ + updates) &&
-      accepts(OwnPrograms(Hook::kReferenceTransaction), updates)) {
+      accepts(OwnPrograms(Hook::kReferenceTransaction), updates) && CanKeepPreparedWrites()) {
     return true;
   }
   Conclude("aborted");
@@ -260,7 +272,10 @@ absl::Status PushHooks::OpenAfterCommit(const RepositoryId& repository) {
       const auto staging, context_.store->StageObjects(context_.transaction_id, path, info.format));
   REPOTXN_RETURN_IF_ERROR(MakeWorkspace({repository, {}, staging, {}}));
   workspace_->KeepWritesIn(repository);
-  return absl::OkStatus();
+  // No hook starts here until those of other pushes see the same refs, and none has seen newer
+  // ones.
+  workspace_->Join(context_.jobs->copies());
+  return context_.jobs->copies()->Refresh(repository);
 }
 
 void PushHooks::RunAfterCommit(const PushReport& report) {

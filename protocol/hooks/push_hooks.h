@@ -58,7 +58,8 @@ class PushHooks {
   void RunPreReceive(PushReport* report);
   void RunProcReceive(PushReport* report);
   void RunUpdate(PushReport* report);
-  // What they wrote, to be staged with the push.
+  // What they wrote, to be staged with the push. Refuses every command if some of it cannot be
+  // kept.
   absl::StatusOr<txn::HookWrites> Collect(PushReport* report);
 
   // Asks reference-transaction about the updates that `report` applies. A retry with the same
@@ -72,6 +73,9 @@ class PushHooks {
 
  private:
   absl::Status MakeWorkspace(const PushedObjects& objects);
+  // Both tell the user of each write that a repository cannot hold.
+  bool CanKeep(const txn::HookWrites& writes) const;
+  bool CanKeepPreparedWrites() const;
   // Hands the copy to HookJobs if it is still in use, and commits its writes if it may.
   void CloseWorkspace();
   absl::Status OpenAfterCommit(const RepositoryId& repository);

@@ -37,6 +37,8 @@ inline constexpr absl::string_view kUpdateHookDeclined = "hook declined";
 inline constexpr absl::string_view kProcReceiveFailed = "fail to run proc-receive hook";
 inline constexpr absl::string_view kProcReceiveSilent = "proc-receive failed to report status";
 inline constexpr absl::string_view kAbortedByHook = "ref updates aborted by hook";
+inline constexpr absl::string_view kHookWriteNotKept =
+    "a hook's write cannot be kept: the hook must make it outside the repository";
 inline constexpr absl::string_view kAtomicRefused = "atomic push failure";
 inline constexpr absl::string_view kAtomicFailed = "atomic transaction failed";
 inline constexpr absl::string_view kShallowNotAllowed = "shallow update not allowed";

@@ -2,10 +2,12 @@
 // linked files by rename, so that tree keeps the old values and costs no copy.
 #include "txn/hook_directory.h"
 
+#include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/pack_threads.h"
 #include "objects/format/git_path.h"
@@ -15,10 +17,12 @@
 #include "refs/ref_copy.h"
 #include "refs/ref_reader.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/private_files.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/fork_network.h"
+#include "txn/staging/busy_copy_refs.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/shallow_file.h"
@@ -69,6 +73,7 @@ class HookCopy final : public HookDirectory {
         fs_(*context_.fs),
         live_(pushed->live()),
         format_(pushed->format()),
+        transaction_id_(pushed->transaction_id()),
         original_(context_.snapshots->NewPath()),
         copy_(context_.snapshots->NewPath()),
         pushed_(std::move(pushed)) {}
@@ -87,11 +92,8 @@ class HookCopy final : public HookDirectory {
     } else {
       REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(original_));
       const ScopedSnapshot snapshot(context_.registry.get());
-      HoldRequest request{.owner = HoldOwner::kHook, .strength = HoldStrength::kFiles};
-      REPOTXN_ASSIGN_OR_RETURN(request.since, context_.snapshots->LinkInto(live_.get(), original_));
-      // The refs may need a pool that was linked after the push took its own hold.
-      REPOTXN_ASSIGN_OR_RETURN(hold_, context_.state->Hold({live_->id()}, request));
-      hold_.BindTo(pushed_->transaction_id(), HoldEnd::kLoss);
+      REPOTXN_ASSIGN_OR_RETURN(shown_, context_.snapshots->LinkInto(live_.get(), original_));
+      REPOTXN_ASSIGN_OR_RETURN(hold_, HoldSince(shown_, HoldStrength::kFiles));
       REPOTXN_RETURN_IF_ERROR(context_.snapshots->MakeObjectsOnly(*live_, copy_));
     }
     REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));
@@ -126,19 +128,99 @@ class HookCopy final : public HookDirectory {
     return lookup->Exists(oid);
   }
 
-  absl::StatusOr<HookWrites> Collect(const TransactionId& id) override {
+  absl::StatusOr<HookWrites> Collect(const TransactionId& id) override { return Look(&id); }
+  absl::StatusOr<HookWrites> Preview() override { return Look(nullptr); }
+
+  // As HookDirectory::Refresh(). This copy is one of `copies`.
+  absl::Status RefreshAll(const std::vector<HookCopy*>& copies) {
     REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
-    if (is_damaged_) return HookWrites();
-    absl::StatusOr<HookWrites> writes = CollectOnce(id);
-    for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
-      writes = CollectOnce(id);
+    REPOTXN_DCHECK(live_ != nullptr);
+    const auto is_behind = [this](const HookCopy* copy) {
+      return !copy->is_withdrawn_ && copy->shown_ < live_->changed_lsn();
+    };
+    if (std::ranges::none_of(copies, is_behind)) return absl::OkStatus();
+    const storage::StorePath directory = context_.snapshots->NewPath();
+    const auto remove =
+        absl::MakeCleanup([&] { RemoveTemporary(fs_, directory, context_.leftovers); });
+    REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(directory));
+    const ScopedSnapshot snapshot(context_.registry.get());
+    REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn lsn,
+                             context_.snapshots->LinkInto(live_.get(), directory));
+    REPOTXN_ASSIGN_OR_RETURN(const AllRefs newest, ReadAllRefs(fs_, directory, format_));
+    for (HookCopy* const copy : copies) {
+      if (!is_behind(copy)) continue;
+      if (const absl::Status status = copy->Follow(newest, lsn); !status.ok())
+        copy->Withdraw(status);
     }
-    return writes;
+    return absl::OkStatus();
   }
 
  private:
   absl::Status CheckStoreIsOpen() const {
     return context_.check_open ? context_.check_open() : absl::OkStatus();
+  }
+
+  // The refs at `lsn` may need a pool that was linked after the push took its own hold.
+  absl::StatusOr<FileHold> HoldSince(wal::Lsn lsn, HoldStrength strength) const {
+    const HoldRequest request{.owner = HoldOwner::kHook, .strength = strength, .since = lsn};
+    REPOTXN_ASSIGN_OR_RETURN(FileHold hold, context_.state->Hold({live_->id()}, request));
+    hold.BindTo(transaction_id_, HoldEnd::kLoss);
+    return hold;
+  }
+
+  // Changes the refs that others have changed, and leaves those that only this copy has written.
+  absl::Status Follow(const AllRefs& newest, wal::Lsn lsn) {
+    // The packs of the new values may still wait in memory, where Git cannot see them.
+    REPOTXN_ASSIGN_OR_RETURN(newest_hold_, HoldSince(lsn, HoldStrength::kOnDisk));
+    REPOTXN_ASSIGN_OR_RETURN(AllRefs known, ReadAllRefs(fs_, original_, format_));
+    for (const auto& [name, value] : collected_refs_) known.values[name] = value;
+    std::vector<CapturedRef> changes = DiffRefs(known.values, newest.values);
+    // A mirror would take the removal of a damaged ref for a deletion.
+    std::erase_if(changes,
+                  [&](const CapturedRef& ref) { return newest.damaged.contains(ref.name.text()); });
+    refs::RefReader reader(fs_, copy_, format_);
+    std::vector<std::string> overwritten;
+    for (const CapturedRef& ref : changes) {
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue own, reader.Read(ref.name));
+      if (!own.SameAs(ref.before) && !own.SameAs(ref.after)) overwritten.push_back(ref.name.text());
+    }
+    objects::GitCommand git;
+    git.repository = absolute_path_;
+    git.settings = GitSettings();
+    git.lock_fd = context_.lock_descriptor;
+    const absl::Status written = WriteRefsWithGit(git, changes);
+    for (const CapturedRef& ref : changes) {
+      // Whichever of the changes a failed Git has made, they are not the hooks' writes.
+      collected_refs_[ref.name.text()] =
+          written.ok() ? ref.after : reader.Read(ref.name).value_or(ref.before);
+      followed_.insert(ref.name);
+    }
+    overwritten_.insert(overwritten.begin(), overwritten.end());
+    shown_ = lsn;
+    return written;
+  }
+
+  // Git takes no directory without HEAD for a repository, so nothing can act on the old refs.
+  void Withdraw(const absl::Status& why) {
+    absl::Status removed = fs_.Remove(copy_ / "HEAD");
+    if (absl::IsNotFound(removed)) removed = absl::OkStatus();
+    is_withdrawn_ = removed.ok();
+    storage::LogWarning(absl::StrCat("the hooks of transaction ", transaction_id_.ToHex(),
+                                     is_withdrawn_ ? " can no longer use" : " have old refs in",
+                                     " their copy of the repository, because it cannot follow "
+                                     "later pushes: ",
+                                     why.message()));
+  }
+
+  // Collects for the transaction `*id`, or only previews if that is null.
+  absl::StatusOr<HookWrites> Look(const TransactionId* id) {
+    REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
+    if (is_damaged_) return HookWrites();
+    absl::StatusOr<HookWrites> writes = LookOnce(id);
+    for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
+      writes = LookOnce(id);
+    }
+    return writes;
   }
 
   absl::Status WriteFirstRefs(const RefValues& values) {
@@ -152,8 +234,9 @@ class HookCopy final : public HookDirectory {
         .status();
   }
 
-  absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
+  absl::StatusOr<HookWrites> LookOnce(const TransactionId* id) {
     REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
+    if (is_withdrawn_) state["HEAD"] = state_.at("HEAD");
     REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
                              DiffCopy(fs_, copy_, format_, state_, state, refs_));
     DirectoryDifference& difference = copy.paths;
@@ -168,13 +251,13 @@ class HookCopy final : public HookDirectory {
     }
     if (!writes.is_damaged) REPOTXN_RETURN_IF_ERROR(CollectRefs(difference, &writes));
     if (writes.is_damaged) {
-      is_damaged_ = true;
+      is_damaged_ = id != nullptr;
       writes.refs.clear();
       return writes;
     }
+    for (CapturedRef& ref : copy.refs) writes.refs.push_back(std::move(ref));
+    REPOTXN_RETURN_IF_ERROR(CollectFollowedRefs(&writes));
     REPOTXN_RETURN_IF_ERROR(CollectFiles(difference, state, &writes));
-    REPOTXN_ASSIGN_OR_RETURN(writes.objects,
-                             CollectObjects(id, {difference.loose_objects, difference.packs}));
     for (std::string& path : difference.made_directories) {
       absl::Status allowed = CheckDirectoryCreation(path);
       allowed.Update(CheckIsNotSharingMark(path));
@@ -182,11 +265,13 @@ class HookCopy final : public HookDirectory {
       if (allowed.ok()) writes.made_directories.push_back(std::move(path));
     }
     writes.removed_directories = std::move(difference.removed_directories);
+    if (id == nullptr) return writes;
+    REPOTXN_ASSIGN_OR_RETURN(writes.objects,
+                             CollectObjects(*id, {difference.loose_objects, difference.packs}));
 
     state_ = std::move(state);
+    overwritten_.clear();
     for (const CapturedRef& ref : writes.refs) collected_refs_[ref.name.text()] = ref.after;
-    // At most one of the two lists has entries, so the result is sorted.
-    for (CapturedRef& ref : copy.refs) writes.refs.push_back(std::move(ref));
     refs_ = std::move(copy.next);
     for (const HookWrites::File& file : writes.files) collected_files_[file.path] = file.after;
     // Later objects find the pushed ones in the live repository, if the copy has one.
@@ -234,6 +319,25 @@ class HookCopy final : public HookDirectory {
       if (is_listed || difference.touched_refs.contains(name)) before[name] = value;
     }
     writes->refs = DiffRefs(before, after);
+    return absl::OkStatus();
+  }
+
+  // The files of the copy do not tell the hooks' changes from those of Follow(), so the refs that
+  // it has changed are compared with the values that it gave them.
+  absl::Status CollectFollowedRefs(HookWrites* writes) {
+    if (followed_.empty()) return absl::OkStatus();
+    std::erase_if(writes->refs,
+                  [this](const CapturedRef& ref) { return followed_.contains(ref.name); });
+    refs::RefReader reader(fs_, copy_, format_);
+    for (const refs::RefName& name : followed_) {
+      if (is_withdrawn_ && name.IsHead()) continue;
+      const refs::RefValue& before = collected_refs_.at(name.text());
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue after, reader.Read(name));
+      if (!after.SameAs(before)) writes->refs.push_back({name, before, after});
+    }
+    std::ranges::sort(writes->refs, {}, [](const CapturedRef& ref) { return ref.name.text(); });
+    for (const std::string& name : overwritten_)
+      NoteDropped(name, "it changed while the hook ran", writes);
     return absl::OkStatus();
   }
 
@@ -380,7 +484,9 @@ class HookCopy final : public HookDirectory {
   storage::FileSystem& fs_;
   const std::shared_ptr<RepositoryState> live_;
   const ObjectFormat format_;
-  FileHold hold_;
+  const TransactionId transaction_id_;
+  FileHold hold_, newest_hold_;
+  wal::Lsn shown_;  // The refs have every change up to this entry.
   const storage::StorePath original_, copy_;
   std::shared_ptr<StagedObjects> pushed_;
   std::string absolute_path_;
@@ -391,6 +497,12 @@ class HookCopy final : public HookDirectory {
   RefValues collected_refs_;
   std::map<std::string, std::optional<FileValue>> collected_files_;
   bool is_damaged_ = false;
+
+  // The refs that Follow() has changed. `collected_refs_` has their values.
+  std::set<refs::RefName> followed_;
+  std::set<std::string>
+      overwritten_;  // Those with a write of the hooks, until the next collection.
+  bool is_withdrawn_ = false;
 };
 
 }  // namespace
@@ -405,6 +517,15 @@ absl::StatusOr<std::unique_ptr<HookDirectory>> HookDirectory::Make(
   auto copy = std::make_unique<HookCopy>(std::move(staged));
   REPOTXN_RETURN_IF_ERROR(copy->Fill(shallow, first_refs));
   return std::unique_ptr<HookDirectory>(std::move(copy));
+}
+
+absl::Status HookDirectory::Refresh(absl::Span<HookDirectory* const> copies) {
+  std::vector<HookCopy*> own;
+  for (HookDirectory* const copy : copies) {
+    REPOTXN_DCHECK(copy->repository() == copies.front()->repository());
+    own.push_back(static_cast<HookCopy*>(copy));
+  }
+  return own.empty() ? absl::OkStatus() : own.front()->RefreshAll(own);
 }
 
 }  // namespace repotxn::txn

@@ -13,6 +13,7 @@
 #include "objects/config/ref_format_config.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 #include "txn/hook_directory.h"
 
@@ -119,29 +120,44 @@ absl::Status StageShallowLines(Transaction& txn, const RepositoryId& id,
   return txn.PutFile(id, file.path, std::move(value));
 }
 
-}  // namespace
-
-absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
+absl::Status StageHookObjects(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
   // A commit must be listed before it arrives without its parents, and until they have arrived.
   for (const HookWrites::File& file : writes.files) {
     if (file.path == "shallow")
       REPOTXN_RETURN_IF_ERROR(StageShallowLines(txn, id, file, /*removes=*/false));
   }
-  if (writes.objects != nullptr) REPOTXN_RETURN_IF_ERROR(txn.AddPack(id, writes.objects));
+  return writes.objects != nullptr ? txn.AddPack(id, writes.objects) : absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes,
+                             std::vector<std::string>* left_out) {
+  // A call that is refused has staged nothing, so the transaction can go on without it.
+  const auto spare = [left_out](absl::string_view name, absl::Status status) {
+    const bool is_refusal = absl::IsFailedPrecondition(status) || absl::IsInvalidArgument(status) ||
+                            absl::IsAlreadyExists(status);
+    if (left_out == nullptr || !is_refusal) return status;
+    left_out->push_back(absl::StrCat(name, " (", storage::ClientMessage(status), ")"));
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(spare("objects", StageHookObjects(txn, id, writes)));
   // Deletions come first, since one name may make room for another.
   for (const bool deletions : {true, false}) {
     for (const CapturedRef& ref : writes.refs) {
-      if (ref.after.is_absent() == deletions) REPOTXN_RETURN_IF_ERROR(StageHookRef(txn, id, ref));
+      if (ref.after.is_absent() != deletions) continue;
+      REPOTXN_RETURN_IF_ERROR(spare(ref.name.text(), StageHookRef(txn, id, ref)));
     }
   }
   for (const std::string& path : writes.made_directories) {
-    REPOTXN_RETURN_IF_ERROR(CheckHookPathIsFree(txn, id, path));
-    REPOTXN_RETURN_IF_ERROR(txn.MakeDirectory(id, path));
+    absl::Status status = CheckHookPathIsFree(txn, id, path);
+    if (status.ok()) status = txn.MakeDirectory(id, path);
+    REPOTXN_RETURN_IF_ERROR(spare(path, status));
   }
   for (const HookWrites::File& file : writes.files) {
-    REPOTXN_RETURN_IF_ERROR(file.path == "shallow"
-                                ? StageShallowLines(txn, id, file, /*removes=*/true)
-                                : StageHookFile(txn, id, file));
+    REPOTXN_RETURN_IF_ERROR(
+        spare(file.path, file.path == "shallow" ? StageShallowLines(txn, id, file, /*removes=*/true)
+                                                : StageHookFile(txn, id, file)));
   }
   for (size_t i = writes.removed_directories.size(); i-- > 0;) {
     const std::string& path = writes.removed_directories[i];

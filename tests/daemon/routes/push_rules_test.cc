@@ -329,6 +329,10 @@ TEST_F(PushRulesTest, WhatAHookWritesReachesNeitherTheRepositoryNorThePush) {
       0755};
   PutFiles({{"hooks/pre-receive", script}, {"hooks/post-receive", script}});
   const std::string second = git_.Commit("one", "b", "second\n");
+  const GitOutcome refused = git_.Run("one", {"push", "origin", "main"});
+  EXPECT_FALSE(refused.ok());
+  EXPECT_THAT(refused.out, HasSubstr("they damaged their copy"));
+  PutFiles({{"hooks/pre-receive", {"#!/bin/sh\n", 0755}}});
   EXPECT_THAT(git_.Must("one", {"push", "origin", "main"}), HasSubstr("done with post-receive"));
   EXPECT_EQ(Refs("demo"), absl::StrCat(second, "\tHEAD\n", second, "\trefs/heads/main"));
   Restart();
