@@ -1,8 +1,9 @@
 // Removes objects from every file of a store, for a secret that was pushed by mistake.
 //
 // The named objects go from the whole fork network of a repository, together with the unreachable
-// objects that refer to them, in spite of the grace period and the ref history. Objects that they
-// refer to stay: name the blob that has the secret, not only its commit.
+// objects that refer to them, in spite of the grace period and the ref history. So does all that
+// only they reach, such as the files and ancestors of a commit. If an unreachable commit or tag
+// that is not named has some of that too, it is a holder, and nothing is changed.
 //
 // Each node then deletes its other copies: replaced packs, cached responses, payload and old log
 // files. Files are deleted, not overwritten, so their blocks stay on the device until they are
@@ -45,7 +46,7 @@ struct ExpungeHolder {
   enum class Kind : uint8_t {
     kRef,          // A ref reaches them.
     kDeletedFork,  // A deleted repository uses or holds them.
-    kRepository,   // It is outside the fork network, or could not be repacked.
+    kRepository,   // It is outside the fork network, could not be repacked, or has such a commit.
     kReader,       // A fetch, snapshot or transaction keeps a replaced pack of this repository.
     kConsumer,     // It has not acknowledged the entries of an old log file.
     kArchive,      // Those entries are not archived yet, or a running backup needs them.
@@ -83,6 +84,8 @@ struct ExpungeReport {
   std::vector<std::string> backups;
   // Such as an id that no repository has, or a backup directory that cannot be read.
   std::vector<std::string> warnings;
+  // If false, `backups` may be incomplete, and a warning says why.
+  bool are_backups_searched = true;
 };
 
 // See Store::expunger(). Thread-safe.

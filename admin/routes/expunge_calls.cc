@@ -54,6 +54,7 @@ absl::StatusOr<Reply> Expunge(const Matched& matched) {
   reply.body = {{"ok", report.is_gone},      {"dry_run", options.dry_run},
                 {"removals", Json::array()}, {"holders", Json::array()},
                 {"backups", report.backups}, {"warnings", report.warnings}};
+  reply.body["backups_searched"] = report.are_backups_searched;
   for (const txn::ExpungeReport::Removal& removal : report.removals)
     reply.body["removals"].push_back({{"path", removal.path}, {"objects", removal.objects}});
   for (const txn::ExpungeHolder& holder : report.holders) {

@@ -21,6 +21,8 @@ enum class ExitCode : uint8_t {
   kUnknown = 5,
   // The command succeeded, but its output could not be written.
   kOutputLost = 6,
+  // Expunged objects are not in the store, but backups have them or could not be searched.
+  kLeftInBackups = 7,
   // SIGINT or SIGTERM stopped the command. The program then dies of that signal.
   kInterrupted = 130,
   // The command succeeded, but the reader of its output left. The program then dies of SIGPIPE.

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "cli/base/answer.h"
 #include "cli/verbs/show_reply.h"
+#include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
 #include "storage/object_id.h"
 #include "storage/status_macros.h"
@@ -80,7 +81,21 @@ void WriteExpungeReport(const admin::Json& body, std::ostream& out) {
   if (!body.at("backups").empty() && body.value("ok", false)) {
     out << "The backups still have them. Take a `backup create --full`, then prune the earlier "
            "backups, which gives up their restore points.\n";
+  } else if (!body.value("backups_searched", true) && body.value("ok", false)) {
+    out << "The backups may still have them. Make them readable, then run this command again.\n";
   }
+}
+
+Outcome RunExpungeVerb(VerbContext& context) {
+  absl::StatusOr<admin::Call> call = ExpungeCall(context.arguments());
+  if (!call.ok()) return {ExitCode::kUsage, call.status()};
+  const absl::StatusOr<admin::Reply> reply = context.Send(*std::move(call));
+  Outcome outcome = context.Show(reply);
+  if (outcome.code == ExitCode::kOk &&
+      (!reply->body.at("backups").empty() || !reply->body.value("backups_searched", true))) {
+    outcome.code = ExitCode::kLeftInBackups;
+  }
+  return outcome;
 }
 
 }  // namespace
@@ -93,7 +108,9 @@ VerbGroup ExpungeVerbs() {
        2,
        {"dry-run", "wait", "backups"}},
       ExpungeCall,
-      {.write = WriteExpungeReport}};
+      {.write = WriteExpungeReport},
+      VerbTarget::kStoreOrServer,
+      RunExpungeVerb};
   return {
       {std::move(expunge)},
       {{"wait", "TIME", "how long to wait for readers, consumers and other nodes (15s)"},

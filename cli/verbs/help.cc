@@ -90,6 +90,7 @@ admin::HelpPage OverviewPage() {
   4 refused
   5 outcome unknown
   6 done, but the output could not be written
+  7 expunged from the store, but not from the backups
 )";
   return page;
 }

@@ -181,11 +181,14 @@ bool BucketClaim::IsOwn(absl::string_view object) const {
   return name && !session_.empty() && name->session.starts_with(session_.substr(0, kProcessDigits));
 }
 
-absl::Status BucketClaim::CheckMayExpunge(const Attachment& attachment,
-                                          const storage::CancellationToken& cancel) {
-  // The time is read first, so that the claims are listed after the probation has ended.
+absl::Status BucketClaim::CheckMayDeleteInherited() const {
+  if (!is_claimed()) {
+    return absl::FailedPreconditionError(
+        "what was uploaded before this process started may belong to another copy of the store; "
+        "if no other copy needs the bucket, run `bucket claim` on the server and repeat this "
+        "there");
+  }
   const absl::Duration left = probation_.left();
-  REPOTXN_RETURN_IF_ERROR(CheckSoleUse(attachment, cancel));
   if (left == absl::ZeroDuration()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       "after a crash nothing is deleted for another ",

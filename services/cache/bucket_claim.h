@@ -55,16 +55,13 @@ class BucketClaim {
   absl::StatusOr<Attachment> Ensure(Want want, const storage::CancellationToken& cancel);
   // kFailedPrecondition if another copy of the store may use the same objects.
   absl::Status CheckSoleUse(const Attachment& attachment, const storage::CancellationToken& cancel);
-  // The same, and also during a probation.
-  absl::Status CheckMayExpunge(const Attachment& attachment,
-                               const storage::CancellationToken& cancel);
 
   // Whether this process has uploaded the object.
   bool IsOwn(absl::string_view object) const;
-  // Ask this before CheckSoleUse(), so that the claims are listed after a probation has ended.
-  bool MayDeleteInherited() const {
-    return is_claimed() && probation_.left() == absl::ZeroDuration();
-  }
+  // kFailedPrecondition without a claim, and during a probation. Ask this before CheckSoleUse(), so
+  // that the claims are listed after a probation has ended.
+  absl::Status CheckMayDeleteInherited() const;
+  bool MayDeleteInherited() const { return CheckMayDeleteInherited().ok(); }
   // An operator has claimed the bucket, here or on another node. These three are thread-safe.
   void Grant() { is_granted_.store(true); }
   bool is_granted() const { return is_granted_.load(); }

@@ -258,9 +258,13 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
       const Attachment attachment,
       deletes ? claim_->Ensure(BucketClaim::Want::kSession, cancel) : records_->ReadAttached());
   REPOTXN_RETURN_IF_ERROR(bucket_->CheckIsOurs(cancel));
-  const absl::Status may_delete = claim_->CheckMayExpunge(attachment, cancel);
-  if (!absl::IsFailedPrecondition(may_delete)) REPOTXN_RETURN_IF_ERROR(may_delete);
-  search->obstacle = std::string(may_delete.message());
+  const absl::Status inherited = claim_->CheckMayDeleteInherited();
+  const absl::Status sole_use = claim_->CheckSoleUse(attachment, cancel);
+  if (!absl::IsFailedPrecondition(sole_use)) REPOTXN_RETURN_IF_ERROR(sole_use);
+  search->obstacle = std::string((sole_use.ok() ? inherited : sole_use).message());
+  const auto obstacle_of = [&](const std::string& object) {
+    return sole_use.ok() && claim_->IsOwn(object) ? "" : search->obstacle;
+  };
   const auto visit_uploaded = [&](const std::vector<Row>& rows) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto found, FindIn(rows, search, cancel));
     for (const Found& each : found) {
@@ -271,22 +275,29 @@ absl::Status Collector::Search(BucketSearch* search, bool deletes,
       if (deletes)
         REPOTXN_RETURN_IF_ERROR(uploader_->Sync(attachment, each.id, absl::InfinitePast(), cancel));
       REPOTXN_ASSIGN_OR_RETURN(const auto unretired, records_->FindBundle(each.id, each.object));
-      if (unretired) search->left.insert(each.object);
+      if (unretired) search->left[each.object] = obstacle_of(each.object);
     }
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(records_->VisitPages(RowOfBucketKey(kUploadedKeys), visit_uploaded));
   const auto visit_retired = [&](const std::vector<Row>& rows) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto found, FindIn(rows, search, cancel));
-    std::vector<Row> left(found.size());
-    std::ranges::transform(found, left.begin(), &Found::row);
-    if (deletes && may_delete.ok()) {
-      REPOTXN_ASSIGN_OR_RETURN(left, Delete(attachment, std::move(left), cancel));
+    std::vector<Row> due;
+    for (const Found& each : found) {
+      if (deletes && obstacle_of(each.object).empty()) {
+        due.push_back(each.row);
+      } else {
+        search->left[each.object] = obstacle_of(each.object);
+      }
     }
-    for (const Row& row : left) search->left.insert(KeyOfRecord(row)->second);
+    if (due.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto in_use, Delete(attachment, std::move(due), cancel));
+    for (const Row& row : in_use) search->left.try_emplace(KeyOfRecord(row)->second);
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(records_->VisitPages(RowOfBucketKey(kRetiredKeys), visit_retired));
+  // An unfinished upload cannot be searched, and no copy of the store has a record of it. At worst
+  // its removal makes a source that still runs upload the pack again, so it needs no claim.
   return deletes ? RemoveUnfinished(cancel) : absl::OkStatus();
 }
 

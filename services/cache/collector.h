@@ -29,9 +29,10 @@ struct BucketSearch {
   std::map<std::string, bool> holds{};  // By object of the bucket.
   // The results of the last round.
   std::set<RepositoryId> repositories{};   // Whose evicted packs have the objects.
-  std::set<std::string> left{};            // Retired objects that have them.
   std::set<std::string> other_prefixes{};  // Those of other generations.
-  std::string obstacle{};                  // Why nothing may be deleted now, for people.
+  std::string obstacle{};  // Why inherited objects may not be deleted now, for people.
+  // The retired objects that have them, each with its obstacle or else an empty text.
+  std::map<std::string, std::string> left{};
 };
 
 class Collector {
@@ -52,7 +53,7 @@ class Collector {
   // Fills `search->holds` from the indexes of the packs that are not on this disk. Thread-safe.
   absl::Status ReadIndexes(BucketSearch* search, const storage::CancellationToken& cancel);
   // Adds the results, and reads only the indexes that `search` lacks. If `deletes`, the retired
-  // packs that have the objects get no grace period.
+  // packs that have the objects get no grace period. Inherited ones still need a claim.
   absl::Status Search(BucketSearch* search, bool deletes, const storage::CancellationToken& cancel);
 
   int64_t deleted_bytes() const { return deleted_bytes_.load(); }

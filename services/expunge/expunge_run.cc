@@ -1,8 +1,10 @@
 #include "services/expunge/expunge_run.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <memory>
+#include <ranges>
 #include <set>
 #include <string>
 #include <tuple>
@@ -12,6 +14,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "services/expunge/fork_network.h"
+#include "services/expunge/reached_objects.h"
 #include "services/replica/other_nodes.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -42,6 +45,8 @@ class ExpungeRun {
         limit_{.cancellation = options.cancellation} {}
 
   absl::StatusOr<ExpungeReport> Run() {
+    REPOTXN_ASSIGN_OR_RETURN(noted_, ReadReachedNote(*parts_.state->metadata(), named_));
+    survey_.reached = noted_;
     REPOTXN_RETURN_IF_ERROR(Survey());
     WarnAboutNames();
     if (!options_.dry_run && survey_.holders.empty()) {
@@ -55,6 +60,10 @@ class ExpungeRun {
       REPOTXN_RETURN_IF_ERROR(Sweep());
     }
     REPOTXN_RETURN_IF_ERROR(ListBackups());
+    if (!options_.dry_run && report_.is_gone && report_.backups.empty() &&
+        report_.are_backups_searched) {
+      REPOTXN_RETURN_IF_ERROR(Note({}));
+    }
     REPOTXN_DCHECK(report_.is_gone || options_.dry_run || !report_.holders.empty());
     return std::move(report_);
   }
@@ -93,24 +102,35 @@ class ExpungeRun {
     absl::StatusOr<NetworkSurvey> survey;
     // The purge of a member aborts a survey.
     do {
-      survey =
-          SurveyForkNetwork(parts_, request_.repository, request_.objects, options_.cancellation);
+      survey = SurveyForkNetwork(parts_, request_.repository, named_, survey_.reached,
+                                 options_.cancellation);
     } while (absl::IsAborted(survey.status()) && patience.PauseForNextRound());
     if (absl::IsAborted(survey.status()))
       return absl::UnavailableError("a repository of the fork network is being purged; try again");
     REPOTXN_ASSIGN_OR_RETURN(survey_, std::move(survey));
+    std::vector<ObjectId> all;
+    std::ranges::merge(named_, survey_.reached, std::back_inserter(all));
+    SetSearched(std::move(all));
     return absl::OkStatus();
+  }
+
+  // Chooses the objects that the nodes, the bucket and the backups are searched for.
+  void SetSearched(std::vector<ObjectId> objects) {
+    if (objects == request_.objects) return;
+    bucket_ = {objects};
+    request_.objects = std::move(objects);
+  }
+
+  absl::Status Note(const std::vector<ObjectId>& reached) {
+    if (reached == noted_) return absl::OkStatus();
+    noted_ = reached;
+    return WriteReachedNote(*parts_.state->metadata(), named_, reached);
   }
 
   void WarnAboutNames() {
     for (const ObjectId& oid : survey_.absent) {
       report_.warnings.push_back(
           absl::StrCat("no repository of the fork network has ", oid.ToHex()));
-    }
-    for (const ObjectId& oid : survey_.not_blobs) {
-      report_.warnings.push_back(absl::StrCat(
-          oid.ToHex(),
-          " is not a blob: the files that it refers to stay, unless they are named too"));
     }
   }
 
@@ -142,6 +162,7 @@ class ExpungeRun {
     std::map<std::string, int64_t> removed;
     Patience patience(this, kRemovalRoundsMin);
     while (!survey_.targets.empty() && survey_.holders.empty()) {
+      REPOTXN_RETURN_IF_ERROR(Note(survey_.reached));
       bool is_hopeless = false;
       const std::vector<NetworkSurvey::Target> targets = std::move(survey_.targets);
       for (const NetworkSurvey::Target& target : targets) {
@@ -186,9 +207,42 @@ class ExpungeRun {
     return SearchBucket(/*deletes=*/false);
   }
 
+  bool IsOutsider(const ExpungeHolder& holder) const {
+    return holder.kind == Kind::kRepository &&
+           std::ranges::none_of(survey_.members,
+                                [&](const auto& member) { return member.row.path == holder.name; });
+  }
+
+  // An unrelated repository may well have one of the reached files, such as a licence. It is a
+  // holder only if it has a named object, and its backups count only then.
+  absl::Status ExcuseOutsiders() {
+    const auto is_outsider = [this](const ExpungeHolder& holder) { return IsOutsider(holder); };
+    if (request_.objects == named_ || std::ranges::none_of(holders_, is_outsider))
+      return absl::OkStatus();
+    const std::vector<ExpungeHolder> before = std::move(holders_);
+    SetSearched(named_);
+    REPOTXN_RETURN_IF_ERROR(LookOnce());
+    for (const ExpungeHolder& holder : before) {
+      const auto is_found_again = [&](const ExpungeHolder& each) {
+        return each.kind == holder.kind && each.name == holder.name;
+      };
+      if (std::ranges::any_of(holders_, is_found_again)) continue;
+      if (!IsOutsider(holder)) {
+        holders_.push_back(holder);
+        continue;
+      }
+      report_.warnings.push_back(
+          absl::StrCat(holder.name,
+                       " is outside the fork network, and keeps its own copy of some of the files "
+                       "of the named objects"));
+    }
+    return absl::OkStatus();
+  }
+
   // Reports the holders that a removal would leave.
   absl::Status Look() {
     REPOTXN_RETURN_IF_ERROR(SearchAndConfirm([this] { return LookOnce(); }));
+    REPOTXN_RETURN_IF_ERROR(ExcuseOutsiders());
     report_.is_gone = IsNothingFound();
     std::erase_if(holders_, [this](const ExpungeHolder& holder) {
       return (holder.kind == Kind::kLog && !survey_.targets.empty()) || IsAboutTarget(holder);
@@ -225,6 +279,7 @@ class ExpungeRun {
       if (std::ranges::any_of(answers_, &NodeAnswer::awaits_entry))
         REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
     } while (std::ranges::any_of(holders_, may_pass) && patience.PauseForNextRound());
+    REPOTXN_RETURN_IF_ERROR(ExcuseOutsiders());
 
     std::erase_if(holders_, [this](const ExpungeHolder& holder) { return IsAboutTarget(holder); });
     for (const NetworkSurvey::Target& target : survey_.targets) {
@@ -247,17 +302,18 @@ class ExpungeRun {
     if (!searched.ok())
       holders_.push_back({Kind::kFile, "in the bucket", std::string(searched.message())});
     // A removal would delete these.
-    const bool is_blocked = !bucket_.obstacle.empty();
-    const Kind kind = deletes || is_blocked || survey_.targets.empty() ? Kind::kFile : Kind::kLog;
-    for (const std::string& object : bucket_.left) {
-      holders_.push_back(
-          {kind, object,
-           is_blocked ? bucket_.obstacle
-                      : "it stays in the bucket until no reader, backup or node can need it"});
+    const Kind kind = deletes || survey_.targets.empty() ? Kind::kFile : Kind::kLog;
+    for (const auto& [object, obstacle] : bucket_.left) {
+      if (obstacle.empty()) {
+        holders_.push_back(
+            {kind, object, "it stays in the bucket until no reader, backup or node can need it"});
+      } else {
+        holders_.push_back({Kind::kFile, object, obstacle});
+      }
     }
     // The packs that the removal would replace are not retired yet.
-    if (is_blocked && !deletes && !survey_.targets.empty())
-      report_.warnings.push_back("copies in the bucket would stay: " + bucket_.obstacle);
+    if (!bucket_.obstacle.empty() && !deletes && !survey_.targets.empty())
+      WarnOnce("copies in the bucket may stay: " + bucket_.obstacle);
     for (const RepositoryId& id : bucket_.repositories) {
       REPOTXN_ASSIGN_OR_RETURN(
           const auto row, parts_.state->RowOf(id, ScopedSnapshot(parts_.state->registry()).lsn()));
@@ -267,13 +323,16 @@ class ExpungeRun {
                                             : "it has its own copy; run an expunge there too"});
     }
     for (const std::string& prefix : std::exchange(bucket_.other_prefixes, {})) {
-      std::string warning = absl::StrCat(prefix,
-                                         " was not searched: it belongs to another store, or to "
-                                         "this one before a restore or detachment");
-      if (std::ranges::count(report_.warnings, warning) == 0)
-        report_.warnings.push_back(std::move(warning));
+      WarnOnce(absl::StrCat(prefix,
+                            " was not searched: it belongs to another store, or to this one before "
+                            "a restore or detachment"));
     }
     return absl::OkStatus();
+  }
+
+  void WarnOnce(std::string warning) {
+    if (!std::ranges::contains(report_.warnings, warning))
+      report_.warnings.push_back(std::move(warning));
   }
 
   absl::Status CommitEmptyEntry() {
@@ -290,15 +349,16 @@ class ExpungeRun {
       SearchBackupDirectory(options_.backup_directory, request_.objects, Pace(),
                             &answers_.emplace_back());
     REPOTXN_RETURN_IF_ERROR(limit_.Check());
-    const auto add = [](const std::string& text, std::vector<std::string>* texts) {
-      if (std::ranges::find(*texts, text) == texts->end()) texts->push_back(text);
-    };
+    report_.are_backups_searched = holders_.empty();
     for (const NodeAnswer& answer : answers_) {
-      for (const std::string& backup : answer.backups) add(backup, &report_.backups);
-      for (const std::string& warning : answer.warnings) add(warning, &report_.warnings);
+      for (const std::string& backup : answer.backups) {
+        if (!std::ranges::contains(report_.backups, backup)) report_.backups.push_back(backup);
+      }
+      for (const std::string& warning : answer.warnings) WarnOnce(warning);
+      report_.are_backups_searched &= answer.warnings.empty();
     }
     for (const ExpungeHolder& node : holders_)
-      add(absl::StrCat("the backups of node ", node.name, " were not searched"), &report_.warnings);
+      WarnOnce(absl::StrCat("the backups of node ", node.name, " were not searched"));
     return absl::OkStatus();
   }
 
@@ -331,6 +391,22 @@ class ExpungeRun {
 
   absl::StatusOr<NodeAnswer> Ask(const wal::NodeName& node, const NodeRequest& request) {
     if (node == nodes_.front()) return sweeper_.Run(request, Pace());
+    // A commit may reach more objects than fit into one request.
+    NodeRequest part = request;
+    NodeAnswer all;
+    for (const auto objects : request.objects | std::views::chunk(kExpungedObjectsMax)) {
+      part.objects.assign(objects.begin(), objects.end());
+      REPOTXN_ASSIGN_OR_RETURN(const NodeAnswer answer, CallNode(node, part));
+      all.awaits_entry |= answer.awaits_entry;
+      std::ranges::copy(answer.holders, std::back_inserter(all.holders));
+      std::ranges::copy(answer.backups, std::back_inserter(all.backups));
+      std::ranges::copy(answer.warnings, std::back_inserter(all.warnings));
+      if (part.step == Step::kRenewLog) break;
+    }
+    return all;
+  }
+
+  absl::StatusOr<NodeAnswer> CallNode(const wal::NodeName& node, const NodeRequest& request) {
     const auto answer = parts_.link->Call(
         node, kExpungeMethod, EncodeNodeRequest(request), {},
         [this](absl::string_view) { return limit_.Check(); }, kStepTimeout);
@@ -388,6 +464,8 @@ class ExpungeRun {
   NodeRequest request_;
   const ExpungeOptions& options_;
   const storage::WaitLimit limit_;
+  const std::vector<ObjectId> named_ = request_.objects;
+  std::vector<ObjectId> noted_;  // As ReadReachedNote() would return them.
   NetworkSurvey survey_;
   cache::BucketSearch bucket_{request_.objects};
   std::map<RepositoryId, absl::Status> repacks_;  // The last result of each.

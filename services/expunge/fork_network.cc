@@ -10,8 +10,10 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
+#include "services/expunge/reached_objects.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
 #include "txn/state/file_hold.h"
@@ -21,6 +23,7 @@ namespace {
 
 // Trees have far more links than memory can hold. Those beyond this bound are read again.
 constexpr size_t kTreeLinksKeptMax = 500'000;
+constexpr size_t kSharersShownMax = 20;
 
 // The named objects and all that refer to them, directly or not.
 class Referrers {
@@ -64,11 +67,10 @@ class Referrers {
 class Surveyor {
  public:
   Surveyor(const StoreParts& parts, const std::vector<ObjectId>& named,
-           storage::CancellationToken cancellation)
-      : parts_(parts),
-        named_(named),
-        limit_{.cancellation = std::move(cancellation)},
-        referrers_(named) {}
+           const std::vector<ObjectId>& reached, storage::CancellationToken cancellation)
+      : parts_(parts), named_(named), limit_{.cancellation = std::move(cancellation)} {
+    survey_.reached = reached;
+  }
 
   absl::StatusOr<NetworkSurvey> Run(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(survey_.members, ListForkNetwork(*parts_.state, id));
@@ -90,7 +92,30 @@ class Surveyor {
   };
 
   absl::Status Search() {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<NetworkMember> users, MembersThatSeeAny());
+    REPOTXN_ASSIGN_OR_RETURN(survey_.absent, SearchFor(named_));
+    std::vector<ObjectId> roots(not_blobs_.begin(), not_blobs_.end());
+    if (!survey_.holders.empty() || (roots.empty() && survey_.reached.empty()))
+      return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(survey_.reached, FindReachedObjects(parts_, survey_.members, roots,
+                                                                 survey_.reached, limit_));
+    std::erase_if(survey_.reached,
+                  [this](const ObjectId& oid) { return std::ranges::binary_search(named_, oid); });
+    if (survey_.reached.empty()) return absl::OkStatus();
+
+    meant_ = referrers_.found();
+    meant_.insert(survey_.reached.begin(), survey_.reached.end());
+    std::vector<ObjectId> all = named_;
+    all.insert(all.end(), survey_.reached.begin(), survey_.reached.end());
+    return SearchFor(all).status();
+  }
+
+  // Sets the targets and holders, and returns those of `objects` that no member has.
+  absl::StatusOr<std::vector<ObjectId>> SearchFor(const std::vector<ObjectId>& objects) {
+    referrers_ = Referrers(objects);
+    survey_.targets.clear();
+    std::set<ObjectId> absent(objects.begin(), objects.end());
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<NetworkMember> users,
+                             MembersThatSeeAny(objects, &absent));
     // A member without an entry has all of its objects read.
     std::map<RepositoryId, std::string> to_read;
     for (size_t known = 0; known != referrers_.found().size();) {
@@ -98,8 +123,7 @@ class Surveyor {
       for (const NetworkMember& user : users) REPOTXN_RETURN_IF_ERROR(ReadLinks(user, &to_read));
     }
     for (const NetworkMember& user : users) REPOTXN_RETURN_IF_ERROR(Judge(user));
-    survey_.not_blobs.assign(not_blobs_.begin(), not_blobs_.end());
-    return absl::OkStatus();
+    return std::vector(absent.begin(), absent.end());
   }
 
   absl::StatusOr<OwnObjects> Open(const NetworkMember& member) {
@@ -117,19 +141,18 @@ class Surveyor {
   }
 
   // No other member can refer to the objects, because a repository has all that it refers to.
-  absl::StatusOr<std::vector<NetworkMember>> MembersThatSeeAny() {
+  absl::StatusOr<std::vector<NetworkMember>> MembersThatSeeAny(const std::vector<ObjectId>& objects,
+                                                               std::set<ObjectId>* absent) {
     std::set<RepositoryId> owners;
-    std::set<ObjectId> absent(named_.begin(), named_.end());
     for (const NetworkMember& member : survey_.members) {
       REPOTXN_ASSIGN_OR_RETURN(const OwnObjects own, Open(member));
-      for (const ObjectId& oid : named_) {
+      for (const ObjectId& oid : objects) {
         REPOTXN_ASSIGN_OR_RETURN(const bool is_there, own.set->Holds(oid));
         if (!is_there) continue;
         owners.insert(member.id);
-        absent.erase(oid);
+        absent->erase(oid);
       }
     }
-    survey_.absent.assign(absent.begin(), absent.end());
     std::vector<NetworkMember> users = survey_.members;
     std::erase_if(users, [&](const NetworkMember& member) {
       return std::ranges::none_of(member.chain,
@@ -162,6 +185,8 @@ class Surveyor {
         scan, std::move(ids),
         [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
           if (std::ranges::binary_search(named_, oid)) not_blobs_.insert(oid);
+          if (!meant_.empty() && type != objects::ObjectType::kTree && !meant_.contains(oid))
+            unmeant_.insert(oid);
           if (!referrers_.Take(oid, type, links)) absl::StrAppend(&again, oid.ToHex(), "\n");
           return absl::OkStatus();
         });
@@ -184,6 +209,25 @@ class Surveyor {
     return names;
   }
 
+  // Removing such a commit would take a history that nobody has named. Keeping it would keep files
+  // that may be the secret, as after `git commit --amend`.
+  void NameSharers(const NetworkSurvey::Target& target) {
+    std::vector<std::string> ids;
+    for (const ObjectId& oid : target.objects) {
+      if (unmeant_.contains(oid)) ids.push_back(oid.ToHex());
+    }
+    if (ids.empty()) return;
+    std::ranges::sort(ids);
+    const size_t more = ids.size() - std::min(ids.size(), kSharersShownMax);
+    ids.resize(ids.size() - more);
+    survey_.holders.push_back(
+        {ExpungeHolder::Kind::kRepository, target.member.row.path,
+         absl::StrCat("other unreachable commits or tags share their files or history; name those "
+                      "too, or name only the ids of the secret files. They are ",
+                      absl::StrJoin(ids, " "),
+                      more > 0 ? absl::StrCat(" and ", more, " more") : "")});
+  }
+
   absl::Status Judge(const NetworkMember& member) {
     REPOTXN_ASSIGN_OR_RETURN(const OwnObjects own, Open(member));
     NetworkSurvey::Target target{member, {}};
@@ -200,6 +244,7 @@ class Surveyor {
     for (const std::string& name : names)
       survey_.holders.push_back({ExpungeHolder::Kind::kRef, member.row.path, name});
     if (target.objects.empty()) return absl::OkStatus();
+    if (names.empty()) NameSharers(target);
     REPOTXN_ASSIGN_OR_RETURN(
         const auto loose,
         objects::ListLooseObjects(*parts_.root->file_system(), own.state->directory() / "objects",
@@ -212,8 +257,11 @@ class Surveyor {
   const StoreParts& parts_;
   const std::vector<ObjectId>& named_;
   const storage::WaitLimit limit_;
-  Referrers referrers_;
-  std::set<ObjectId> not_blobs_;
+  Referrers referrers_{named_};
+  std::set<ObjectId> not_blobs_;  // Of the named objects.
+  // Once there are reached objects: those with the named ones and their referrers, and all other
+  // commits and tags.
+  absl::flat_hash_set<ObjectId> meant_, unmeant_;
   NetworkSurvey survey_;
 };
 
@@ -249,8 +297,9 @@ absl::StatusOr<std::vector<NetworkMember>> ListForkNetwork(CommittedState& state
 
 absl::StatusOr<NetworkSurvey> SurveyForkNetwork(const StoreParts& parts, const RepositoryId& id,
                                                 const std::vector<ObjectId>& named,
+                                                const std::vector<ObjectId>& reached,
                                                 const storage::CancellationToken& cancellation) {
-  return Surveyor(parts, named, cancellation).Run(id);
+  return Surveyor(parts, named, reached, cancellation).Run(id);
 }
 
 ExpungeHolder DeletedForkHolder(const RepositoryId& id, const RepositoryRow& row) {

@@ -28,21 +28,26 @@ absl::StatusOr<std::vector<NetworkMember>> ListForkNetwork(CommittedState& state
 struct NetworkSurvey {
   struct Target {
     NetworkMember member;
-    std::vector<ObjectId> objects;  // Its own copies of the named objects and their referrers.
+    std::vector<ObjectId> objects;  // Its own copies of the named and reached ones, and referrers.
     bool has_loose_objects = false;
   };
 
   std::vector<NetworkMember> members;
   std::vector<Target> targets;  // The live members that have any, in the same order.
-  // Refs and deleted forks.
+  // Refs, deleted forks, and unreachable commits that have some of `reached` too.
   std::vector<ExpungeHolder> holders;
-  // Those of the named objects that no member has, and those that are not blobs.
-  std::vector<ObjectId> absent, not_blobs;
+  // Those of the named objects that no member has.
+  std::vector<ObjectId> absent;
+  // What the named objects reach and no ref does, sorted. It is not looked for while a ref or a
+  // deleted fork holds a named object.
+  std::vector<ObjectId> reached;
 };
 
-// `named` is sorted. kCancelled; kDataLoss if a member is damaged.
+// `reached` is that of an earlier survey, when the named objects may still have existed. Both lists
+// are sorted. kCancelled; kDataLoss if a member is damaged.
 absl::StatusOr<NetworkSurvey> SurveyForkNetwork(const StoreParts& parts, const RepositoryId& id,
                                                 const std::vector<ObjectId>& named,
+                                                const std::vector<ObjectId>& reached,
                                                 const storage::CancellationToken& cancellation);
 
 // The holder for a deleted repository.

@@ -20,7 +20,7 @@ namespace {
 bool IsRowOfThisNode(absl::string_view key) {
   for (const absl::string_view prefix :
        {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix, kSharedPrefix, kLocalBackupPrefix,
-        kOwedPathPrefix, kProbationKey, kLostConsumersPrefix}) {
+        kOwedPathPrefix, kProbationKey, kLostConsumersPrefix, kExpungeNotePrefix}) {
     if (absl::StartsWith(key, prefix)) return true;
   }
   return key == kPositionsKey;

@@ -22,7 +22,7 @@ class ScenarioBucket final : private storage::Clock {
     bool was_attached = false;
     bool may_be_detached = false;
     bool was_damaged = false;
-    // What the open store may not delete without a claim or an expunge, and one that it has.
+    // What the open store may not delete without a claim, and one that it has.
     std::set<std::string> inherited;
     std::string deleted_unclaimed;
   };

@@ -31,6 +31,8 @@ std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::str
       recorder.Explain(absl::StrCat("held by ", holder.name, ": ", holder.detail));
       if (holder.kind == kRef || holder.kind == kDeletedFork || holder.kind == kRepository)
         call.result = "refused";
+      if (call.result == "pending" && absl::StrContains(holder.detail, "`bucket claim`"))
+        call.result = "unclaimed";
     }
   }
   // After a fault, one of its repacks may have failed and still be committed later.

@@ -65,8 +65,6 @@ std::string Session::PerformOnStore(const Call& call) {
       return PurgeNow(call);
     case Verb::kExpunge: {
       const auto path = CurrentPath(call.arguments[0]);
-      // An administrator's order needs no claim.
-      disk_.bucket().facts().inherited.clear();
       return path ? PerformExpunge(store_, recorder_, *path, call) : "not-found";
     }
     case Verb::kRefLog:

@@ -172,6 +172,7 @@ TEST_P(CachedGitTest, AnExpungeAfterACrashSaysWhatItWaitsFor) {
   git().Run("rm store/CLEAN");
   txn::StoreOptions options = options_;
   options.bucket.grace = absl::Hours(24);
+  options.bucket.claims_at_start = true;
   world_.Open(options);
   const auto dry_run = [&] {
     return store().expunger()->Expunge(Path("r"), {secret}, {.dry_run = true}).value();
@@ -186,6 +187,34 @@ TEST_P(CachedGitTest, AnExpungeAfterACrashSaysWhatItWaitsFor) {
   ASSERT_OK(cache().Claim());
   EXPECT_TRUE(Expunge("r").is_gone);
   EXPECT_FALSE(BucketHas(secret));
+}
+
+// No local state tells the boot of an image from this restart.
+TEST_P(CachedGitTest, AnExpungeDeletesNoInheritedPackWithoutAClaim) {
+  Push(3, "refs/heads/topic", 2);
+  ASSERT_OK(cache().Upload({}));
+  world_.Close();
+  world_.Open(options_);
+  Push(4, "refs/heads/topic", 3);
+  ASSERT_OK(cache().Upload({}));
+  DeleteRef("refs/heads/topic");
+  const auto expunge = [&] {
+    return store().expunger()->Expunge(Path("r"), {Oid(4)}, {.wait = absl::ZeroDuration()}).value();
+  };
+
+  // Only the first run sees the commit, and deletes the one pack that has it.
+  for (int run = 0; run < 2; ++run) {
+    EXPECT_THAT(expunge().holders, ::testing::ElementsAre(::testing::Field(
+                                       &txn::ExpungeHolder::detail, HasSubstr("`bucket claim`"))));
+    EXPECT_FALSE(BucketHas(Oid(4)));
+    EXPECT_TRUE(BucketHas(Oid(3)));
+    world_.Close();
+    world_.Open(options_);
+  }
+
+  ASSERT_OK(cache().Claim());
+  EXPECT_TRUE(expunge().is_gone);
+  EXPECT_FALSE(BucketHas(Oid(3)));
 }
 
 TEST_P(CachedGitTest, ACopiedDirectoryDeletesNothingUntilItClaimsTheBucket) {
@@ -233,8 +262,7 @@ TEST_P(CachedGitTest, TheLossOfAnObjectCanBeAccepted) {
   EXPECT_THAT(store().Verify({})->findings, SizeIs(1));
   ASSERT_OK(cache().RunRound());
   EXPECT_THAT(store().ScrubStatus().damaged, SizeIs(1));
-  txn::VerifyOptions accept;
-  accept.accept_objects = true;
+  const txn::VerifyOptions accept{.repository = Path("r"), .accept_objects = true};
   EXPECT_THAT(store().Verify(accept)->findings, IsEmpty());
   EXPECT_THAT(store().ScrubStatus().damaged, IsEmpty());
   EXPECT_TRUE(Exists(2));
@@ -245,8 +273,7 @@ TEST_P(CachedGitTest, ARefusedObjectCannotBeGivenUp) {
   UploadAndEvict(store(), "r");
   bucket_->SetHook(RefusesReads(""));
   EXPECT_THAT(store().Verify({})->findings, SizeIs(1));
-  txn::VerifyOptions accept;
-  accept.accept_objects = true;
+  const txn::VerifyOptions accept{.repository = Path("r"), .accept_objects = true};
   EXPECT_THAT(store().Verify(accept)->findings.at(0).text, HasSubstr("is unreadable"));
   EXPECT_THAT(store().AcceptDamage(id_, txn::Accepted::kEverything),
               StatusIs(absl::StatusCode::kFailedPrecondition));

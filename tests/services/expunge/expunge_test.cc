@@ -35,6 +35,11 @@ class ExpungeTest : public RepackWorld {
         "\nmkdir deep; echo leaked-password >deep/key; git add .; git commit -qm leak\n",
         "echo x >other; git add .; git commit -qm later"));
     secret_ = git().Oid("git -C work rev-parse leak:deep/key");
+    named_ = {secret_};
+  }
+
+  ObjectId Parse(const std::string& revision) {
+    return git().Oid("git -C work rev-parse " + revision);
   }
 
   void Leak(const std::string& path = "r") {
@@ -49,7 +54,7 @@ class ExpungeTest : public RepackWorld {
     return git().Run("grep -rl leaked-password " + directory + " || true");
   }
   txn::ExpungeReport Expunge(bool dry_run = false, const std::string& path = "r") {
-    auto report = store().expunger()->Expunge(GitStore::Path(path), {secret_},
+    auto report = store().expunger()->Expunge(GitStore::Path(path), named_,
                                               {.dry_run = dry_run, .wait = absl::ZeroDuration()});
     EXPECT_OK(report);
     return report.value_or(txn::ExpungeReport());
@@ -76,6 +81,7 @@ class ExpungeTest : public RepackWorld {
   }
 
   ObjectId secret_;
+  std::vector<ObjectId> named_;
 };
 
 TEST_P(ExpungeTest, RemovesTheObjectAndItsReferrersAndNoOtherGarbage) {
@@ -100,6 +106,75 @@ TEST_P(ExpungeTest, RemovesTheObjectAndItsReferrersAndNoOtherGarbage) {
   EXPECT_TRUE(Expunge(/*dry_run=*/true).is_gone);
   ExpectSoundAtRest();
   EXPECT_EQ(FilesWithSecret(), "");
+}
+
+TEST_P(ExpungeTest, ACommitTakesItsFilesThoughALaterCommitHasThemToo) {
+  LeaveBehind();
+  LeakAndDeleteRef();
+  named_ = {Parse("leak~")};
+
+  EXPECT_EQ(Expunge(/*dry_run=*/true).removals.at(0).objects, 6);
+  ExpectExpungeSucceeds();
+
+  EXPECT_TRUE(Has(Parse("leak:other")));
+  EXPECT_TRUE(Exists(4));
+  ExpectSoundAtRest();
+}
+
+TEST_P(ExpungeTest, ATagTakesTheHistoryThatNoRefOfTheNetworkReaches) {
+  // The fork has `other` too, but only in a commit below its tip.
+  git().Run(absl::StrCat("cd work; git tag -am t t; git checkout -qb fork ", commits_[2],
+                         "\necho x >other; git add .; git commit -qm add\n",
+                         "git rm -q other; git commit -qm remove"));
+  Leak();
+  const RepositoryId fork = Fork(id_, "fork");
+  ASSERT_OK(world_.Push("work", "fork", "fork", "refs/heads/leak", "^" + commits_[2]));
+  ASSERT_OK(world_.Push("work", "t", "fork", "refs/tags/t", "^leak"));
+  ASSERT_OK(SetRef(fork, "refs/tags/t", refs::RefValue::Absent()));
+  DeleteRef("refs/heads/leak");
+  named_ = {Parse("t")};
+
+  ExpectExpungeSucceeds();
+
+  EXPECT_FALSE(Has(Parse("leak~")));
+  EXPECT_TRUE(Has(Parse("leak:other"), "fork"));
+  ExpectSoundAtRest({fork});
+}
+
+TEST_P(ExpungeTest, NamesAnotherUnreachableCommitWithTheSameFilesAndChangesNothing) {
+  git().Run("cd work; git checkout -qb amended leak~; git commit -q --amend -m amended");
+  Leak();
+  ASSERT_OK(world_.Push("work", "amended", "r", "refs/heads/leak", "^" + commits_[2]));
+  DeleteRef("refs/heads/leak");
+  named_ = {Parse("leak")};
+  const wal::Lsn before = store().committed_lsn();
+
+  const txn::ExpungeReport report = Expunge();
+
+  ASSERT_EQ(HoldersOf(report), Names({"repository r"}));
+  EXPECT_THAT(report.holders[0].detail, ::testing::EndsWith("are " + Parse("amended").ToHex()));
+  EXPECT_EQ(store().committed_lsn(), before);
+  named_.push_back(Parse("amended"));
+  ExpectExpungeSucceeds();
+}
+
+TEST_P(ExpungeTest, AnUnrelatedRepositoryKeepsACommonFileButNotTheCommit) {
+  git().Run("cd work; git checkout -q --orphan common; git rm -qrf deep; git commit -qm common");
+  LeakAndDeleteRef();
+  world_.Create("common");
+  ASSERT_OK(world_.Push("work", "common", "common", "refs/heads/main"));
+  const RepositoryId copy = world_.Create("copy");
+  ASSERT_OK(world_.Push("work", "leak", "copy", "refs/heads/leak"));
+  named_ = {Parse("leak")};
+
+  const txn::ExpungeReport report = Expunge();
+
+  EXPECT_EQ(HoldersOf(report), Names({"repository copy"}));
+  EXPECT_THAT(report.warnings, ::testing::ElementsAre(::testing::StartsWith("common is outside")));
+  ASSERT_OK(SetRef(copy, "refs/heads/leak", refs::RefValue::Absent()));
+  ExpectExpungeSucceeds("copy");
+  EXPECT_TRUE(Has(Parse("leak:other"), "common"));
+  EXPECT_TRUE(Exists(2));
 }
 
 TEST_P(ExpungeTest, NamesRefsAndDeletedForksAndChangesNothingUntilTheyAreGone) {
