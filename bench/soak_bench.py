@@ -24,8 +24,8 @@ CLIENTS = 4
 PAUSE_SECONDS = 0.05
 SAMPLE_SECONDS = 2
 # Nothing is kept for long, so what grows is not meant to.
-FLAGS = ("--access-log=off", "--outcome-retention=1m", "--undelete-retention=1m", "--ref-history-retention=1m",
-         "--unreachable-grace=1m", "--housekeeping-interval=1m", "--pack-cache=64MiB")
+FLAGS = ("--access-log=off", "--outcome-retention=1min", "--undelete-retention=1min", "--ref-history-retention=1min",
+         "--unreachable-grace=1min", "--housekeeping-interval=1min", "--pack-cache=64MiB")
 MAIN = "refs/heads/main"
 UNITS = {"memory": "MiB", "descriptors": "", "threads": ""}
 

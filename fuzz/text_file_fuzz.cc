@@ -25,7 +25,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const absl::Duration max = absl::Hours(1000);
     const auto span = storage::ParseTimeSpan(line.text, max, storage::BareNumber::kSeconds);
     if (!span.ok()) continue;
-    const std::string plain = absl::FormatDuration(*span);
+    std::string plain = absl::FormatDuration(*span);
+    if (plain.ends_with('m')) plain += "in";  // A lone m could be months.
     if (storage::ParseTimeSpan(plain, max, storage::BareNumber::kRefused) != span) std::abort();
   }
   return 0;

@@ -7,9 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "admin/base/error_json.h"
 #include "admin/base/point_in_time.h"
 #include "admin/routes/backup_calls.h"
@@ -166,25 +164,6 @@ Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
 template <admin::BackupRoute kRoute, bool kNeedsStore = false>
 Outcome RunBackupVerb(VerbContext& context) {
   return RunBackupCall(context, context.arguments(), kRoute, kNeedsStore);
-}
-
-// Whether a duration has the unit m, which is months in restic. After hours it is plainly minutes.
-bool HasDoubtfulMinutes(const std::string& text) {
-  std::string previous;
-  for (const absl::string_view unit :
-       absl::StrSplit(text, absl::ByAnyChar("0123456789.,_' "), absl::SkipEmpty())) {
-    if (unit == "m" && !previous.starts_with('h')) return true;
-    previous = absl::AsciiStrToLower(unit);
-  }
-  return false;
-}
-
-Outcome RunBackupPrune(VerbContext& context) {
-  if (HasDoubtfulMinutes(context.arguments().Option("keep-within"))) {
-    context.err() << "repotxn: warning: m in --keep-within means minutes; write min for minutes, "
-                     "or mo for months\n";
-  }
-  return RunBackupVerb<admin::ServeBackupPrune>(context);
 }
 
 // Uses the directory of this machine if the server does not have it or may not read it.
@@ -423,7 +402,7 @@ VerbGroup BackupVerbs() {
                   {"DIR"},
                   0,
                   {"keep", "keep-within", "dry-run"}},
-                 BackupPruneCall, WriteBackupsPruned, RunBackupPrune),
+                 BackupPruneCall, WriteBackupsPruned, RunBackupVerb<admin::ServeBackupPrune>),
   };
   return {std::move(verbs),
           {{"allow-damaged", "", "restore the store even if some repositories have no intact copy"},

@@ -118,7 +118,7 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
       {"webhook", WebhookValue(&o.webhook),
        "POST each push event to an `http://` or `https://` URL, in order, retrying until the "
        "response is 2xx"},
-      {"scrub-interval", TimeValue(&store.scrub_interval, kOff),
+      {"scrub-interval", LongTimeValue(&store.scrub_interval, kOff),
        "how often every repository is verified, or `off`"},
       {"scrub-rate", SizeValue(&store.scrub_bytes_per_second),
        "maximum bytes per second read by scrubbing"},

@@ -258,7 +258,7 @@ std::string HelpText() {
       "A Git server in which every push is a transaction. Defaults are in parentheses.";
   page.options = ServeOptionSpecs();
   page.footer =
-      "SIZE is a number of bytes, or has a unit: 64M, 4 GiB. TIME is 500ms, 30s, 5m, 12h or 1d.\n"
+      "SIZE is a number of bytes, or has a unit: 64M, 4 GiB. TIME is 500ms, 30s, 5min, 12h or 1d.\n"
       "Times for housekeeping and retention may be as long as 50y.\n"
       "The server prints `listening on URL` when it is ready. It reloads tokens and certificates\n"
       "on SIGHUP, and stops on SIGTERM or SIGINT. See also docs/reference/options.md.\n";

@@ -128,6 +128,20 @@ absl::Status CheckNoDecimalComma(absl::string_view number) {
       "expected a number without a comma, which could separate decimals or thousands");
 }
 
+// Whether somebody may mean months by `unit`, which gives `span` if it is read as minutes. A limit
+// of a month or less is that of a timeout, for which only a capital M suggests months.
+bool CouldBeMonths(absl::string_view unit, absl::Duration span, absl::Duration max) {
+  constexpr int kMonthMinutes = 30 * 24 * 60;
+  if (max > absl::Minutes(kMonthMinutes)) return absl::EqualsIgnoreCase(unit, "m");
+  return unit == "M" && span * kMonthMinutes <= max;
+}
+
+// After hours or before seconds, as in "1h30m" and "2m30s", an m is plainly minutes.
+bool IsBesideClockUnit(std::optional<int64_t> previous_factor, absl::string_view rest) {
+  return previous_factor == 3'600 * kSecondNanos ||
+         UnitFactor(ConsumeQuantity(rest).unit, kTimeUnits) == kSecondNanos;
+}
+
 }  // namespace
 
 absl::StatusOr<bool> ParseSwitch(absl::string_view text) {
@@ -161,10 +175,11 @@ absl::StatusOr<int64_t> ParseByteSize(absl::string_view text) {
 absl::StatusOr<absl::Duration> ParseTimeSpan(absl::string_view text, absl::Duration max,
                                              BareNumber bare) {
   const absl::Status invalid =
-      absl::InvalidArgumentError("expected a duration such as 30s, 5m, 12h or 1d");
+      absl::InvalidArgumentError("expected a duration such as 30s, 5min, 12h or 1d");
   const std::string plain = PlainNumberText(text);
   absl::Duration total;
   absl::string_view rest = plain;
+  std::optional<int64_t> previous_factor;
   do {
     const Quantity part = ConsumeQuantity(rest);
     const bool is_seconds = part.number == plain && (bare == BareNumber::kSeconds || plain == "0");
@@ -177,11 +192,13 @@ absl::StatusOr<absl::Duration> ParseTimeSpan(absl::string_view text, absl::Durat
     const absl::Duration span = *nanos > std::numeric_limits<int64_t>::max()
                                     ? absl::InfiniteDuration()
                                     : absl::Nanoseconds(static_cast<int64_t>(*nanos));
-    constexpr int kMonthMinutes = 30 * 24 * 60;
-    if (part.unit == "M" && span * kMonthMinutes <= max) {
+    if (CouldBeMonths(part.unit, span, max) &&
+        (part.unit == "M" || !IsBesideClockUnit(previous_factor, rest))) {
       return absl::InvalidArgumentError(
-          "expected min or d as the unit: M could be minutes or months");
+          absl::StrCat("expected ", part.number, "min for minutes or ", part.number,
+                       "mo for months: ", part.unit, " could be either"));
     }
+    previous_factor = factor;
     total += span;
   } while (!rest.empty());
   if (total <= max) return total;

@@ -28,8 +28,9 @@ absl::StatusOr<int64_t> ParseByteSize(absl::string_view text);
 enum class BareNumber : uint8_t { kSeconds, kRefused };
 
 // Parses a duration in [0, max], such as "500ms", "5 min", "1.5h" or "1d 12h". Letter case is
-// ignored, except that "M" is refused where it could also mean months. `bare` says how to read a
-// number other than 0 that has no unit.
+// ignored, except that "M" is refused where it could also mean months. If `max` is above 30 days,
+// so is "m", unless it follows hours or precedes seconds. `bare` says how to read a number other
+// than 0 that has no unit.
 absl::StatusOr<absl::Duration> ParseTimeSpan(absl::string_view text, absl::Duration max,
                                              BareNumber bare);
 

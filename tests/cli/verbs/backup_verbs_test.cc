@@ -18,6 +18,7 @@
 #include "gtest/gtest.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+#include "txn/repository_objects.h"
 
 namespace repotxn::cli {
 namespace backup_verbs_test {
@@ -50,6 +51,7 @@ class BackupVerbsTest : public ::testing::Test {
   }
 
   void Stop() { server_.reset(); }
+  txn::Store& store() { return *server_->store(); }
 
   // Removes the files below `directory` whose names start with `prefix`.
   void RemoveFiles(const std::string& directory, const std::string& prefix) const {
@@ -276,14 +278,36 @@ TEST_F(BackupVerbsTest, APathThatWasUsedAgainNamesBothRepositories) {
   EXPECT_THAT(Output("SERVER backup restore --repository b --to d"), Not(HasSubstr("warning")));
 }
 
-TEST_F(BackupVerbsTest, PruningWarnsOfMinutesThatCouldBeMonths) {
+TEST_F(BackupVerbsTest, PruningRefusesMinutesThatCouldBeMonths) {
   Play({{"--store $/s init"}, {"--store $/s backup create $/b"}});
   for (const std::string time : {"6m", "1y6m"}) {
-    Play({{"backup prune $/b --keep-within " + time, kOk, "means minutes"}});
+    Play({{"backup prune $/b --keep-within " + time, kUsage, "6mo for months"}});
   }
+  Play({{"backup restore $/b $/t --at 6m", kUsage, "5min or 5mo"}});
   for (const std::string time : {"6min", "6mo", "1h30m", "500ms"}) {
     EXPECT_THAT(Output("backup prune $/b --keep-within " + time), StartsWith("backups kept: 1"));
   }
+}
+
+TEST_F(BackupVerbsTest, AnExpungeHasItsOwnExitCodeWhileBackupsMayHaveTheObjects) {
+  Serve("s", "b");
+  const std::string expunge = "SERVER objects expunge a ";
+  Play({{"SERVER repo create a"}, {"SERVER backup create"}});
+  const std::string blob = [&] {
+    const auto txn = store().Begin({}).value();
+    const RepositoryId id = txn->OpenRepository(*txn::RepositoryPath::Parse("a")).value();
+    const ObjectId oid = txn->Objects(id).value()->WriteBlob("secret").value();
+    EXPECT_OK(txn->Commit().status);
+    return oid.ToHex();
+  }();
+  Play({{"SERVER backup create"},
+        {expunge + blob, kLeftInBackups, "The backups still have them"},
+        {expunge + blob + " --dry-run --json", kLeftInBackups},
+        {"SERVER backup create --full"},
+        {"SERVER backup prune --keep 1"},
+        {expunge + blob}});
+  std::filesystem::rename(At("b"), At("unmounted"));
+  Play({{expunge + blob, kLeftInBackups, "The backups may still have them"}});
 }
 
 TEST_F(BackupVerbsTest, AFailedVerifyShowsUntilTheDamageIsGone) {

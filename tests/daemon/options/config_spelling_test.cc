@@ -119,6 +119,8 @@ TEST(ConfigSpellingTest, RefusesWhatIsAmbiguous) {
       {"listen = a:1, b:2", "HOST:PORT"},
       {"max-body-bytes = 1,500 MiB", "comma"},
       {"scrub-interval = 1M", "months"},
+      {"scrub-interval = 1m", "months"},
+      {"undelete-retention = 6m", "months"},
   };
   for (const auto& [text, cause] : cases) {
     const std::string message = MeaningOfConfig(absl::StrCat("# head\r\n", text));

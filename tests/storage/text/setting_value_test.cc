@@ -62,6 +62,16 @@ TEST(SettingValueTest, ReadsDurations) {
 TEST(SettingValueTest, RefusesDoubtfulUnitsOfLongDurations) {
   const absl::Duration max = absl::Hours(36'500 * 24);
   EXPECT_FALSE(ParseTimeSpan("6M", max, BareNumber::kRefused).ok());
+  for (const char* text : {"1m", "6 m", "1.5m", "1y6m", "1m2d", "1d30m", "1m1h", "9000M"}) {
+    EXPECT_THAT(std::string(ParseTimeSpan(text, max, BareNumber::kRefused).status().message()),
+                ::testing::HasSubstr("mo for months"))
+        << text;
+  }
+  for (const char* text : {"90min", "1h30m", "1 hour 30 m", "89m60s"}) {
+    EXPECT_EQ(ParseTimeSpan(text, max, BareNumber::kRefused).value_or(max), absl::Minutes(90))
+        << text;
+  }
+  EXPECT_TRUE(ParseTimeSpan("1m", absl::Hours(30 * 24), BareNumber::kRefused).ok());
   EXPECT_FALSE(ParseTimeSpan("14", max, BareNumber::kRefused).ok());
   EXPECT_TRUE(ParseTimeSpan("0", max, BareNumber::kRefused).ok());
   EXPECT_EQ(ParseTimeSpan("36500d", max, BareNumber::kRefused).value_or(absl::ZeroDuration()), max);
