@@ -7,8 +7,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
-#include "wal/format/delta_key.h"
 #include "wal/format/note_fields.h"
+#include "wal/format/reserved_keys.h"
 
 namespace repotxn::locks {
 namespace {
@@ -69,12 +69,12 @@ class Deriver {
   void Add(const wal::LinkAlternate& op);
   void Add(const wal::UnlinkAlternate& op);
   void Add(const wal::PutKey& op) {
-    // A hint about a pack must not abort a transaction that has scanned the keys around it.
-    if (REPOTXN_PLANT("derive.key_put") || wal::IsDeltaKey(op.key)) return;
+    // A record of the store must not abort a transaction that has scanned the keys around it.
+    if (REPOTXN_PLANT("derive.key_put") || wal::IsReservedKey(op.key)) return;
     Push(Lock::Blind(LockKey::Key(op.partition, op.key)));
   }
   void Add(const wal::DeleteKey& op) {
-    if (REPOTXN_PLANT("derive.key_delete") || wal::IsDeltaKey(op.key)) return;
+    if (REPOTXN_PLANT("derive.key_delete") || wal::IsReservedKey(op.key)) return;
     Push(Lock::Blind(LockKey::Key(op.partition, op.key)));
   }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "protocol/push/band_writer.h"
 #include "protocol/push/borrowed_tips.h"
+#include "protocol/push/creation_rule.h"
 #include "protocol/push/pack_reader.h"
 #include "protocol/push/push_judge.h"
 #include "protocol/session/push_session.h"
@@ -49,11 +50,11 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
   begin.deadline = request.deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store->Begin(begin));
   absl::StatusOr<RepositoryId> id = txn->OpenRepository(request.path);
-  if (absl::IsNotFound(id.status()) && options.create_on_push) {
+  if (!id.ok()) {
+    REPOTXN_RETURN_IF_ERROR(CheckPushMayCreate(*txn, request.path, id.status(), options));
     shown.offers_other_format = request.chooses_object_format;
     return shown;
   }
-  REPOTXN_RETURN_IF_ERROR(id.status());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
   REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(*txn, *id));
   shown.repository = *id;

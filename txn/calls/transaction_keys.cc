@@ -16,7 +16,7 @@
 #include "txn/staging/transaction_internal.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
-#include "wal/format/delta_key.h"
+#include "wal/format/reserved_keys.h"
 
 namespace repotxn::txn {
 namespace {
@@ -42,7 +42,7 @@ absl::StatusOr<Place> PlaceOf(CommittedState& committed, const KeySpace& space, 
 
 absl::Status CheckKey(absl::string_view key) {
   if (key.empty()) return absl::InvalidArgumentError("key is empty");
-  if (absl::StartsWith(key, wal::kDeltaKeyPrefix)) return absl::InvalidArgumentError("key is reserved for the store");
+  if (wal::IsReservedKeyName(key)) return absl::InvalidArgumentError("key is reserved for the store");
   return key.size() > kKeyBytesMax ? absl::InvalidArgumentError("key is longer than 1 KiB")
                                    : absl::OkStatus();
 }
@@ -99,7 +99,7 @@ absl::StatusOr<KeyRows> MergeKeys(CommittedState& committed, const StagedChanges
     if (is_staged) at = staged->first;
     if (at >= end) break;
     std::optional<std::string> value = is_staged ? staged->second : std::move(row->value);
-    if (value && !wal::IsDeltaKey(at.second)) rows.emplace_back(at.second.substr(place.prefix.size()), *std::move(value));
+    if (value && !wal::IsReservedKey(at.second)) rows.emplace_back(at.second.substr(place.prefix.size()), *std::move(value));
   }
   return rows;
 }

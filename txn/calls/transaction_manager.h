@@ -39,6 +39,7 @@ class TransactionManager {
 
   // For maintenance work that stages operations which Transaction does not offer.
   static StagedChanges* ChangesOf(Transaction& transaction) { return transaction.changes_.get(); }
+  static CommittedState* StateOf(Transaction& transaction) { return transaction.state_; }
   // Returns `error` as a call of the transaction would, for work that was done on it from outside.
   static absl::Status ReportError(Transaction& transaction, const absl::Status& error);
   // Fails as a call of the transaction would: once it has ended, or the store is closed.

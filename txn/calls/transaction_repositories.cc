@@ -8,11 +8,15 @@
 #include "locks/derivation.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/client_message.h"
+#include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
+#include "txn/calls/moved_path.h"
+#include "txn/calls/transaction_manager.h"
 #include "txn/forks/network_staging.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/move_records.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
@@ -24,6 +28,7 @@ namespace {
 
 // Rows read at once from a group that is listed. Few: whatever is below another group is skipped, and was read in vain.
 constexpr int kListedRows = 64;
+constexpr absl::string_view kNewPathPayload = "repotxn/new-path";
 
 bool IsOwnCreation(const StagedRepository& repository) { return repository.created.has_value(); }
 
@@ -319,6 +324,29 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
     }
     return absl::OkStatus();
   });
+}
+
+absl::Status CheckNotMovedAway(Transaction& transaction, const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
+  CommittedState& committed = *TransactionManager::StateOf(transaction);
+  const wal::Lsn at = transaction.snapshot_lsn();
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryId> id, ReadMoveRecord(committed, path.text(), at));
+  if (!id) return absl::OkStatus();
+  const auto moved = [&](absl::string_view how) {
+    return absl::StrCat("repository ", path.text(), " was moved", how, ", or create this path again with `repo create`");
+  };
+  const absl::Status refusal = absl::NotFoundError(moved(": use its new path"));
+  // The answer is the same wherever it is now, so this read is not declared.
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, committed.RowOf(*id, at));
+  if (!row || row->is_removed()) return absl::NotFoundError(moved(" and then deleted: use another path"));
+  absl::Status named = storage::WithHostMessage(refusal, moved(absl::StrCat(" to ", row->path, ": use that path")));
+  storage::SetPayloadText(named, kNewPathPayload, row->path);
+  return named;
+}
+
+std::optional<std::string> NewPathNamedBy(const absl::Status& status) {
+  const auto path = status.GetPayload(kNewPathPayload);
+  return path ? std::optional(std::string(*path)) : std::nullopt;
 }
 
 absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const RepositoryPath& path) {

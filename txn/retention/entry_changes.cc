@@ -9,8 +9,8 @@
 #include "refs/ref_operations.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
-#include "wal/format/delta_key.h"
 #include "wal/format/format_level.h"
+#include "wal/format/reserved_keys.h"
 
 namespace repotxn::txn {
 namespace {
@@ -160,11 +160,11 @@ absl::StatusOr<std::vector<ConsumedKeyChange>> DecodeKeyChanges(const wal::Manif
   for (const wal::Operation& operation : manifest.operations) {
     if (wal::IsBucketOperation(operation)) continue;
     if (const auto* put = std::get_if<wal::PutKey>(&operation)) {
-      if (wal::IsDeltaKey(put->key)) continue;
+      if (wal::IsReservedKey(put->key)) continue;
       REPOTXN_ASSIGN_OR_RETURN(changes.emplace_back(), DecodeLoggedKey(put->partition, put->key));
       changes.back().value = put->value;
     } else if (const auto* erase = std::get_if<wal::DeleteKey>(&operation)) {
-      if (wal::IsDeltaKey(erase->key)) continue;
+      if (wal::IsReservedKey(erase->key)) continue;
       REPOTXN_ASSIGN_OR_RETURN(changes.emplace_back(),
                                DecodeLoggedKey(erase->partition, erase->key));
     }

@@ -11,6 +11,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/delta_records.h"
+#include "txn/staging/move_records.h"
 #include "txn/state/store_root.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/format/note_fields.h"
@@ -151,6 +152,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
     MoveToEnd(refs::DeriveRefOperations(changed, {}, is_direct ? direct_options : options), &of_refs);
     MoveToEnd(std::move(changed), &manifest.note.ref_changes);
   }
+  if (!changes.paths.empty()) AppendMoveRecords(changes.paths_moved_from, &manifest.operations);
   for (const auto& [key, value] : changes.keys) {
     if (value) {
       manifest.operations.push_back(wal::PutKey{key.first, key.second, *value});

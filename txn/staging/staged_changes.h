@@ -201,6 +201,8 @@ struct StagedChanges {
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;
+  // Free paths that it may take, and that have the record of a move (txn/staging/move_records.h).
+  std::set<std::string> paths_moved_from;
   std::set<std::string> groups;          // to be ensured
   std::set<std::string> removed_groups;
   // Directories that the entry moves away, so their places count as free.

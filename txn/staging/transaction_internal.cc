@@ -13,6 +13,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
+#include "txn/staging/move_records.h"
 #include "txn/state/committed_state.h"
 #include "wal/format/note_fields.h"
 
@@ -159,6 +160,8 @@ absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, 
   // Also when it is free: a later call may give the path up again, and then no write locks it.
   changes->reads.repository_paths.push_back(path.text());
   if (row) return absl::AlreadyExistsError(absl::StrCat("path already exists: ", path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto moved, ReadMoveRecord(committed, path.text(), changes->snapshot_lsn));
+  if (moved) changes->paths_moved_from.insert(path.text());
   REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*committed.file_system(), path.Ancestors()));
   return CheckLinkPlaceIsFree(committed, *changes, path);
 }

@@ -146,6 +146,22 @@ class InterruptedImports final : public txn::Imports {
   const Interruption interruption_;
 };
 
+TEST(ImportTest, AnUpdateDoesNotRecreateARepositoryThatWasMoved) {
+  ImportHost host;
+  World world;
+  ASSERT_OK(world.Open());
+  const RepositoryId id = host.Into(world, {.updates = true})->id;
+  const auto move = [&](txn::Transaction& txn) { return txn.MoveRepository(id, Path("team/b")); };
+  ASSERT_OK(world.store().Run({}, move).status);
+
+  ASSERT_OK_AND_ASSIGN(const txn::ImportReport refused, host.Into(world, {.updates = true}));
+
+  EXPECT_EQ(refused.verdict, ImportVerdict::kPathTaken);
+  EXPECT_THAT(refused.ToStatus().ToString(), HasSubstr("team/a was moved to team/b"));
+  EXPECT_EQ(host.Into(world)->verdict, ImportVerdict::kImported);
+  EXPECT_EQ(host.Into(world, {.updates = true})->verdict, ImportVerdict::kAlreadyThere);
+}
+
 TEST(ImportTest, AnUpdateDoesNotOverwriteAConcurrentChange) {
   ImportHost host;
   World world;
