@@ -28,10 +28,14 @@ struct RebuildReport {
 // again. `options` are used to open the store once at the end. The environment must have a file
 // system, and neither `replication` nor `open_metadata`.
 //
+// A repository whose name is lost becomes a deleted one with the path "recovered/<id>". Neither it
+// nor what it borrows from is purged by itself.
+//
 // Errors
 //   kNotFound            there is no store.
 //   kUnavailable         another process has the store open.
-//   kFailedPrecondition  meta/ is intact, or the directory belongs to a cluster node.
+//   kFailedPrecondition  meta/ is intact, the directory belongs to a cluster node, or a repository
+//                        borrows from one that has lost its name. The message says how to name it.
 //   kDataLoss            STORE, CLEAN, the log or an alternates file is damaged as well.
 //   kUnimplemented       the store was written by a newer version.
 //   kInvalidArgument     the environment is not as described.

@@ -383,13 +383,16 @@ void Store::StopHousekeeping() {
   impl_->scrub().Stop();
 }
 void Store::PauseHousekeeping(bool is_paused) {
-  if (impl_->shared() == nullptr) return impl_->maintenance().housekeeper.Pause(is_paused);
-  impl_->shared()->ForcePaused(is_paused);
+  if (impl_->shared() != nullptr) return impl_->shared()->ForcePaused(is_paused);
+  if (const absl::Status set = SetHousekeepingPaused(is_paused); !set.ok()) storage::LogWarning(set.message());
 }
 absl::Status Store::SetHousekeepingPaused(bool is_paused) {
   if (impl_->shared() != nullptr) return impl_->shared()->SetPaused(is_paused);
-  PauseHousekeeping(is_paused);
-  return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  // Back in its cluster, the node would obey only the shared row.
+  REPOTXN_RETURN_IF_ERROR(CheckNotOutsideCluster());
+  if (impl_->root().space()->is_full()) impl_->root().space()->PrepareToFree();
+  return impl_->stored_pause().Set(is_paused);
 }
 absl::Status Store::Close() {
   REPOTXN_RETURN_IF_ERROR(impl_->CheckSameProcess());

@@ -16,6 +16,7 @@
 #include "services/expunge/expunge_service.h"
 #include "services/housekeeping/housekeeping.h"
 #include "services/housekeeping/ref_packer.h"
+#include "services/housekeeping/stored_pause.h"
 #include "services/intake/importer.h"
 #include "services/intake/store_imports.h"
 #include "services/repair/catalogue_checker.h"
@@ -99,6 +100,7 @@ class Store::Impl {
   Checkpointer& checkpointer() { return *checkpointer_; }
   BackupService& backups() { return *backups_; }
   Maintenance& maintenance() { return *maintenance_; }
+  StoredPause& stored_pause() { return stored_pause_.value(); }  // Not on a replica.
   ScrubWorker& scrub() { return *scrub_; }
   cache::CacheService& cache() { return *cache_; }
   ExpungeService& expunger() { return *expunger_; }
@@ -157,6 +159,7 @@ class Store::Impl {
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<BackupService> backups_;
   std::unique_ptr<Maintenance> maintenance_;
+  std::optional<StoredPause> stored_pause_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<SharedState> shared_;
   std::unique_ptr<ConsumerClaims> claims_;

@@ -464,6 +464,7 @@ absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view 
   const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot.lsn()));
   if (!row || !row->is_removed()) return absl::UnavailableError("repository was undeleted");
+  REPOTXN_RETURN_IF_ERROR(CheckNoDeletedBorrower(*state_, id, snapshot.lsn()));
   const std::shared_ptr<RepositoryState> state = state_->repositories()->Find(id);
   if (state != nullptr && (state->has_dirty() || !state->fault().ok())) {
     return absl::UnavailableError(

@@ -12,6 +12,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
+#include "txn/retention/purger.h"
 #include "txn/staging/delta_records.h"
 #include "txn/state/leftovers.h"
 
@@ -56,6 +57,8 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
   if (!pools.empty()) {
     return absl::FailedPreconditionError("repository borrows objects: unlink it first");
   }
+  // The deletion refuses live borrowers, and conflicts with any that come or go meanwhile.
+  REPOTXN_RETURN_IF_ERROR(CheckNoDeletedBorrower(committed, id, transaction.snapshot_lsn()));
   const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
   if (!row->is_removed()) {
     // Packing refs conflicts with nothing, so the background must not start it after the

@@ -69,7 +69,8 @@ class RowRebuilder {
     REPOTXN_RETURN_IF_ERROR(ReadGroups());
     REPOTXN_RETURN_IF_ERROR(NameNetworkPools());
     NameFromSymlinks();
-    NameTheRest();
+    KeepTheRestAsDeleted();
+    REPOTXN_RETURN_IF_ERROR(CheckLendersAreLive());
     AssignPartitions();
     PutRepositories();
     return absl::OkStatus();
@@ -212,36 +213,40 @@ class RowRebuilder {
   }
 
   // A repository without a name was deleted before the log's start, or lost its symlink. The two
-  // look alike, so it comes back to life, and so do the deleted pools that it needs.
-  void NameTheRest() {
-    std::vector<RepositoryId> live;
+  // look alike, so it is neither served nor purged until an administrator decides.
+  void KeepTheRestAsDeleted() {
+    for (auto& [id, repository] : repositories_) {
+      if (!repository.row.path.empty()) continue;
+      repository.row.path = absl::StrCat("recovered/", id.ToHex());
+      repository.row.removed_at_ns = kRemovedUntilNamed;
+      Put(RemovedKey(kRemovedUntilNamed, id), "");
+      notes_->push_back(absl::StrCat("unnamed: ", id.ToHex(),
+                                     " was deleted or lost its symlink, and is not served; use "
+                                     "`repo undelete ID PATH` or `repo purge ID`"));
+    }
+  }
+
+  // A live repository cannot borrow from a deleted one, and reviving that would serve it.
+  absl::Status CheckLendersAreLive() const {
     for (const auto& [id, repository] : repositories_) {
-      if (!repository.row.is_removed()) live.push_back(id);
-    }
-    while (!live.empty()) {
-      const RepositoryId id = live.back();
-      live.pop_back();
-      Repository& repository = repositories_.at(id);
-      for (int n = 1; repository.row.path.empty(); ++n) {
-        const std::string path =
-            absl::StrCat("recovered", n == 1 ? "" : absl::StrCat("-", n), "/", id.ToHex());
-        if (Claim(*RepositoryPath::Parse(path), PathRow{id})) repository.row.path = path;
-      }
-      // By its name, so that one that an interrupted run has named is reported too.
-      if (absl::StartsWith(repository.row.path, "recovered") &&
-          absl::EndsWith(repository.row.path, id.ToHex())) {
-        notes_->push_back(absl::StrCat("unnamed: ", repository.row.path,
-                                       " was deleted or lost its symlink; move or delete it"));
-      }
+      if (repository.row.is_removed()) continue;
       for (const RepositoryId& pool : repository.pools) {
-        RepositoryRow& row = repositories_.at(pool).row;
-        if (!row.is_removed()) continue;
-        Put(RemovedKey(row.removed_at_ns, pool), std::nullopt);
-        row.removed_at_ns = 0;
-        row.path.clear();
-        live.push_back(pool);
+        const RepositoryRow& lender = repositories_.at(pool).row;
+        if (!lender.is_removed()) continue;
+        const std::string& path = repository.row.path;
+        const std::string remedy =
+            lender.removed_at_ns == kRemovedUntilNamed
+                ? absl::StrCat("has lost its name: in the store, run `ln -s ",
+                               layout::RepositoryLinkTarget("NAME", pool), " ",
+                               layout::RepositoryLink("NAME").text(), "` with a free NAME")
+                : absl::StrCat("is deleted: remove the stale symlink ",
+                               layout::RepositoryLink(path).text());
+        return absl::FailedPreconditionError(absl::StrCat(path, " borrows objects from repository ",
+                                                          pool.ToHex(), ", which ", remedy,
+                                                          ", and run rebuild-catalogue again"));
       }
     }
+    return absl::OkStatus();
   }
 
   void AssignPartitions() {

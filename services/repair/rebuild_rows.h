@@ -21,6 +21,7 @@ absl::StatusOr<RepositoryRow> InferRepositoryRow(storage::FileSystem& fs, const 
 
 // Gives every repository directory a row in `log`, with its path, groups, links and partition.
 // Where the log and a symlink disagree, the log wins. The directories must be at the log's end.
+// One without a name is deleted until it is named. kFailedPrecondition: a live one borrows from it.
 absl::Status CompleteRowsFromDisk(storage::FileSystem* fs, RetainedLog* log,
                                   std::vector<std::string>* notes);
 

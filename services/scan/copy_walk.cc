@@ -23,7 +23,7 @@ bool IsRowOfThisNode(absl::string_view key) {
         kOwedPathPrefix, kProbationKey, kLostConsumersPrefix, kExpungeNotePrefix}) {
     if (absl::StartsWith(key, prefix)) return true;
   }
-  return key == kPositionsKey;
+  return key == kPositionsKey || key == kHousekeepingPausedKey;
 }
 
 }  // namespace

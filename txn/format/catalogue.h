@@ -29,12 +29,14 @@
 //   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
 //   m/forgotten               how far outcomes have been forgotten
 //   m/feature-level           the format level that the store's features need (txn/commit/feature_level.h)
+//   m/housekeeping-paused     empty value: the pause of a single node (services/housekeeping/stored_pause.h)
 //   m/probation               empty value: this node has crashed, and deletes nothing from the bucket yet (services/cache/probation.h)
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_CATALOGUE_H_
 #define REPOTXN_TXN_CATALOGUE_H_
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
@@ -49,6 +51,10 @@
 #include "wal/operation.h"
 
 namespace repotxn::txn {
+
+// The time of removal of a repository that a rebuild of the catalogue could not name. It may never have been deleted, so its
+// purge must never fall due.
+inline constexpr int64_t kRemovedUntilNamed = INT64_MAX;
 
 struct RepositoryRow {
   std::string path;
@@ -78,6 +84,7 @@ inline constexpr absl::string_view kPositionsKey = "m/positions";
 inline constexpr absl::string_view kLostConsumersPrefix = "m/lost-consumers/";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
 inline constexpr absl::string_view kOwedPathPrefix = "m/owed/";
+inline constexpr absl::string_view kHousekeepingPausedKey = "m/housekeeping-paused";
 inline constexpr absl::string_view kProbationKey = "m/probation";
 inline constexpr absl::string_view kSharedPrefix = "m/shared/";
 

@@ -28,6 +28,16 @@ constexpr absl::string_view kKeyRows = "k/";
 
 }  // namespace
 
+absl::Status CheckNoDeletedBorrower(CommittedState& committed, const RepositoryId& id, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, at));
+  for (const LinkRow& link : links) {
+    if (!link.member_is_removed) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat("deleted repository ", link.member.ToHex(), " borrows objects from it: purge that one first"));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn snapshot, const std::string& released_to,
                                              bool waits_for_readers) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> stored, state_->rows()->Get(RepositoryKey(due.id), snapshot));
@@ -246,11 +256,7 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
     if (!row) return absl::NotFoundError("no deleted repository has this id");
     if (!row->is_removed()) return absl::FailedPreconditionError("only a deleted repository can be purged: delete it first");
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, state_->LinksTo(id, snapshot.lsn()));
-    if (!links.empty()) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
-    }
+    REPOTXN_RETURN_IF_ERROR(CheckNoDeletedBorrower(*state_, id, snapshot.lsn()));
     REPOTXN_ASSIGN_OR_RETURN(pools, state_->AlternatesOf(id, snapshot.lsn()));
     // Open, so that readers learn of the purge before the directory moves.
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
@@ -277,6 +283,16 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
   return absl::UnknownError(absl::StrCat("the repository is purged, but files remain: ", removed.message()));
 }
 
+absl::Status Purger::PurgeUnlessNeeded(const RemovedRow& due, wal::Lsn snapshot) {
+  // Any other borrower was deleted no later than its pool, so its own time is over too.
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, state_->BorrowersOf(due.id, snapshot));
+  for (const RepositoryId& borrower : borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(borrower, snapshot));
+    if (row && row->removed_at_ns == kRemovedUntilNamed) return absl::OkStatus();
+  }
+  return PurgeRepository(due, snapshot).status();
+}
+
 absl::Status Purger::PurgeDue() {
   const int64_t due_ns = absl::ToUnixNanos(root_->clock()->Now() - root_->options().undelete_retention);
   const ScopedSnapshot snapshot(state_->registry());
@@ -290,7 +306,7 @@ absl::Status Purger::PurgeDue() {
   for (const Row& row : rows) {
     const absl::StatusOr<RemovedRow> removed = DecodeRemovedKey(row.key);
     if (removed.ok() && removed->removed_at_ns > due_ns) return status;
-    status.Update(removed.ok() ? PurgeRepository(*removed, snapshot.lsn()).status() : removed.status());
+    status.Update(removed.ok() ? PurgeUnlessNeeded(*removed, snapshot.lsn()) : removed.status());
   }
   // The next round goes on from here, so that those that are held or fail do not stop the others.
   const storage::MutexLock lock(&mutex_);

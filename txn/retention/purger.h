@@ -19,6 +19,10 @@
 
 namespace repotxn::txn {
 
+// kFailedPrecondition if a deleted repository borrows from `id`, and so could not be undeleted
+// without it.
+absl::Status CheckNoDeletedBorrower(CommittedState& committed, const RepositoryId& id, wal::Lsn at);
+
 class Purger {
  public:
   Purger(StoreRoot* root, CommittedState* state, EntryApplier* applier, CommitPipeline* pipeline,
@@ -48,6 +52,8 @@ class Purger {
   };
 
   absl::Status PurgeDue();
+  // Spares a repository from which one borrows that waits for its name (kRemovedUntilNamed).
+  absl::Status PurgeUnlessNeeded(const RemovedRow& due, wal::Lsn snapshot);
   // Returns false if the repository has to be looked at again.
   absl::StatusOr<bool> RemovePoolIfUnused(const RepositoryId& id, bool waits_for_readers);
   absl::Status RemoveUnusedPools() ABSL_LOCKS_EXCLUDED(mutex_);

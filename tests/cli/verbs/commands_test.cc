@@ -14,9 +14,12 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
+#include "storage/kv/metadata_store.h"
+#include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+#include "txn/format/layout.h"
 #include "txn/store.h"
 
 REPOTXN_LABEL("*.VerifyAcceptsEveryStageOfDeletion", kNoSanitizer);
@@ -355,6 +358,16 @@ TEST_F(CommandsTest, VerifyAcceptsADeletedForkWhoseSourceHasLeft) {
   MakeStore();
   RunJson({"repo", "fork", "--plain", "demo", "fork"}, ExitCode::kOk);
   RunJson({"repo", "delete", "fork"}, ExitCode::kOk);
+  EXPECT_EQ(Run({"unadopt", "out.git", "demo"}).code, ExitCode::kRefused);
+  {
+    // Earlier releases let the source go. Without the rows of the links, this one does too.
+    const auto disk = storage::OpenPosixFileSystem(root()).value();
+    const auto rows = storage::MetadataStore::Open(disk.get(), txn::layout::Metadata()).value();
+    storage::MetadataBatch batch;
+    batch.DeleteRange("l/", storage::PrefixEnd("l/"));
+    ASSERT_OK(rows->Write(batch, storage::MetadataSync::kSynced));
+    ASSERT_OK(rows->Close());
+  }
   RunJson({"unadopt", "out.git", "demo"}, ExitCode::kOk);
   fs::remove_all(root() + "/out.git");
   EXPECT_THAT(RunJson({"verify"}, ExitCode::kOk).dump(), HasSubstr("not checked"));

@@ -57,6 +57,12 @@ class RebuildCatalogueTest : public ::testing::Test {
     ASSERT_THAT(world_.Open(), IsOk());
     EXPECT_TRUE(world_.store().Reconcile({})->found.empty());
   }
+  std::vector<std::string> DeletedPaths() {
+    std::vector<std::string> paths;
+    const auto rows = world_.store().ListDeletedRepositories().value();
+    std::ranges::transform(rows, std::back_inserter(paths), &txn::RepositoryInfo::path);
+    return paths;
+  }
 
   World world_;
   RepositoryId a_, b_;
@@ -134,19 +140,57 @@ TEST_F(RebuildCatalogueTest, DoesNotReplayOverAnEntryWhoseManifestIsGone) {
   EXPECT_EQ(World::Name(world_.Read(a_, Branch("main"))), "c3");
 }
 
-TEST_F(RebuildCatalogueTest, NeverPurgesWhatItCannotNameNorItsPool) {
+TEST_F(RebuildCatalogueTest, NeitherServesNorPurgesWhatItCannotName) {
   const RepositoryId fork = *world_.Begin()->OpenRepository(Path("fork"));
   Do([&](auto& txn) { return txn.DeleteRepository(fork); });
   ASSERT_THAT(world_.Reopen(), IsOk());
   for (const RepositoryId& id : {a_, b_}) Do([&](auto& txn) { return txn.DeleteRepository(id); });
   CrashAndLoseMeta();
   ASSERT_NO_FATAL_FAILURE(RebuildAndOpen());
-  EXPECT_EQ(world_.store().ListDeletedRepositories()->at(0).path, "b");
+  const std::string unnamed = "recovered/" + fork.ToHex();
+  EXPECT_THAT(DeletedPaths(), ::testing::UnorderedElementsAre("b", "g/a", unnamed));
+  EXPECT_EQ(world_.store().ListRepositories("", "", 10)->size(), 1u);
+
   world_.clock().Advance(2 * World::Options().undelete_retention);
   ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
-  for (const RepositoryId& id : {a_, fork}) {
-    EXPECT_THAT(world_.Begin()->OpenRepository(Path("recovered/" + id.ToHex())), IsOkAndHolds(id));
-  }
+  ASSERT_THAT(world_.Reopen(), IsOk());
+  EXPECT_THAT(DeletedPaths(), ::testing::ElementsAre("g/a", unnamed));
+
+  Do([&](auto& txn) { return txn.UndeleteRepository(a_, Path("a")); });
+  Do([&](auto& txn) { return txn.UndeleteRepository(fork, Path("named")); });
+  EXPECT_THAT(DeletedPaths(), ::testing::IsEmpty());
+  EXPECT_TRUE(world_.Set(fork, Branch("main"), World::At(2)).committed());
+}
+
+TEST_F(RebuildCatalogueTest, PurgingWhatItCannotNameFreesItsPool) {
+  const RepositoryId fork = *world_.Begin()->OpenRepository(Path("fork"));
+  Do([&](auto& txn) { return txn.DeleteRepository(fork); });
+  ASSERT_THAT(world_.Reopen(), IsOk());
+  CrashAndLoseMeta();
+  ASSERT_NO_FATAL_FAILURE(RebuildAndOpen());
+  Do([&](auto& txn) { return txn.DeleteRepository(a_); });
+  world_.clock().Advance(2 * World::Options().undelete_retention);
+  ASSERT_OK(world_.store().RunBackgroundWork());
+  ASSERT_EQ(DeletedPaths().size(), 2u);
+
+  ASSERT_OK(world_.store().PurgeRepository(fork));
+  ASSERT_OK(world_.store().RunBackgroundWork());
+
+  EXPECT_THAT(DeletedPaths(), ::testing::IsEmpty());
+}
+
+TEST_F(RebuildCatalogueTest, AsksForTheNameOfWhatALiveRepositoryBorrowsFrom) {
+  CrashAndLoseMeta();
+  ASSERT_OK(world_.fs().Remove(txn::layout::RepositoryLink("g/a")));
+  const std::string target = txn::layout::RepositoryLinkTarget("NAME", a_);
+
+  const absl::Status refused = Rebuild().status();
+
+  EXPECT_THAT(refused, StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(refused.ToString(), ::testing::HasSubstr("ln -s " + target + " repositories/NAME"));
+  ASSERT_OK(world_.fs().Symlink(target, txn::layout::RepositoryLink("source")));
+  ASSERT_NO_FATAL_FAILURE(RebuildAndOpen());
+  EXPECT_THAT(world_.Begin()->OpenRepository(Path("source")), IsOkAndHolds(a_));
 }
 
 TEST_F(RebuildCatalogueTest, TakesNoPathThatEndsInItsIdForALostOne) {
@@ -178,7 +222,7 @@ TEST_F(RebuildCatalogueTest, TellsAPoolWithoutItsSymlinkFromAReadOnlyRepository)
   ASSERT_OK(world_.store().RunBackgroundWork());
 
   EXPECT_THAT(list(txn::kNetworkPoolPrefix), ::testing::ElementsAre(pool));
-  EXPECT_THAT(list("recovered/"), ::testing::ElementsAre("recovered/" + b_.ToHex()));
+  EXPECT_THAT(DeletedPaths(), ::testing::ElementsAre("recovered/" + b_.ToHex()));
 }
 
 TEST_F(RebuildCatalogueTest, KeepsTheUpdatesOfARepositoryWithDamagedRefs) {
