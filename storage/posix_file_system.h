@@ -27,10 +27,12 @@ absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_vie
 // that is refused is no error. Not for a store, whose modes are part of its data.
 absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixShare(absl::string_view root);
 
-// Makes the directory `root` and missing ancestors; an existing one is fine.
+// Makes the directory `root` and missing ancestors, without access for others than the owner and
+// the group. An existing one is fine. If that is empty and not sticky, others lose their access to
+// it, unless the chmod is refused.
 absl::Status MakeRootDirectory(absl::string_view root);
-// The same, but what it makes admits no group or others who cannot reach and read the directory
-// `model`. If that does not exist yet, its ancestors decide.
+// The same, but what it makes admits no group that cannot reach and read the directory `model`. If
+// that does not exist yet, its ancestors decide.
 absl::Status MakeRootDirectoryLike(absl::string_view root, absl::string_view model);
 
 }  // namespace repotxn::storage

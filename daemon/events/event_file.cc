@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/fs/private_modes.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 
@@ -31,7 +32,7 @@ absl::StatusOr<int64_t> WholeLines(storage::FileSystem& fs, const storage::Store
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<EventFile>> EventFile::Open(storage::FileSystem* fs, const storage::StorePath& name) {
-  REPOTXN_ASSIGN_OR_RETURN(auto file, fs->OpenForWrite(name, storage::OpenMode::kCreateOrKeep));
+  REPOTXN_ASSIGN_OR_RETURN(auto file, fs->OpenForWrite(name, storage::OpenMode::kCreateOrKeep, storage::kPrivateFileMode));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t found, file->Size());
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, WholeLines(*fs, name, found));
   if (size != found) REPOTXN_RETURN_IF_ERROR(file->Truncate(size));

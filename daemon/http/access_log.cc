@@ -13,6 +13,7 @@
 #include "storage/base/clean_text.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
+#include "storage/fs/private_modes.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 
@@ -143,6 +144,11 @@ void AccessLog::Write(const FinishedRequest& finished) {
 
 absl::Status AccessLog::Reopen() {
   if (state_->path.empty()) return absl::OkStatus();
+  // spdlog would leave the mode to the umask, and the log names users and repositories.
+  if (const absl::Status made = storage::MakePrivateHostFile(state_->path); !made.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("cannot open the access log: ", state_->path, ": ", made.message()));
+  }
   auto file = std::make_shared<spdlog::details::file_helper>();
   try {
     file->open(state_->path);

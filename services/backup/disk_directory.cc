@@ -17,6 +17,7 @@
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/thread.h"
+#include "storage/fs/private_modes.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -109,7 +110,8 @@ class DiskSession final : public DirectorySession {
 };
 
 absl::Status DiskSession::Lock(Purpose purpose) {
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, LocksDirectory()));
+  REPOTXN_RETURN_IF_ERROR(
+      storage::MakeDirectories(*fs_, LocksDirectory(), storage::kPrivateDirectoryMode));
   std::unique_ptr<storage::FileLock> gate;
   if (purpose != Purpose::kArchive) {
     REPOTXN_ASSIGN_OR_RETURN(gate, LockGate(fs_));
@@ -152,11 +154,13 @@ storage::StorePath DiskSession::TemporaryPath(FileId id) const {
 absl::StatusOr<std::unique_ptr<FileOutput>> DiskSession::Create(const storage::StorePath& path) {
   const FileId id = NewFileId();
   if (temporary_.empty()) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, TemporaryDirectory()));
+    REPOTXN_RETURN_IF_ERROR(
+        storage::MakeDirectories(*fs_, TemporaryDirectory(), storage::kPrivateDirectoryMode));
   }
   temporary_.push_back(id);
   REPOTXN_ASSIGN_OR_RETURN(auto file,
-                           fs_->OpenForWrite(TemporaryPath(id), storage::OpenMode::kCreateNew));
+                           fs_->OpenForWrite(TemporaryPath(id), storage::OpenMode::kCreateNew,
+                                             storage::kPrivateFileMode));
   return std::make_unique<Output>(this, NewFile{id, path}, std::move(file));
 }
 
@@ -191,7 +195,8 @@ absl::Status DiskSession::Publish() {
   REPOTXN_RETURN_IF_ERROR(AwaitSync());
   REPOTXN_RETURN_IF_ERROR(fs_->SyncFiles(paths));
   const storage::StorePath directory = files.front().path.Parent();
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+  REPOTXN_RETURN_IF_ERROR(
+      storage::MakeDirectories(*fs_, directory, storage::kPrivateDirectoryMode));
   for (const NewFile& file : files) {
     REPOTXN_DCHECK(file.path.Parent() == directory);
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(TemporaryPath(file.id), file.path));
@@ -264,8 +269,9 @@ class DiskDirectory final : public Directory {
   }
 
   absl::Status Mark(const storage::StorePath& path) override {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, path.Parent()));
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*fs_, path, ""));
+    REPOTXN_RETURN_IF_ERROR(
+        storage::MakeDirectories(*fs_, path.Parent(), storage::kPrivateDirectoryMode));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*fs_, path, "", storage::kPrivateFileMode));
     // The file at the top is the first one, so the directory's own name may not be durable yet.
     return path.Parent().IsRoot() ? fs_->SyncAll() : Sync(path.Parent());
   }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "storage/fs/private_modes.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -126,7 +127,8 @@ absl::Status RestoreTarget::Check() {
 absl::Status RestoreTarget::Begin() {
   REPOTXN_RETURN_IF_ERROR(Check());
   // First, because a server would take a directory with only LOCK in it for an empty one.
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, WorkDirectory()));
+  REPOTXN_RETURN_IF_ERROR(
+      storage::MakeDirectories(*fs_, WorkDirectory(), storage::kPrivateDirectoryMode));
   REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(StorePath()));
   REPOTXN_ASSIGN_OR_RETURN(
       auto lock, fs_->Lock(layout::LockFile(), absl::StrCat(storage::CurrentProcessId(), "\n")));
@@ -149,7 +151,11 @@ absl::Status RestoreTarget::Clear() {
 
 absl::Status RestoreTarget::Finish() {
   for (const StorePath& part : MovedParts()) {
-    REPOTXN_RETURN_IF_ERROR(fs_->Rename(WorkDirectory() / part.text(), part));
+    const StorePath built = WorkDirectory() / part.text();
+    // The target may be open to every account.
+    if (part != layout::CleanMarker())
+      REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(built, storage::kPrivateDirectoryMode));
+    REPOTXN_RETURN_IF_ERROR(fs_->Rename(built, part));
   }
   REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
   const StorePath store_file = layout::StoreFile();

@@ -16,6 +16,7 @@
 #include "services/intake/stream_format.h"
 #include "services/intake/streamed_pack.h"
 #include "services/intake/unpacked_repository.h"
+#include "storage/fs/private_modes.h"
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
@@ -173,9 +174,7 @@ class StagedExportDirectory final : public ExportDirectory {
     REPOTXN_ASSIGN_OR_RETURN(lock_, std::move(lock));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, scratch_ / "data"));
     // Where chmod is refused, only the mode at creation can make the copy as private as the target.
-    const auto made = fs_->Stat(target_);
-    return storage::MakeDirectories(*fs_, unpacked_.directory(),
-                                    made.ok() ? made->mode | 0700 : 0755);
+    return storage::MakeDirectories(*fs_, unpacked_.directory(), ModeOfCopy());
   }
 
   absl::Status Write(absl::string_view bytes) override { return unpacker_.Write(bytes); }
@@ -189,10 +188,7 @@ class StagedExportDirectory final : public ExportDirectory {
     REPOTXN_RETURN_IF_ERROR(unpacked_.CompleteObjects());
     REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
     storage::ReportProgress(options_.progress, {"syncing"});
-    // The permissions of a directory that the caller made may be what keeps the copy private.
-    if (const auto made = fs_->Stat(target_); made.ok()) {
-      REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(unpacked_.directory(), made->mode | 0700));
-    }
+    REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(unpacked_.directory(), ModeOfCopy()));
     REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
     REPOTXN_RETURN_IF_ERROR(CheckTargetIsFree());
     if (const absl::Status renamed = fs_->Rename(unpacked_.directory(), target_); !renamed.ok()) {
@@ -209,6 +205,13 @@ class StagedExportDirectory final : public ExportDirectory {
   }
 
  private:
+  // A directory that the caller has made decides what the group may do.
+  uint32_t ModeOfCopy() const {
+    const auto made = fs_->Stat(target_);
+    if (!made.ok()) return storage::kPrivateDirectoryMode;
+    return (made->mode | 0700) & ~storage::kAccessOfOthers;
+  }
+
   absl::Status CheckTargetIsFree() const {
     const auto listed = fs_->List(target_);
     if (listed.ok() ? listed->empty() : absl::IsNotFound(listed.status())) return absl::OkStatus();
@@ -271,7 +274,7 @@ absl::StatusOr<std::unique_ptr<ExportDirectory>> ExportDirectory::Create(
   REPOTXN_ASSIGN_OR_RETURN(StorePath target, StorePath::Parse(resolved.substr(slash + 1)));
   REPOTXN_ASSIGN_OR_RETURN(StorePath scratch,
                            StorePath::Parse(absl::StrCat(".", target.text(), ".exporting")));
-  REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(parent));
+  REPOTXN_RETURN_IF_ERROR(storage::MakePrivateHostDirectories(parent));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixShare(parent));
   auto staged = std::make_unique<StagedExportDirectory>(std::move(fs), std::move(target),
                                                         std::move(scratch), options);

@@ -21,6 +21,7 @@
 #include "services/repair/rebuild_mark.h"
 #include "services/repair/rebuild_rows.h"
 #include "services/repair/retained_log.h"
+#include "storage/fs/private_modes.h"
 #include "storage/log.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
@@ -190,10 +191,12 @@ absl::Status ReplaceCatalogue(EvictableFileSystem& fs, storage::Random& random, 
   }
 
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, layout::Staging()));
-  for (const auto& directory : {layout::Staging(), layout::LostFound(), layout::Payload(),
-                                layout::RepositoryDirectories()}) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, directory));
+  for (const auto& directory : {layout::Staging(), RebuiltMetadata(), layout::LostFound(),
+                                layout::Payload(), layout::Repositories()}) {
+    REPOTXN_RETURN_IF_ERROR(
+        storage::MakeDirectories(fs, directory, storage::kPrivateDirectoryMode));
   }
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, layout::RepositoryDirectories()));
   std::vector<std::string> notes = NotesOnLosses(log.start);
   // With only some of these records, a sweep would take the other objects for garbage. The markers
   // still name them, and a new attachment copies them to a generation of its own.

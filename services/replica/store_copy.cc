@@ -19,6 +19,7 @@
 #include "services/replica/promised_epoch.h"
 #include "storage/base/guarded_call.h"
 #include "storage/base/worker.h"
+#include "storage/fs/private_modes.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -123,9 +124,13 @@ class Receiver {
         for (const FileCopier::Witness& witness : present) static_cast<void>(witness.session->IsSessionLost());
       }
     }));
+    // The root may be open to every account.
+    for (const storage::StorePath& top : {layout::Repositories(), layout::Payload(), layout::Staging()}) {
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, top, storage::kPrivateDirectoryMode));
+    }
     const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, rows));
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, rows));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, rows, storage::kPrivateDirectoryMode));
     REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::Open(fs_, rows));
     REPOTXN_RETURN_IF_ERROR(BringRows(metadata.get()));
     REPOTXN_RETURN_IF_ERROR(WriteCopyRequest(*fs_, request));  // 2
@@ -145,6 +150,7 @@ class Receiver {
     };
     REPOTXN_RETURN_IF_ERROR(KeepPromiseWhile(*fs_, replace_rows));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Log()));
+    REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(log, storage::kPrivateDirectoryMode));
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(log, layout::Log()));
     return Finish();  // 4
   }

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "storage/bucket/bucket_rules.h"
+#include "storage/fs/private_modes.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
@@ -107,8 +108,9 @@ class DirectoryUpload final : public BucketUpload {
 
  private:
   absl::Status Create() {
-    REPOTXN_RETURN_IF_ERROR(MakeDirectories(*fs_, temporary_.Parent()));
-    REPOTXN_ASSIGN_OR_RETURN(file_, fs_->OpenForWrite(temporary_, OpenMode::kCreateNew));
+    REPOTXN_RETURN_IF_ERROR(MakeDirectories(*fs_, temporary_.Parent(), kPrivateDirectoryMode));
+    REPOTXN_ASSIGN_OR_RETURN(file_,
+                             fs_->OpenForWrite(temporary_, OpenMode::kCreateNew, kPrivateFileMode));
     return absl::OkStatus();
   }
 

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/fs/private_modes.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -29,6 +30,12 @@ std::vector<storage::StorePath> TopDirectories() {
           layout::Staging(),       layout::Snapshots(),
           layout::PendingDelete(), layout::LostFound(),
           layout::Metadata()};
+}
+
+// The root may be a volume that is open to every account, and that only its owner could close.
+absl::Status MakeTopDirectory(storage::FileSystem& fs, const storage::StorePath& directory) {
+  if (!directory.Parent().IsRoot()) return storage::MakeDirectories(fs, directory);
+  return storage::MakeDirectories(fs, directory, storage::kPrivateDirectoryMode);
 }
 
 }  // namespace
@@ -93,7 +100,7 @@ absl::Status StoreRoot::CreateRoot(const Replication* replication) {
     }
   }
   for (const storage::StorePath& directory : TopDirectories()) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+    REPOTXN_RETURN_IF_ERROR(MakeTopDirectory(*fs_, directory));
   }
   // Replicas are one store.
   store_id_ = replication != nullptr ? replication->store : storage::NewId<StoreId>(*random_);
@@ -208,7 +215,7 @@ absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> res
     REPOTXN_RETURN_IF_ERROR(restore_empty());
   }
   for (const storage::StorePath& directory : TopDirectories()) {
-    if (!has(directory)) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+    if (!has(directory)) REPOTXN_RETURN_IF_ERROR(MakeTopDirectory(*fs_, directory));
   }
   return WipeTemporary();
 }

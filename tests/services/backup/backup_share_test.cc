@@ -17,6 +17,7 @@
 #include "services/backup.h"
 #include "services/backup/directory_session.h"
 #include "services/export.h"
+#include "storage/bucket.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
@@ -91,12 +92,59 @@ TEST(BackupShareTest, ANewDirectoryIsNoMoreReadableThanTheStore) {
     ASSERT_OK(world.store().backups()->Create(top + name, {}));
   }
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/new/b"), perms::none);
-  EXPECT_EQ(BitsOfGroupAndOthers(top + "/old"), static_cast<perms>(0055));
+  EXPECT_EQ(BitsOfGroupAndOthers(top + "/old"), static_cast<perms>(0050));
   for (const char* const store : {"/closed/s", "/closed/missing"}) {
     const std::string made = absl::StrCat(top, "/like", store);
     ASSERT_OK(storage::MakeRootDirectoryLike(made, absl::StrCat(top, store)));
     EXPECT_EQ(BitsOfGroupAndOthers(made), perms::none);
   }
+}
+
+// The files below `directory` that an account without rights of owner or group can read.
+std::string OpenFiles(GitStore& world, const std::string& directory) {
+  return world.git().Run(absl::StrCat(
+      "find ", directory, " -type d ! -perm -o+x -prune -o -type f -perm -o+r -printf '%P\\n'"));
+}
+
+// Writes a store, a backup, a restored store and an export into directories named after `prefix`.
+void WriteAllKinds(GitStore& world, const std::string& prefix) {
+  const std::string top = absl::StrCat(world.git().path(), "/", prefix);
+  ASSERT_OK(txn::Store::Open(top + "store", GitStore::Options()).value()->Close());
+  ASSERT_OK(world.store().backups()->Create(top + "backup", {}));
+  ASSERT_OK(txn::RestoreBackup(top + "backup", top + "restored", {}));
+  ASSERT_OK(txn::ExportRepository(world.store(), Path("app"), top + "export", {}));
+}
+
+TEST(BackupShareTest, OthersCanReadNothingInNewOrEmptyDirectories) {
+  GitStore world;
+  world.Create("app");
+  world.git().Run(
+      "chmod 755 .; mkdir -m 755 new old; cd old; mkdir -m 777 store backup restored export");
+
+  ASSERT_NO_FATAL_FAILURE(WriteAllKinds(world, "new/"));
+  ASSERT_NO_FATAL_FAILURE(WriteAllKinds(world, "old/"));
+
+  EXPECT_EQ(OpenFiles(world, "new old"), "");
+  EXPECT_EQ(world.git().Run("stat -c %a new old old/store"), "755\n755\n770\n");
+}
+
+TEST(BackupShareTest, ADirectoryThatStaysOpenShowsNoContent) {
+  GitStore world;
+  world.Create("app");
+  world.git().Run("mkdir -m 755 shared; cd shared; mkdir -m 1777 store backup restored bucket");
+
+  ASSERT_NO_FATAL_FAILURE(WriteAllKinds(world, "shared/"));
+  ASSERT_OK_AND_ASSIGN(const auto bucket, storage::OpenBucket(absl::StrCat(
+                                              "file://", world.git().path(), "/shared/bucket")));
+  for (const char* const name : {"object", "below/object"}) {
+    ASSERT_OK_AND_ASSIGN(const auto upload, bucket->Put(name, {}));
+    ASSERT_OK(upload->Finish());
+  }
+
+  EXPECT_EQ(world.git().Run("stat -c %a shared/store"), "1777\n");
+  // These hold ids and positions.
+  const auto markers = ::testing::MatchesRegex("((store|restored)/(STORE|LOCK|CLEAN)\n)*");
+  EXPECT_THAT(OpenFiles(world, "shared"), markers);
 }
 
 }  // namespace backup_share_test
