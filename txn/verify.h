@@ -25,7 +25,8 @@ struct VerifyOptions {
   // Limits the per-repository checks. Unset: all repositories, including deleted ones.
   std::optional<RepositoryPath> repository = std::nullopt;
   // Takes refs and ordinary files that differ from what was committed as the right ones, and
-  // reports them as notes. Durable at the next checkpoint or close.
+  // reports them as notes. Durable at the next checkpoint or close. Without `repository`, this and
+  // `accept_objects` are kInvalidArgument.
   bool accept_files = false;
   // Ends the call, and its Git process, with kCancelled.
   storage::CancellationToken cancellation{};

@@ -49,7 +49,9 @@ Outcome RunVerify(const CommandLine& command, const std::string& root, std::ostr
   bool was_opened = false;
   const auto report = txn::VerifyStore(root, options, &was_opened);
   if (report.ok()) return Answer(command, *report, out);
-  return was_opened ? Outcome::Refused(report.status()) : Outcome::CannotOpen(report.status());
+  // Options that are wrong are refused before the store is looked at.
+  const bool is_refusal = was_opened || absl::IsInvalidArgument(report.status());
+  return is_refusal ? Outcome::Refused(report.status()) : Outcome::CannotOpen(report.status());
 }
 
 Outcome RunLogVerify(const CommandLine& command, const std::string& root, std::ostream& out) {

@@ -32,8 +32,17 @@ absl::Status ReportFailure(const absl::Status& status, absl::string_view check,
 
 }  // namespace
 
+absl::Status CheckAcceptsInOnePlace(const VerifyOptions& options) {
+  if (options.repository || !(options.accept_files || options.accept_objects))
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "accepting gives up what was lost, so it needs a repository path: use `verify PATH --accept-",
+      options.accept_objects ? "objects`" : "files`"));
+}
+
 absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<RepositoryId>& only,
                                                     absl::FunctionRef<wal::Lsn()> low_water_mark) {
+  REPOTXN_RETURN_IF_ERROR(CheckAcceptsInOnePlace(options_));
   REPOTXN_RETURN_IF_ERROR(CheckRunning());
   storage::ReportProgress(options_.progress, {"verifying the log"});
   REPOTXN_RETURN_IF_ERROR(CheckLayout(*fs_, findings_, /*is_open=*/true));

@@ -20,6 +20,9 @@
 
 namespace repotxn::txn::verify {
 
+// kInvalidArgument if the options would accept losses in every repository.
+absl::Status CheckAcceptsInOnePlace(const VerifyOptions& options);
+
 class OpenStoreVerifier {
  public:
   OpenStoreVerifier(const VerifyOptions& options, Store* store, StoreRoot* root,

@@ -7,6 +7,7 @@
 #include "services/verify/closed_store.h"
 #include "services/verify/layout_check.h"
 #include "services/verify/log_check.h"
+#include "services/verify/open_store_verifier.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
@@ -31,6 +32,7 @@ void AddReportOfOpenStore(const VerifyReport& open, VerifyReport* report) {
 absl::StatusOr<VerifyReport> VerifyStore(const std::string& root, const VerifyOptions& options,
                                          bool* was_opened) {
   if (was_opened != nullptr) *was_opened = false;
+  REPOTXN_RETURN_IF_ERROR(verify::CheckAcceptsInOnePlace(options));
   const storage::WaitLimit limit{.cancellation = options.cancellation};
   REPOTXN_RETURN_IF_ERROR(limit.Check());
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, verify::OpenRoot(root));

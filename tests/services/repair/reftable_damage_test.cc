@@ -365,8 +365,7 @@ TEST_F(ReftableUpkeepTest, AnOperatorCanStartAgainWithAnEmptyStack) {
                                GitStore::Directory(fork_), "/reftable damaged\n",
                                "mv empty.git/reftable ", GitStore::Directory(fork_)));
   EXPECT_THAT(Lines(txn::VerifyStore(root())), HasSubstr("tables.list differs"));
-  txn::VerifyOptions accept;
-  accept.accept_files = true;
+  const txn::VerifyOptions accept{.repository = Path("fork"), .accept_files = true};
   EXPECT_EQ(Lines(txn::VerifyStore(root(), accept)), "");
   site_.Open();
   Set(fork_, refs::RefValue::Object(second_));

@@ -188,10 +188,18 @@ TEST_F(VerifyTest, ALostPackStaysAFindingUntilObjectsAreAccepted) {
   site_.git().Run(
       "P=store/repositories/pool.git/objects/pack; "
       "for file in $(ls $P | grep -vxFf first | grep -v idx); do rm -f $P/$file; done");
-  EXPECT_THAT(FindingLines(txn::VerifyStore(root(), {.accept_files = true})),
-              ::testing::HasSubstr(".pack: "));
+  const auto needs_path = StatusIs(absl::StatusCode::kInvalidArgument);
+  EXPECT_THAT(txn::VerifyStore(root(), {.accept_files = true}), needs_path);
+  EXPECT_THAT(txn::VerifyStore(root(), {.accept_objects = true}), needs_path);
+  site_.Open();
+  EXPECT_THAT(store().Verify({.accept_objects = true}), needs_path);
+  site_.Close();
+  EXPECT_THAT(
+      FindingLines(txn::VerifyStore(root(), {.repository = Path("pool"), .accept_files = true})),
+      ::testing::HasSubstr(".pack: "));
 
-  const auto accepted = txn::VerifyStore(root(), {.accept_objects = true});
+  const auto accepted =
+      txn::VerifyStore(root(), {.repository = Path("pool"), .accept_objects = true});
   ASSERT_EQ(FindingLines(accepted), "");
   ASSERT_EQ(accepted->notes.size(), 3u);
   EXPECT_EQ(accepted->notes[2].text, "has no .pack");
