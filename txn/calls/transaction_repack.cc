@@ -306,7 +306,25 @@ class RepackStaging {
       REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed_, changes_, users, removal_.get()));
       if (grace > absl::ZeroDuration()) request_.expire_before = std::min(request_.expire_before, *request_.now - grace);
     }
+    if (request_.expire_before > absl::InfinitePast()) REPOTXN_RETURN_IF_ERROR(ExpireNothingWithoutInventories());
     request_.knows_dropped_tips = since <= request_.expire_before;
+    return absl::OkStatus();
+  }
+
+  // Only an inventory tells garbage from the objects of a ref that the disk has lost. Objects that are named still go.
+  absl::Status ExpireNothingWithoutInventories() {
+    for (const auto& [user, watched] : removal_->watched) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto inventory, watched.live->SummaryOfInventory());
+      if (inventory) continue;
+      request_.expire_before = absl::InfinitePast();
+      // Whoever overrides the repository's settings insists on the prune, and must not take it for done.
+      if (options_.honors_prune_expire) return absl::OkStatus();
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(user, changes_->snapshot_lsn));
+      return absl::FailedPreconditionError(absl::StrCat(
+          "cannot prune objects while repository ", user.ToHex(), " has no inventory: ",
+          row && row->is_removed() ? "it is deleted, so purge or undelete it"
+                                   : "let a server without --inventories=off take one; `status` tells what is in the way"));
+    }
     return absl::OkStatus();
   }
 

@@ -120,7 +120,7 @@ TEST_F(InventoryTest, ATornRefFileThatTheReplayRepairsIsNoDamage) {
   EXPECT_OK(store().Materialize());
   storage::SetLogSink(nullptr);
 
-  EXPECT_THAT(warnings, IsEmpty());
+  EXPECT_THAT(warnings, ::testing::ElementsAre(::testing::HasSubstr("not been closed cleanly")));
   EXPECT_EQ(World::Name(world_.Read(id_, Branch("main"))), "c2");
 }
 
@@ -282,6 +282,36 @@ class FirstInventoryTest : public ::testing::TestWithParam<ObjectFormat> {
   RepositoryId id_;
   std::string oldest_;
 };
+
+TEST_P(FirstInventoryTest, OnlyNamedObjectsArePrunedBeforeIt) {
+  const ObjectId first = store_.git().Oid("git -C w rev-parse HEAD~");
+  const ObjectId second = store_.git().Oid("git -C w rev-parse HEAD");
+  ASSERT_OK(store_.Do([&](txn::Transaction& txn) {
+    return txn.UpdateRef(id_, {.name = Branch("main"), .value = refs::RefValue::Absent()});
+  }));
+  const auto prune = [&](txn::RepackOptions options) -> absl::StatusOr<int64_t> {
+    options.expire_before = options.history_since.emplace(absl::InfiniteFuture());
+    txn::Repack repack;
+    REPOTXN_RETURN_IF_ERROR(store_.Do([&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(repack, txn.RepackObjects(id_, options));
+      return absl::OkStatus();
+    }));
+    return repack.removed;
+  };
+  const auto has = [&](const ObjectId& oid) {
+    return store_.store().Begin({}).value()->ObjectExists(id_, oid).value();
+  };
+
+  EXPECT_THAT(prune({}), IsOkAndHolds(0));
+  EXPECT_THAT(prune({.honors_prune_expire = false}),
+              StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(prune({.expire_now = {second}}), IsOkAndHolds(1));
+  EXPECT_TRUE(has(first));
+
+  ASSERT_OK(store_.store().EstablishInventories());
+  ASSERT_OK(prune({}));
+  EXPECT_FALSE(has(first));
+}
 
 TEST_P(FirstInventoryTest, ADamagedLenderIsNamedToTheHostAlone) {
   ASSERT_OK(store_.store().EstablishInventories());
