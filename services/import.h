@@ -80,6 +80,10 @@ struct ImportOptions {
   // Identifies the source in the record. If it differs from that of the last import, an update
   // needs `overwrites` to rewind or delete a ref, or to replace or delete a file. May be empty.
   std::string source_id{};
+  // The sender is not trusted with this process's account. A hook, an executable file, or a setting
+  // that names a program or an outside path refuses the import, unless the repository already has
+  // it.
+  bool is_confined = false;
 };
 
 enum class ImportVerdict : uint8_t {

@@ -10,6 +10,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "admin/base/bucket_json.h"
+#include "admin/routes/hidden_refs.h"
 #include "admin/routes/routes.h"
 #include "services/backup.h"
 #include "storage/status_macros.h"
@@ -38,10 +39,26 @@ Reply ActivityReply(txn::Store& store) {
   return reply;
 }
 
-Json ConflictKeyJson(const txn::ConflictKey& key) {
+// Whether the caller could learn the name of `key` through another route.
+bool MaySeeName(const Matched& matched, txn::Transaction& reader, const txn::ConflictKey& key) {
+  if (key.kind == "path" || key.kind == "group" || key.kind == "link") return true;
+  if (key.kind != "ref" && key.kind != "ref prefix") return false;
+  // The settings of a repository that has been deleted cannot be read.
+  const auto path = txn::RepositoryPath::Parse(key.repository);
+  if (!path.ok()) return false;
+  const absl::StatusOr<RepositoryId> id = reader.OpenRepository(*path);
+  if (!id.ok()) return false;
+  const absl::StatusOr<HiddenRefs> hidden = HiddenRefs::For(matched.call, reader, *id);
+  return hidden.ok() && !hidden->Hides(key.name);
+}
+
+Json ConflictKeyJson(const Matched& matched, txn::Transaction* reader,
+                     const txn::ConflictKey& key) {
   if (key.kind.empty()) return nullptr;
   Json json = {{"kind", key.kind}, {"repository", key.repository}};
-  SetBytes(json, "name", key.name);
+  const bool is_shown = matched.call.right >= Right::kAdmin ||
+                        (reader != nullptr && MaySeeName(matched, *reader, key));
+  SetBytes(json, "name", is_shown ? key.name : "");
   return json;
 }
 
@@ -152,6 +169,8 @@ absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
   }
   const txn::CacheStatus cache = store.cache()->Status();
   body["bucket"] = cache.state == txn::CacheStatus::State::kNone ? Json() : CacheStatusJson(cache);
+  body["crash_recovery"] =
+      metrics.follows_crash ? Json{{"entries_redone", metrics.entries_redone}} : Json();
   body["cluster"] = nullptr;  // A cluster node fills it in.
   return reply;
 }
@@ -178,20 +197,24 @@ absl::StatusOr<Reply> ShowActivity(const Matched& matched) {
 absl::StatusOr<Reply> ListConflicts(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
   txn::Activity& activity = *matched.store.activity();
+  const bool is_admin = matched.call.right >= Right::kAdmin;
+  // The list is also wanted from a store that cannot begin a transaction.
+  const auto reader = is_admin ? nullptr : BeginRead(matched.store, matched.call).value_or(nullptr);
   Json conflicts = Json::array();
   for (const txn::Conflict& conflict : activity.RecentConflicts(limit)) {
+    const std::string rule(locks::ConflictRuleText(conflict.rule));
     conflicts.push_back({{"time", ActivityTime(conflict.time)},
-                         {"rule", std::string(locks::ConflictRuleText(conflict.rule))},
-                         {"key", ConflictKeyJson(conflict.key)},
+                         {"rule", rule},
+                         {"key", ConflictKeyJson(matched, reader.get(), conflict.key)},
                          {"loser", ConflictPartyJson(conflict.loser, conflict.loser_actor,
                                                      "snapshot_lsn", conflict.snapshot_lsn)},
                          {"winner", ConflictPartyJson(conflict.winner, conflict.winner_actor, "lsn",
                                                       conflict.winner_lsn)},
-                         {"message", conflict.message}});
+                         {"message", is_admin ? conflict.message : rule}});
   }
   Json contended = Json::array();
   for (const txn::ContendedKey& key : activity.ContendedKeys(kContendedKeysShown)) {
-    contended.push_back({{"key", ConflictKeyJson(key.key)},
+    contended.push_back({{"key", ConflictKeyJson(matched, reader.get(), key.key)},
                          {"conflicts", key.conflicts},
                          {"last_time", ActivityTime(key.last_time)}});
   }

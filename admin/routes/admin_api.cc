@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
+#include "admin/base/redaction.h"
 #include "admin/routes/backup_calls.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
@@ -91,6 +92,15 @@ void LimitReplyToPrefix(Json& reply) {
   if (reply.contains("status")) RemoveConflictNames(reply["status"]);
   // The store does not record which repositories a transaction id belongs to.
   reply.erase("ask");
+}
+
+// The state of a node, and a fault of the server, may concern any ref or object.
+void LimitReplyToShownRefs(const RouteTraits& traits, Reply& reply) {
+  if (traits.is_local || traits.prefers_owner) {
+    RemoveRefsAndIds(reply.body);
+  } else if (reply.status >= 500 && reply.body.contains("error")) {
+    RemoveRefsAndIds(reply.body["error"]);
+  }
 }
 
 // Store::Run() confirms what a transaction decides. This covers what a write's handler decides outside one.
@@ -224,6 +234,7 @@ Reply AdminApi::Handle(const RouteMatch& match, const Call& call, const BackupHo
   const auto run = [&] { return HandleOnCurrentState(*store_, *rule, call, handle); };
   Reply reply = rule->traits.on_repeat ? RunWithRequestId(*store_, call, *rule->traits.on_repeat, run) : run();
   if (!call.prefix.is_whole_store()) LimitReplyToPrefix(reply.body);
+  if (call.right < Right::kAdmin) LimitReplyToShownRefs(rule->traits, reply);
   if (call.is_by_operator()) return ForOperator(std::move(reply));
   return reply;
 }

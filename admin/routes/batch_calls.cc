@@ -12,6 +12,7 @@
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/admin_api.h"
+#include "admin/routes/hidden_refs.h"
 #include "admin/routes/routes.h"
 #include "objects/format/input_errors.h"
 #include "refs/ref_error.h"
@@ -43,6 +44,7 @@ class Precondition {
           "invalid precondition: expected a repository's `ref` or a `key`, and either `expected` "
           "or \"absent\": true");
     }
+    if (!is_ref && batch.right < Right::kAdmin) return NeedsAdmin("a key");
     REPOTXN_ASSIGN_OR_RETURN(name_, fields.Bytes(is_ref ? "ref" : "key"));
     if (!is_absent) {
       REPOTXN_ASSIGN_OR_RETURN(value_, fields.Bytes("expected"));
@@ -64,6 +66,9 @@ class Precondition {
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefName ref, refs::RefName::Parse(name_));
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue found,
                                transaction.ReadRef(*space.repository, ref));
+      REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden,
+                               HiddenRefs::For(batch.call, transaction, *space.repository));
+      if (hidden.Hides(ref, found)) return NeedsAdmin("a hidden ref");
       if (found.SameAs(*ref_value_)) return absl::OkStatus();
       return refs::RefMismatchError({name_, ref_value_->ToString(), found.ToString()});
     }
@@ -77,6 +82,12 @@ class Precondition {
   }
 
  private:
+  // Even whether a precondition holds would tell the value.
+  static absl::Status NeedsAdmin(absl::string_view what) {
+    return absl::PermissionDeniedError(absl::StrCat("the token does not allow a precondition on ",
+                                                    what, ": expected the right admin"));
+  }
+
   std::optional<txn::RepositoryPath> repository_;
   std::string name_;
   std::optional<std::string> value_;

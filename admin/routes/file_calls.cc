@@ -2,11 +2,14 @@
 #include <optional>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
+#include "objects/config/confined_rules.h"
 #include "storage/status_macros.h"
+#include "txn/repository_settings.h"
 
 namespace repotxn::admin {
 namespace {
@@ -34,6 +37,38 @@ absl::StatusOr<Reply> GetFile(const Matched& matched) {
   return reply;
 }
 
+absl::Status CheckNotBarred(const std::string& why) {
+  if (why.empty()) return absl::OkStatus();
+  return absl::PermissionDeniedError(absl::StrCat("the token may not write this file, because ",
+                                                  why,
+                                                  ": expected an admin token without a prefix"));
+}
+
+// Transaction::PutFile() for a caller with a prefix, which does not confine what the server runs.
+// After an error the transaction must not commit.
+absl::Status PutConfinedFile(txn::Transaction& transaction, const RepositoryId& id,
+                             const std::string& path, const txn::FileValue& file) {
+  const absl::StatusOr<txn::FileValue> stored = transaction.ReadFile(id, path);
+  if (!absl::IsNotFound(stored.status())) REPOTXN_RETURN_IF_ERROR(stored.status());
+  const txn::FileValue before = stored.value_or(txn::FileValue{"", 0});
+  if (objects::IsConfigFile(path)) {
+    REPOTXN_RETURN_IF_ERROR(transaction.PutFile(id, path, file));
+    REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(file.content));
+    const auto old = objects::ParsedConfig::Parse(before.content).value_or(objects::ParsedConfig());
+    for (const objects::ParsedConfig::Setting& setting : config.settings()) {
+      REPOTXN_RETURN_IF_ERROR(CheckNotBarred(objects::WhySettingIsBarred(setting, old)));
+    }
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig settings,
+                           txn::ReadSettings(transaction, id));
+  REPOTXN_RETURN_IF_ERROR(CheckNotBarred(objects::WhyFileIsBarred(path, before.mode, settings)));
+  // Only the staged file tells which mode it gets.
+  REPOTXN_RETURN_IF_ERROR(transaction.PutFile(id, path, file));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::FileValue after, transaction.ReadFile(id, path));
+  return CheckNotBarred(objects::WhyFileIsBarred(path, after.mode, settings));
+}
+
 absl::StatusOr<Reply> PutFile(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   txn::FileValue file;
@@ -45,7 +80,8 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
   }
   return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
-    return transaction.PutFile(id, matched.item, file);
+    return matched.call.is_by_operator() ? transaction.PutFile(id, matched.item, file)
+                                         : PutConfinedFile(transaction, id, matched.item, file);
   });
 }
 
@@ -81,8 +117,8 @@ std::vector<RouteRule> FileRoutes() {
   using enum Right;
   using enum PrefixRule;
   return {
-      {"GET", "repositories/-/files", ListFiles, kRead, kOwner, {.query = {"below"}}},
-      {"GET", "repositories/-/files/*", GetFile, kRead, kOwner},
+      {"GET", "repositories/-/files", ListFiles, kAdmin, kOwner, {.query = {"below"}}},
+      {"GET", "repositories/-/files/*", GetFile, kAdmin, kOwner},
       {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, InBatch({.takes_body = true})},
       {"DELETE", "repositories/-/files/*", DeleteFile, kAdmin, kOwner, InBatch()},
   };

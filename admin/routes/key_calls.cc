@@ -116,13 +116,13 @@ std::vector<RouteRule> KeyRoutes() {
   const RouteTraits put = {.takes_body = true, .query = {"key"}};
   const RouteTraits remove = {.query = {"key"}};
   return {
-      {"GET", "keys", StoreKeys, kRead, kStore, read},
+      {"GET", "keys", StoreKeys, kAdmin, kStore, read},
       {"PUT", "keys", StoreKeys, kAdmin, kStore, InBatch(put)},
       {"DELETE", "keys", StoreKeys, kAdmin, kStore, InBatch(remove)},
-      {"GET", "partitions/-/keys", PartitionKeys, kRead, kStore, read},
+      {"GET", "partitions/-/keys", PartitionKeys, kAdmin, kStore, read},
       {"PUT", "partitions/-/keys", PartitionKeys, kAdmin, kStore, InBatch(put)},
       {"DELETE", "partitions/-/keys", PartitionKeys, kAdmin, kStore, InBatch(remove)},
-      {"GET", "repositories/-/keys", RepositoryKeys, kRead, kOwner, read},
+      {"GET", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, read},
       {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, InBatch(put)},
       {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, InBatch(remove)},
   };

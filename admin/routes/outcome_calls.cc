@@ -68,8 +68,8 @@ std::vector<RouteRule> OutcomeRoutes() {
   using enum Right;
   using enum PrefixRule;
   return {
-      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore, {.query = {"key_hex"}}},
-      {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, {.query = {"id", "issued_at"}}},
+      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore, {.query = {"key_hex"}, .fences = true}},
+      {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, {.query = {"id", "issued_at"}, .fences = true}},
   };
 }
 

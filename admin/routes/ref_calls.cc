@@ -1,4 +1,5 @@
 // Refs and HEAD. A value is "absent", "ref: <name>" or an object id in hex.
+#include <algorithm>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -10,6 +11,7 @@
 #include "admin/base/json_fields.h"
 #include "admin/base/page_token.h"
 #include "admin/routes/commit_reply.h"
+#include "admin/routes/hidden_refs.h"
 #include "admin/routes/routes.h"
 #include "protocol/wire/ref_completer.h"
 #include "services/bucket_cache.h"
@@ -26,6 +28,7 @@ using refs::RefValue;
 using ListedRefs = std::vector<std::pair<RefName, RefValue>>;
 
 constexpr size_t kUpdatesMax = 10'000;
+constexpr int kRefsSkippedAtOnce = 1000;
 
 absl::StatusOr<RefName> NameOf(const Matched& matched) {
   return RefName::Parse(absl::StrCat("refs/", matched.item));
@@ -105,6 +108,8 @@ absl::StatusOr<Reply> GetHead(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, transaction->ReadRef(id, RefName::Head()));
+  REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
+  if (hidden.Hides(RefName::Head(), head)) return absl::NotFoundError("HEAD is hidden: reading it needs the right admin");
   REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{RefName::Head(), head}}));
   return Reply{200, items.front()};
 }
@@ -117,14 +122,30 @@ absl::StatusOr<Reply> SetHead(const Matched& matched) {
   return Update(matched, {update});
 }
 
+// Transaction::ScanRefs() without the refs that the caller may not see.
+absl::StatusOr<ListedRefs> ScanShownRefs(const Call& call, txn::Transaction& transaction, const RepositoryId& id,
+                                         std::string after, int limit) {
+  REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(call, transaction, id));
+  const std::string prefix = QueryOr(call, "prefix", "");
+  ListedRefs shown;
+  for (int step = limit;; step = std::max(limit, kRefsSkippedAtOnce)) {
+    REPOTXN_ASSIGN_OR_RETURN(const ListedRefs page, transaction.ScanRefs(id, prefix, after, step));
+    for (const auto& [name, value] : page) {
+      if (!hidden.Hides(name, value)) shown.emplace_back(name, value);
+      if (std::ssize(shown) == limit) return shown;
+    }
+    if (std::ssize(page) < step) return shown;
+    after = page.back().first.text();
+  }
+}
+
 absl::StatusOr<Reply> ListRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
   const std::string after = NameOfPageToken(QueryOr(matched.call, "after", ""));
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   // One more ref tells whether there is a next page.
-  REPOTXN_ASSIGN_OR_RETURN(auto refs,
-                           transaction->ScanRefs(id, QueryOr(matched.call, "prefix", ""), after, limit + 1));
+  REPOTXN_ASSIGN_OR_RETURN(auto refs, ScanShownRefs(matched.call, *transaction, id, after, limit + 1));
   Reply reply;
   reply.body["refs"] = Json::array();
   if (std::ssize(refs) > limit) {
@@ -140,7 +161,8 @@ absl::StatusOr<Reply> GetRef(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue value, transaction->ReadRef(id, name));
-  if (value.is_absent()) return absl::NotFoundError("ref does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const HiddenRefs hidden, HiddenRefs::For(matched.call, *transaction, id));
+  if (value.is_absent() || hidden.Hides(name, value)) return absl::NotFoundError("ref does not exist");
   REPOTXN_ASSIGN_OR_RETURN(const Json items, ToJson(matched, *transaction, id, {{name, value}}));
   return Reply{200, items.front()};
 }

@@ -114,8 +114,7 @@ absl::StatusOr<Reply> ListRefLog(const Matched& matched) {
     item["lsn"] = entry.lsn.value();
     item["time"] = txn::FormatRefLogTime(entry.time);
     SetBytes(item, "actor", entry.actor);
-    // A client's address is not part of the repository, which is all that a reader may see.
-    if (matched.call.right >= Right::kAdmin) SetBytes(item, "origin", entry.origin);
+    SetBytes(item, "origin", entry.origin);
     AddRefTransition(entry.change, item);
   }
   Reply reply;
@@ -177,7 +176,7 @@ std::vector<RouteRule> RefHistoryRoutes() {
       {"GET",
        "repositories/-/ref-log",
        ListRefLog,
-       kRead,
+       kAdmin,
        kOwner,
        {.query = {"ref", "after", "limit"}}},
       {"POST",

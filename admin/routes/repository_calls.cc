@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/commit_reply.h"
+#include "admin/routes/hidden_refs.h"
 #include "admin/routes/routes.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
@@ -138,7 +139,9 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   Reply reply;
   AddRow(row, reply.body);
   AddRefFormat(*transaction, id, reply.body);
-  SetBytes(reply.body, "head", head.ToString());
+  // Settings that cannot be read must not hide the row.
+  const absl::StatusOr<HiddenRefs> hidden = HiddenRefs::For(matched.call, *transaction, id);
+  SetBytes(reply.body, "head", hidden.ok() && !hidden->Hides(refs::RefName::Head(), head) ? head.ToString() : "hidden");
   REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));

@@ -68,6 +68,8 @@ struct RouteTraits {
   std::optional<OnRepeat> on_repeat = std::nullopt;
   // It concerns the node that is asked. Otherwise a cluster forwards a write to the log's owner.
   bool is_local = false;
+  // It is a GET that writes to the log, so a cluster forwards it like a write.
+  bool fences = false;
   // It reads what only the log's owner has in memory, so that node answers if it can.
   bool prefers_owner = false;
   // A cluster node adds the nodes and risks of the cluster to the reply.

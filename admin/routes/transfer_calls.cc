@@ -89,6 +89,7 @@ absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
   if ((options.overwrites || options.is_incremental) && !options.updates)
     return FieldError("overwrite and incremental need update=true", "update");
   options.keeps_record = true;
+  options.is_confined = !call.is_by_operator();
   options.source_id = QueryOr(call, "source_id", "");
   if (!call.input)
     return absl::InvalidArgumentError("expected a repository stream as the request body");

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "admin/base/redaction.h"
 #include "storage/base/clean_text.h"
 #include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
@@ -43,7 +44,10 @@ void ReplyJsonError(const absl::Status& status, ResponseWriter& out) {
 void ReplyTextError(const absl::Status& status, ResponseWriter& out) {
   const int http_status = storage::IsOutOfSpace(status) ? 503 : HttpStatusOf(status);
   std::string text = storage::CleanLine(storage::ClientMessage(status));
-  for (const auto& [key, value] : DetailOf(status)) absl::StrAppend(&text, ", ", key, " ", value);
+  for (const auto& [key, value] : DetailOf(status)) {
+    // A damaged file may be that of a hidden ref.
+    absl::StrAppend(&text, ", ", key, " ", key == "file" ? admin::WithoutRefsAndIds(value) : value);
+  }
   out.notes().detail = storage::HasHostText(status) ? storage::CleanLine(status.message()) : text;
   out.Reply(http_status, "text/plain", text + "\n", RetryHeaders(http_status));
 }

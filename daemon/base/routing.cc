@@ -67,8 +67,7 @@ Route RestRouteOf(absl::string_view method, absl::string_view path,
   const admin::RouteTraits& traits = rule.traits;
   route.needs = rule.needs;
   route.is_store_wide = rule.prefix_rule == admin::PrefixRule::kStore;
-  route.runs_on_owner =
-      rule.needs > Right::kRead && !traits.is_local && traits.kind != admin::CallKind::kDownload;
+  route.runs_on_owner = (!route.is_read || traits.fences) && !traits.is_local;
   route.is_node_local = traits.is_local;
   route.prefers_owner = traits.prefers_owner;
   route.is_long = traits.kind != admin::CallKind::kShort && !traits.is_content;

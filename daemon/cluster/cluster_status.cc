@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "admin/base/redaction.h"
 #include "cluster/health/risks.h"
 #include "daemon/cluster/etcd_space.h"
 #include "storage/base/thread.h"
@@ -75,7 +76,7 @@ void AddOwnState(cluster::Node* node, Json& json) {
   json["committed_lsn"] = node->store()->committed_lsn().value();
   const absl::Status health = node->Health();
   json["follows"] = health.ok();
-  if (!health.ok()) json["reason"] = std::string(health.message());
+  if (!health.ok()) json["reason"] = admin::WithoutRefsAndIds(health.message());
 }
 
 void AddNodeAnswers(const cluster::Survey& survey, const wal::NodeName& name, Json& member) {
@@ -121,7 +122,8 @@ Json ClusterStatusJson(cluster::Node* node) {
     AddNodeAnswers(survey, survey.members[i].name, json["members"][i]);
   }
   std::vector<std::string> risks = cluster::RisksOf(survey);
-  for (std::string& line : damage.get()) risks.push_back(std::move(line));
+  // The right ro may read this. `cluster verify` names the refs and objects.
+  for (const std::string& line : damage.get()) risks.push_back(admin::WithoutRefsAndIds(line));
   json["etcd_reachable"] = !survey.are_rows_remembered;
   json["writable"] = cluster::IsWritable(survey);
   json["at_risk"] = !risks.empty();

@@ -236,7 +236,7 @@ absl::Status PushJudge::Judge(txn::Transaction& txn, const RepositoryId& id,
 }
 
 absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
-                              PushReport* report) const {
+                              const PushPolicy& policy, PushReport* report) const {
   for (const bool deletes : {true, false}) {
     for (size_t i = 0; i < request_.commands.size(); ++i) {
       const PushCommand& command = request_.commands[i];
@@ -244,8 +244,8 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
       if (!ref.is_applied() || command.is_delete() != deletes) continue;
       // As in Git, a push that deletes a symbolic ref deletes its target.
       REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(deletes && !ref.target.empty() ? ref.target : command.name));
-      const absl::Status status = txn.UpdateRef(
-          id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false});
+      const absl::Status status = WithoutHiddenRef(
+          txn.UpdateRef(id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false}), policy);
       if (status.ok()) continue;
       // A command that cannot hold is the client's matter; anything else ends the push.
       if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status) && !objects::IsTagChainTooLong(status)) return status;
@@ -283,6 +283,12 @@ std::string PushJudge::NewHeadTarget(absl::string_view head_target,
     if (first.empty() && absl::StartsWith(command.name, kBranchPrefix)) first = command.name;
   }
   return has_master ? "refs/heads/master" : first;
+}
+
+absl::Status WithoutHiddenRef(absl::Status status, const PushPolicy& policy) {
+  const auto blocked = refs::DirectoryFileDetail(status);
+  if (!blocked || !policy.IsHidden(blocked->blocked_by)) return status;
+  return absl::FailedPreconditionError("a hidden ref is in the way; choose another name");
 }
 
 std::string RefusalOf(const absl::Status& status, const std::string& name, std::string* detail) {

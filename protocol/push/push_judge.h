@@ -59,7 +59,7 @@ class PushJudge {
 
   // Stages the commands that the server applies, deletions first, so that a ref may take the place of
   // a directory of refs. A command that cannot be staged is refused in `report`.
-  absl::Status Stage(txn::Transaction& txn, const RepositoryId& id, PushReport* report) const;
+  absl::Status Stage(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy, PushReport* report) const;
 
   // Points HEAD of a repository without branches to NewHeadTarget(). Call it before Stage().
   absl::Status StageHead(txn::Transaction& txn, const RepositoryId& id, const PushReport& report) const;
@@ -88,6 +88,9 @@ class PushJudge {
 
 // Why Transaction::UpdateRef() refused, for the report; the detail goes into `detail`.
 std::string RefusalOf(const absl::Status& status, const std::string& name, std::string* detail);
+
+// The error of a ref update, without the name of a hidden ref that is in its way.
+absl::Status WithoutHiddenRef(absl::Status status, const PushPolicy& policy);
 
 }  // namespace repotxn::protocol
 

@@ -9,6 +9,7 @@
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
 #include "objects/format/pack_file.h"
+#include "protocol/push/creation_rule.h"
 #include "refs/ref_name.h"
 #include "storage/base/client_message.h"
 #include "storage/log.h"
@@ -89,10 +90,9 @@ absl::Status PushSession::PrepareAtNewSnapshot() {
       (id.ok() || absl::IsNotFound(id.status()))) {
     return RepositoryReplaced();
   }
-  if (!id.ok() && !(absl::IsNotFound(id.status()) && context_.options->create_on_push)) {
-    return id.status();
-  }
   if (id.ok()) return PrepareExisting(*txn, *id);
+  REPOTXN_RETURN_IF_ERROR(
+      CheckPushMayCreate(*txn, context_.client->path, id.status(), *context_.options));
   REPOTXN_RETURN_IF_ERROR(guards_.FindHooks(*txn, std::nullopt, terms_.policy));
   terms_.object_rules.pack_bytes_max = context_.options->pack_bytes_max;
   terms_.policy.Override(context_.client->settings);
@@ -324,8 +324,11 @@ absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
   if (objects_.repository && (id.ok() ? *id != *objects_.repository : absl::IsNotFound(id.status()))) {
     return RepositoryReplaced();
   }
-  is_created_ = absl::IsNotFound(id.status()) && context_.options->create_on_push;
-  if (!is_created_) return id;
+  is_created_ = false;
+  if (id.ok()) return id;
+  REPOTXN_RETURN_IF_ERROR(
+      CheckPushMayCreate(txn, context_.client->path, id.status(), *context_.options));
+  is_created_ = true;
   txn::CreateOptions create;
   create.format = request_.capabilities.object_format;
   return txn.CreateRepository(context_.client->path, create);
@@ -357,7 +360,7 @@ absl::Status PushSession::Body(txn::Transaction& txn) {
     }
     const auto stage_refs = [&]() -> absl::Status {
       if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(judge_.StageHead(txn, repository_, attempt_));
-      return judge_.Stage(txn, repository_, &attempt_);
+      return judge_.Stage(txn, repository_, terms_.policy, &attempt_);
     };
     REPOTXN_RETURN_IF_ERROR(guards_.Stage(txn, repository_, &attempt_, stage_refs));
   }

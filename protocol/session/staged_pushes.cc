@@ -134,7 +134,7 @@ absl::Status StagedPushes::Move(txn::Transaction& txn, const RepositoryId& id,
   REPOTXN_RETURN_IF_ERROR(judge.Judge(txn, id, push.terms.policy, &report));
   REPOTXN_RETURN_IF_ERROR(RefusalsOf(push.terms.path, report));
   if (command.is_create()) REPOTXN_RETURN_IF_ERROR(judge.StageHead(txn, id, report));
-  REPOTXN_RETURN_IF_ERROR(StageMove(txn, id, command));
+  REPOTXN_RETURN_IF_ERROR(WithoutHiddenRef(StageMove(txn, id, command), push.terms.policy));
 
   std::vector<PushCommand>& commands = push.request.commands;
   if (const auto same = std::ranges::find(commands, command.name, &PushCommand::name);

@@ -47,8 +47,8 @@ void AddSecretNotes(const std::string& text, std::vector<AdoptionFinding>* notes
     if (!is_in_key && !is_header && !HasUrlWithSecret(value.value_or(""))) continue;
     notes->push_back(
         {"config", absl::StrCat(is_in_key ? "the URL that names a section" : key,
-                                " holds a password or token in the source, and even read-only "
-                                "tokens can read a copied config; change it, and remove it with "
+                                " holds a password or token in the source, and administrators "
+                                "and backups get a copied config; change it, and remove it with "
                                 "`repotxn file put` after the last update")});
   }
 }

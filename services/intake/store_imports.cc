@@ -17,6 +17,7 @@
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_set.h"
 #include "services/intake/import_check.h"
+#include "services/intake/import_confinement.h"
 #include "services/intake/import_update.h"
 #include "services/intake/ref_budget.h"
 #include "services/intake/stream_format.h"
@@ -27,6 +28,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
+#include "txn/calls/moved_path.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
@@ -95,6 +97,7 @@ class StoreImports::Job {
             &fs_, scratch_,
             {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}),
         check_(owner.root_, &unpacked_, options, &report_),
+        confinement_(&fs_, &unpacked_, options, &report_),
         stored_objects_(owner.state_, scratch_ / "stored") {
     report_.path = path.text();
   }
@@ -180,6 +183,8 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(CheckPath(options_.updates));
     if (report_.verdict != ImportVerdict::kImportable || options_.mode == ImportMode::kCheckPath)
       return absl::OkStatus();
+    if (options_.is_confined) REPOTXN_RETURN_IF_ERROR(Confine());
+    if (report_.verdict == ImportVerdict::kRefused) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
     REPOTXN_RETURN_IF_ERROR(report_.is_update ? BorrowStoredObjects() : BorrowFromLenders());
     REPOTXN_RETURN_IF_ERROR(check_.IndexObjects());
@@ -196,6 +201,13 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(StagePacks(not_copied));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
     return Commit();
+  }
+
+  absl::Status Confine() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, owner_.transactions_->Begin({}));
+    REPOTXN_RETURN_IF_ERROR(confinement_.Apply(*transaction, updated_));
+    if (!report_.refusals.empty()) report_.verdict = ImportVerdict::kRefused;
+    return absl::OkStatus();
   }
 
   absl::StatusOr<bool> HasRepositoryAtPath() const {
@@ -225,6 +237,15 @@ class StoreImports::Job {
       free =
           absl::AlreadyExistsError("a repository with different refs already exists at this path");
     } else if (absl::IsNotFound(free)) {
+      const absl::Status moved = CheckNotUpdateOfMoved(*transaction);
+      if (absl::IsNotFound(moved)) {
+        report_.verdict = ImportVerdict::kPathTaken;
+        // The new path may lie outside what a confined sender may see.
+        report_.refusals.push_back({"", options_.is_confined ? storage::ClientMessage(moved)
+                                                             : std::string(moved.message())});
+        return absl::OkStatus();
+      }
+      REPOTXN_RETURN_IF_ERROR(moved);
       free = transaction->CreateRepository(path_, {}).status();
     }
     if (absl::IsAlreadyExists(free)) {
@@ -233,6 +254,12 @@ class StoreImports::Job {
     }
     REPOTXN_RETURN_IF_ERROR(free);
     return AcceptIfSupported();
+  }
+
+  // An update creates the repository only in passing, whereas a plain import means to.
+  absl::Status CheckNotUpdateOfMoved(Transaction& transaction) const {
+    if (!options_.updates || transaction.OpenRepository(path_).ok()) return absl::OkStatus();
+    return CheckNotMovedAway(transaction, path_);
   }
 
   absl::Status AcceptIfSupported() {
@@ -455,6 +482,7 @@ class StoreImports::Job {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path_));
     if (id != updated_)
       return absl::UnavailableError("the repository was replaced during the update");
+    REPOTXN_RETURN_IF_ERROR(confinement_.CheckIsCurrent(transaction));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, IsReadOnly(transaction, id));
     REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, transaction.ReadRefFormat(id));
     REPOTXN_RETURN_IF_ERROR(
@@ -490,6 +518,7 @@ class StoreImports::Job {
   }
 
   absl::Status StageCreation(Transaction& transaction) {
+    REPOTXN_RETURN_IF_ERROR(CheckNotUpdateOfMoved(transaction));
     CreateOptions create;
     create.format = unpacked_.format();
     create.ref_format = unpacked_.ref_format();
@@ -633,6 +662,7 @@ class StoreImports::Job {
   bool has_tried_commit_ = false;  // From then on an error is the store's, not the repository's.
   ImportReport report_;
   ImportCheck check_;
+  ImportConfinement confinement_;
   // Of an update: links to all objects that the repository had at `borrowed_at_`, and their owners.
   ScanCopy stored_objects_;
   std::optional<ScopedSnapshot> snapshot_;

@@ -34,7 +34,7 @@ inline std::vector<RouteCase> RouteCases() {
   const std::string r = " /api/repositories/$/a";
   const std::string remove = "DELETE" + r;
   const std::string put_ref = "PUT" + r + R"(/-/refs/heads/s {"value":"ref: refs/heads/main"})";
-  const std::string put_file = "PUT" + r + R"(/-/files/hooks/update {"content":"#!/bin/sh\n"})";
+  const std::string put_file = "PUT" + r + R"(/-/files/description {"content":"text\n"})";
   const std::string make_pool = "POST" + r + R"(/-/pool {"path":"$/pool"})";
   const std::string commit =
       R"({"branch":"main","message":"m","author":{"name":"A","email":"a@b"},)"
@@ -101,8 +101,10 @@ inline std::vector<RouteCase> RouteCases() {
       {"batch", kAdmin, kRefused,
        batch + R"({"method":"DELETE","path":"keys","query":{"key":"k"}}]})"},
       {"batch", kPush, kInside,
+       batch + R"(],"preconditions":[{"repository":"$/a","ref":"refs/x/y","absent":true}]})"},
+      {"batch", kAdmin, kInside,
        batch + R"(],"preconditions":[{"repository":"$/a","key":"k","absent":true}]})"},
-      {"batch", kPush, kRefused, batch + R"(],"preconditions":[{"key":"k","absent":true}]})"},
+      {"batch", kAdmin, kRefused, batch + R"(],"preconditions":[{"key":"k","absent":true}]})"},
       {"openapi.json", kRead, kAllowed, "GET /api/openapi.json"},
       {"groups", kRead, kAllowed, "GET /api/groups"},
       {"groups/*", kRead, kInside, "GET /api/groups/$"},
@@ -115,20 +117,23 @@ inline std::vector<RouteCase> RouteCases() {
       {"repositories/-/refs/*", kRead, kInside, "GET" + r + "/-/refs/heads/s", 200, put_ref},
       {"repositories/-/refs/*", kAdmin, kInside, put_ref},
       {"repositories/-/refs/*", kAdmin, kInside, remove + "/-/refs/heads/s", 200, put_ref},
-      {"repositories/-/ref-log", kRead, kInside, "GET" + r + "/-/ref-log"},
+      {"repositories/-/ref-log", kAdmin, kInside, "GET" + r + "/-/ref-log"},
       {"repositories/-/restore-refs", kAdmin, kInside,
        "POST" + r + R"(/-/restore-refs {"at":"now"})"},
-      {"repositories/-/files", kRead, kInside, "GET" + r + "/-/files"},
-      {"repositories/-/files/*", kRead, kInside, "GET" + r + "/-/files/config"},
+      {"repositories/-/files", kAdmin, kInside, "GET" + r + "/-/files"},
+      {"repositories/-/files/*", kAdmin, kInside, "GET" + r + "/-/files/config"},
       {"repositories/-/files/*", kAdmin, kInside, put_file},
-      {"repositories/-/files/*", kAdmin, kInside, remove + "/-/files/hooks/update", 200, put_file},
-      {"repositories/-/keys", kRead, kInside, "GET" + r + "/-/keys"},
+      {"repositories/-/files/*", kAdmin, kInside, remove + "/-/files/description", 200, put_file},
+      {"repositories/-/files/*", kAdmin, kRefused,
+       "PUT" + r + R"(/-/files/hooks/update {"content":"#!/bin/sh\n"})", 200,
+       R"(POST /api/repositories {"path":"$/a"})"},
+      {"repositories/-/keys", kAdmin, kInside, "GET" + r + "/-/keys"},
       {"repositories/-/keys", kAdmin, kInside, "PUT" + r + R"(/-/keys?key=k {"value":"v"})"},
       {"repositories/-/keys", kAdmin, kInside, remove + "/-/keys?key=k"},
-      {"keys", kRead, kRefused, "GET /api/keys"},
+      {"keys", kAdmin, kRefused, "GET /api/keys"},
       {"keys", kAdmin, kRefused, R"(PUT /api/keys?key=k {"value":"v"})"},
       {"keys", kAdmin, kRefused, "DELETE /api/keys?key=k"},
-      {"partitions/-/keys", kRead, kRefused, "GET /api/partitions/7/-/keys"},
+      {"partitions/-/keys", kAdmin, kRefused, "GET /api/partitions/7/-/keys"},
       {"partitions/-/keys", kAdmin, kRefused,
        R"(PUT /api/partitions/7/-/keys?key=k {"value":"v"})"},
       {"partitions/-/keys", kAdmin, kRefused, "DELETE /api/partitions/7/-/keys?key=k"},

@@ -7,6 +7,7 @@
 #include "refs/ref_backend.h"
 #include "refs/ref_error.h"
 #include "refs/reftable/stack.h"
+#include "storage/base/client_message.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
@@ -156,6 +157,12 @@ absl::Status BlockedError(const RepositoryId& id, const FileDamage& damage, bool
       is_replica                ? ""
       : IsPackItem(damage.file) ? "objects`"
                                 : "files`"));
+  if (damage.file.starts_with("refs/")) {
+    // The ref may be hidden from clients.
+    blocked = storage::WithHostMessage(
+        absl::DataLossError("repository is damaged: a ref cannot be read; see `scrub status`"),
+        blocked.message());
+  }
   return MarkUnusable(Unusable::kReadsBlocked, std::move(blocked));
 }
 

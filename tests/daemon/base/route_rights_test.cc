@@ -1,5 +1,6 @@
 // Rights and path prefixes as a client sees them. The expectations are written out here, not taken
 // from the server's route table, so that a change of that table fails a test.
+#include <filesystem>
 #include <fstream>
 #include <set>
 #include <string>
@@ -17,13 +18,15 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
-#include "storage/log.h"
 #include "tests/daemon/openapi_check.h"
 #include "tests/daemon/route_cases.h"
 #include "tests/daemon/served_store.h"
 #include "tests/runner/labels.h"
+#include "txn/format/layout.h"
+#include "txn/store.h"
 
 REPOTXN_LABEL("*.EveryRouteWithEveryRightInsideAndOutsideThePrefix", kNoSanitizer);
+REPOTXN_LABEL("*.NoRouteRevealsOneBelowAdmin", kNoSanitizer);
 
 namespace repotxn::daemon {
 namespace rights_test {
@@ -46,7 +49,7 @@ std::vector<Holder> Holders() {
       {"nobody", "", Right::kNone, false},     {"team-reader", "ro team/", Right::kRead, true},
       {"reader", "ro", Right::kRead, false},   {"team-pusher", "push team/", Right::kPush, true},
       {"pusher", "push", Right::kPush, false}, {"team-lead", "admin team/", Right::kAdmin, true},
-      {"root", "admin", Right::kAdmin, false}, {"legacy", "rw", Right::kAdmin, false}};
+      {"root", "admin", Right::kAdmin, false}};
 }
 
 std::string SecretOf(const std::string& holder) { return holder + "-0123456789abcdef"; }
@@ -84,6 +87,10 @@ class RouteRightsTest : public testing::ServedStore {
     const Response response = Send(holder, request, headers);
     EXPECT_LT(response.status, 300) << request << "\n" << response.text;
     return response.json();
+  }
+
+  std::string UrlFor(const std::string& holder, const std::string& path) const {
+    return absl::StrReplaceAll(Url(path), {{"://", "://git:" + SecretOf(holder) + "@"}});
   }
 
   void CreateAll(const std::vector<std::string>& paths) const {
@@ -148,8 +155,12 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
     }
     const std::set<std::string> local = {"scrub", "verify", "consumers/*", "repositories/-/export",
                                          "bucket/evict"};
+    // A lookup of an outcome fences it, and a push lists the refs where it will commit.
+    const bool writes =
+        test.needs > Right::kRead &&
+        (request.method != "GET" || test.needs == Right::kPush || test.route == "requests");
     EXPECT_EQ(route.runs_on_owner,
-              test.needs > Right::kRead && route.cluster == nullptr && !local.contains(test.route))
+              writes && route.cluster == nullptr && !local.contains(test.route))
         << test.request;
   }
 }
@@ -219,8 +230,8 @@ TEST_F(RouteRightsTest, UnknownAndDisguisedPathsAreRefused) {
 
 TEST_F(RouteRightsTest, BothEndsOfAnOperationMustBeInside) {
   CreateAll({"team/a", "team/gone", "team2/x", "team2/gone"});
-  Must("root", R"(POST /api/repositories/team2/x/-/fork {"path":"team/fork"})");
-  Must("root", R"(POST /api/repositories/team/a/-/fork {"path":"team2/fork"})");
+  Must("root", R"(POST /api/repositories/team2/x/-/fork {"path":"team/fork","network":false})");
+  Must("root", R"(POST /api/repositories/team/a/-/fork {"path":"team2/fork","network":false})");
   const std::string mine = Must("root", "DELETE /api/repositories/team/gone")["id"];
   const std::string theirs = Must("root", "DELETE /api/repositories/team2/gone")["id"];
   const Document before = Must("root", "GET /api/repositories");
@@ -305,13 +316,10 @@ TEST_F(RouteRightsTest, EachPrefixHasItsOwnIdempotencyKeys) {
 }
 
 TEST_F(RouteRightsTest, GitPushesOnlyInsideThePrefix) {
-  const auto url = [&](const std::string& path) {
-    return absl::StrReplaceAll(Url(path), {{"://", "://git:" + SecretOf("team-pusher") + "@"}});
-  };
   git_.Init("one");
   git_.Commit("one", "a", "x");
-  git_.Must("one", {"push", "-q", url("team/app"), "main"});
-  EXPECT_FALSE(git_.Run("one", {"push", url("team2/app"), "main"}).ok());
+  git_.Must("one", {"push", "-q", UrlFor("team-pusher", "team/app"), "main"});
+  EXPECT_FALSE(git_.Run("one", {"push", UrlFor("team-pusher", "team2/app"), "main"}).ok());
   EXPECT_THAT(ListByPages("root", ""), ElementsAre("team/app"));
 }
 
@@ -334,18 +342,17 @@ TEST_F(RouteRightsTest, ReloadReplacesTheTokensUnlessTheFileIsBad) {
   EXPECT_EQ(Send("new", "GET /metrics").status, 401);
 
   std::ofstream(options_.token_file) << SecretOf("new") << " ro\n" << SecretOf("old") << " rw\n";
-  std::string log;
-  storage::SetLogSink(
-      [&](storage::LogLevel, absl::string_view line) { absl::StrAppend(&log, line); });
+  EXPECT_THAT(server_->Reload().ToString(), HasSubstr("line 2: rw"));
+  EXPECT_EQ(Send("old", "GET /metrics").status, 401);
+
+  std::ofstream(options_.token_file) << SecretOf("new") << " ro\n";
   EXPECT_OK(server_->Reload());
-  storage::SetLogSink({});
-  EXPECT_THAT(log, HasSubstr("line 2: rw"));
-  EXPECT_THAT(log, Not(HasSubstr("0123456789")));
   EXPECT_EQ(Send("root", "GET /metrics").status, 401);
   EXPECT_EQ(Send("new", "GET /metrics").status, 200);
 }
 
-TEST_F(RouteRightsTest, WithoutTokensWebPagesAreRefused) {
+TEST_F(RouteRightsTest, WithoutTokensWebPagesAndProxiesAreRefused) {
+  EXPECT_EQ(Send("root", "GET /api/keys", "Host: site.example\r\nVia: 1.1 p\r\n").status, 200);
   EXPECT_EQ(Send("root", "GET /api/keys", "Origin: https://site.example\r\n").status, 200);
   options_.token_file.clear();
   Restart();
@@ -354,13 +361,22 @@ TEST_F(RouteRightsTest, WithoutTokensWebPagesAreRefused) {
        {"Origin: https://site.example\r\n", "Origin: null\r\n", "Origin: http://127.0.0.1:3000\r\n",
         "Host: site.example\r\nOrigin: http://site.example\r\n",
         "Host: localhost.site.example:1\r\nOrigin: http://localhost.site.example:1\r\n",
-        "Host: site.example\r\nUser-Agent: Mozilla/5.0\r\n", "Sec-Fetch-Site: cross-site\r\n"}) {
+        "Host: site.example\r\nUser-Agent: Mozilla/5.0\r\n", "Sec-Fetch-Site: cross-site\r\n",
+        "Host: proxy.example\r\n", "Host: 10.0.0.1:8470\r\n", "Host: 127.0.0.1.site.example\r\n",
+        "Host: localhost:1@site.example\r\n", "Host: [::1].site.example\r\n", "Host: \r\n",
+        "Forwarded: for=127.0.0.1\r\n", "X-Forwarded-For: 10.0.0.1\r\n",
+        "x-forwarded-proto: https\r\n", "X-Forwarded-Host: localhost\r\n",
+        "X-Real-IP: 10.0.0.1\r\n", "Via: 1.1 proxy\r\n"}) {
+    EXPECT_EQ(Send("nobody", "GET /a.git/info/refs?service=git-upload-pack", headers).status, 403)
+        << headers;
     EXPECT_EQ(Send("nobody", write, headers).status, 403) << headers;
     EXPECT_EQ(Send("nobody", "GET /api/keys", headers).status, 403) << headers;
   }
   EXPECT_EQ(Send("nobody", "GET /api/keys?key=k").status, 404);
+  EXPECT_EQ(Send("nobody", "GET /healthz", "Host: proxy.example\r\n").status, 200);
   for (const char* headers :
-       {"", "Host: proxy.example\r\n", "Host: [::1]:8470\r\nOrigin: http://[::1]:8470\r\n",
+       {"", "Host: LocalHost\r\n", "Host: [::1]\r\n", "Host: 127.0.1.1:80\r\n",
+        "Host: [::1]:8470\r\nOrigin: http://[::1]:8470\r\n",
         "Host: localhost:8470\r\nUser-Agent: Mozilla/5.0\r\nSec-Fetch-Site: none\r\n"}) {
     EXPECT_EQ(Send("nobody", write, headers).status, 200) << headers;
   }
@@ -372,10 +388,237 @@ TEST_F(RouteRightsTest, EditingAFileKeepsItsMode) {
     Must("root", "PUT /api/repositories/a/-/files/hooks/update " + body);
     return Must("root", "GET /api/repositories/a/-/files/hooks/update").value("mode", "");
   };
-  EXPECT_EQ(mode_after(R"({"content":"#!/bin/sh\n"})"), "0644");
+  EXPECT_EQ(mode_after(R"({"content":"#!/bin/sh\n"})"), "0755");
   EXPECT_EQ(mode_after(R"({"content":"#!/bin/sh\n","mode":"0750"})"), "0750");
   EXPECT_EQ(mode_after(R"({"content":"#!/bin/sh\nexit 1\n"})"), "0750");
   EXPECT_EQ(mode_after(R"({"content":"#!/bin/sh\n","mode":"644"})"), "0644");
+}
+
+TEST_F(RouteRightsTest, AHookWithoutAModeRunsOrIsRefused) {
+  CreateAll({"a"});
+  const std::string files = " /api/repositories/a/-/files/";
+  const auto mode_of_new = [&](const std::string& name, const std::string& content) {
+    Must("root", "PUT" + files + name + " " + Document{{"content", content}}.dump());
+    return Must("root", "GET" + files + name).value("mode", "");
+  };
+  for (const char* name : {"hooks/pre-receive", "policy/update", "hooks/update.d/10-size"}) {
+    EXPECT_EQ(mode_of_new(name, "#!/bin/sh\nexit 1\n"), "0755") << name;
+  }
+  EXPECT_EQ(mode_of_new("hooks/post-receive", "echo done\n"), "0755");
+  EXPECT_EQ(mode_of_new("state/update", "data\n"), "0644");
+  EXPECT_EQ(mode_of_new("hooks/library.sh", "#!/bin/sh\n"), "0644");
+  git_.Init("one");
+  git_.Commit("one", "a", "x");
+  EXPECT_THAT(git_.Run("one", {"push", UrlFor("root", "a"), "main"}).out,
+              HasSubstr("hook declined"));
+
+  Must("root", "PUT" + files + R"(hooks/update {"content":"off","mode":"0644"})");
+  const Response off = Send("root", "PUT" + files + R"(hooks/update {"content":"#!/bin/sh\n"})");
+  EXPECT_EQ(off.status, 400);
+  EXPECT_THAT(off.text, HasSubstr("0755"));
+  EXPECT_EQ(Send("root", "PUT" + files + R"(hooks/pre-auto-gc {"content":"x"})").status, 400);
+}
+
+TEST_F(RouteRightsTest, AnAdminWithAPrefixBringsInNoProgram) {
+  CreateAll({"team/a"});
+  const std::string files = "repositories/team/a/-/files/";
+  const std::string config = "[core]\nbare = true\nhooksPath = policy\n";
+  const auto put = [&](const std::string& holder, const std::string& name, const Document& body) {
+    return Send(holder, absl::StrCat("PUT /api/", files, name, " ", body.dump())).status;
+  };
+  ASSERT_EQ(put("root", "config", {{"content", config}}), 200);
+  ASSERT_EQ(put("root", "bin/check", {{"content", "old"}, {"mode", "0755"}}), 200);
+  const std::vector<std::pair<std::string, Document>> barred = {
+      {"hooks/post-receive", {{"content", "#!/bin/sh\n"}, {"mode", "0755"}}},
+      {"hooks/post-receive", {{"content", "#!/bin/sh\n"}}},
+      {"hooks/library.sh", {{"content", "x"}}},
+      {"policy/library.sh", {{"content", "x"}}},
+      {"other/update", {{"content", "#!/bin/sh\n"}}},
+      {"bin/check", {{"content", "new"}}},
+      {"bin/check", {{"content", "new"}, {"mode", "0644"}}},
+      {"config", {{"content", config + "hooksPath = other\n"}}},
+      {"config", {{"content", config + "[merge \"x\"]\ndriver = sh\n"}}},
+      {"config", {{"content", config + "[mailmap]\nfile = ../other.git/config\n"}}},
+      {"config.worktree", {{"content", "[core]\nfsmonitor = sh\n"}}}};
+  for (const auto& [name, body] : barred) {
+    SCOPED_TRACE(name + body.dump());
+    const std::string before = Send("root", "GET /api/" + files + name).text;
+    EXPECT_EQ(put("team-lead", name, body), 403);
+    const Document operation = {{"method", "PUT"}, {"path", files + name}, {"body", body}};
+    EXPECT_EQ(
+        Send("team-lead", R"(POST /api/batch {"operations":[)" + operation.dump() + "]}").status,
+        403);
+    EXPECT_EQ(Send("root", "GET /api/" + files + name).text, before);
+  }
+  EXPECT_EQ(put("team-lead", "config", {{"content", config + "[receive]\ndenyDeletes\n"}}), 200);
+  EXPECT_EQ(put("team-lead", "description", {{"content", "ours"}}), 200);
+  for (const auto& [name, body] : barred) EXPECT_EQ(put("root", name, body), 200) << name;
+}
+
+// The repository team/a has a secret in every place where an administrator can keep one.
+class PlantedSecretsTest : public RouteRightsTest {
+ protected:
+  void SetUp() override {
+    RouteRightsTest::SetUp();
+    CreateAll({"team/a", "team/damaged"});
+    git_.Init("one");
+    const std::string shown = git_.Commit("one", "f", "shown");
+    withdrawn_ = git_.Commit("one", "f", "withdrawn");
+    git_.Must("one", {"push", "-q", UrlFor("root", "team/a"), "main"});
+    git_.Must("one", {"reset", "-q", "--hard", shown});
+    hidden_ = git_.Commit("one", "f", "s3cret-content");
+    for (const char* path : {"team/a", "team/damaged"}) {
+      git_.Must("one", {"push", "-qf", UrlFor("root", path), shown + ":refs/heads/main",
+                        absl::StrCat(hidden_, ":", kHiddenRef), shown + ":refs/tags/last"});
+      const std::string config =
+          absl::StrCat("[core]\nbare = true\n[transfer]\nhideRefs = ", kHiddenRef,
+                       "\nhideRefs = refs/review\n[remote \"origin\"]\nurl = "
+                       "https://bot:s3cret-password@git.example.org/a\n");
+      Must("root", absl::StrCat("PUT /api/repositories/", path, "/-/files/config ",
+                                Document{{"content", config}}.dump()));
+    }
+    Must("root",
+         "PUT " + r_ + R"(/-/files/hooks/post-receive {"content":"#!/bin/sh\n# s3cret-hook\n"})");
+    Must("root", "PUT " + r_ + R"(/-/files/s3cret-file {"content":""})");
+    for (const std::string& space :
+         {r_ + "/-", std::string("/api"), std::string("/api/partitions/7/-")}) {
+      Must("root", "PUT " + space + R"(/keys?key=s3cret-key {"value":"s3cret-value"})");
+    }
+    PlantConflicts(*ObjectId::FromHex(shown));
+    PlantDamage();
+  }
+
+  // Loses one transaction on a hidden ref, one on a key and one on a ref that is shown.
+  void PlantConflicts(const ObjectId& commit) {
+    const auto write = [&](txn::Transaction& transaction, const std::string& name) {
+      const RepositoryId id =
+          transaction.OpenRepository(*txn::RepositoryPath::Parse("team/a")).value();
+      const txn::KeySpace space = txn::KeySpace::OfRepository(id);
+      if (!name.starts_with("refs/")) {
+        EXPECT_OK(transaction.GetKey(space, name));
+        return transaction.PutKey(space, name, "v");
+      }
+      return transaction.UpdateRef(id, {.name = *refs::RefName::Parse(name),
+                                        .expected = refs::RefValue::Absent(),
+                                        .value = refs::RefValue::Object(commit)});
+    };
+    for (const char* name : {"refs/review/s3cret-race", "s3cret-race", "refs/heads/race"}) {
+      txn::BeginOptions begin;
+      begin.access = txn::Access::kReadWrite;
+      const auto loser = server_->store()->Begin(begin).value();
+      ASSERT_OK(write(*loser, name));
+      ASSERT_OK(
+          server_->store()->Run({}, [&](txn::Transaction& t) { return write(t, name); }).status);
+      ASSERT_FALSE(loser->Commit().committed());
+    }
+  }
+
+  void PlantDamage() {
+    ASSERT_OK(server_->store()->Checkpoint());
+    const std::string id = Must("root", "GET /api/repositories/team/damaged")["id"];
+    const std::string file = absl::StrCat(
+        options_.store, "/", txn::layout::RepositoryDirectory(*RepositoryId::FromHex(id)).text(),
+        "/", kHiddenRef);
+    ASSERT_TRUE(std::filesystem::remove(file));
+    std::ofstream(file) << withdrawn_ << "x\n";
+    ASSERT_EQ(Must("root", "POST /api/scrub?repository=team/damaged")["damaged"], true);
+  }
+
+  // Requests that aim at the secrets, beside those of RouteCases().
+  std::vector<std::string> Probes() const {
+    const std::string get = "GET " + r_;
+    const std::string precondition =
+        R"(POST /api/batch {"operations":[],"preconditions":[{"repository":"team/a",)";
+    const std::string commit = "POST " + r_ +
+                               R"(/-/commits {"message":"m","author":{"name":"A","email":"a@b"},)"
+                               R"("changes":[{"path":"g","content":""}],)";
+    return {get + "/-/files/hooks/post-receive",
+            get + "/-/keys?key=s3cret-key",
+            get + "/-/refs?prefix=refs/heads/private/",
+            get + "/-/refs?limit=1&after=refs/heads/main",
+            absl::StrCat(get, "/-/", kHiddenRef),
+            absl::StrCat(get, "/-/log?rev=", kHiddenRef),
+            absl::StrCat(get, "/-/raw?path=f&rev=", kHiddenRef),
+            get + "/-/raw?path=f&rev=" + hidden_,
+            get + "/-/ref-log?ref=refs/heads/main",
+            precondition + R"("key":"s3cret-key","absent":true}]})",
+            absl::StrCat(precondition, R"("absent":true,"ref":")", kHiddenRef, "\"}]}"),
+            absl::StrCat(commit, R"("expected":"absent","branch":")", kHiddenRef, "\"}"),
+            commit + R"("start":"main","branch":"private"})",
+            "GET /api/scrub?repository=team/damaged",
+            "GET /api/repositories/team/damaged",
+            "GET /api/repositories/team/damaged/-/refs",
+            "GET /api/repositories/team/damaged/-/housekeeping",
+            "GET /team/damaged.git/info/refs?service=git-upload-pack",
+            "GET /team/damaged.git/info/refs?service=git-receive-pack"};
+  }
+
+  // The secrets that the reply has, and that were not in the request.
+  std::set<std::string> Revealed(const std::string& holder, const std::string& request) const {
+    const std::string reply = Send(holder, request).text;
+    std::set<std::string> found;
+    for (const std::string& secret : Secrets()) {
+      if (absl::StrContains(reply, secret) && !absl::StrContains(request, secret))
+        found.insert(secret);
+    }
+    return found;
+  }
+
+  std::vector<std::string> Secrets() const {
+    return {"s3cret-password", "s3cret-hook", "s3cret-file", "s3cret-key", "s3cret-value",
+            "s3cret-ref",      "s3cret-race", hidden_,       withdrawn_};
+  }
+
+  static constexpr absl::string_view kHiddenRef = "refs/heads/private/s3cret-ref";
+  const std::string r_ = "/api/repositories/team/a";
+  std::string hidden_;
+  std::string withdrawn_;
+};
+
+// RouteTableTest.EveryRouteHasACase fails for a route that this would not ask.
+TEST_F(PlantedSecretsTest, NoRouteRevealsOneBelowAdmin) {
+  std::vector<std::string> requests = Probes();
+  for (const RouteCase& test : RouteCases()) {
+    requests.push_back(absl::StrReplaceAll(test.request, {{"$", "team"}}));
+  }
+  std::set<std::string> seen_by_admin;
+  for (const std::string& request : requests) {
+    for (const Holder& holder : Holders()) {
+      if (holder.right < Right::kAdmin) {
+        EXPECT_THAT(Revealed(holder.name, request), IsEmpty()) << holder.name << ": " << request;
+        if (!absl::StrContains(request, "/raw?")) continue;
+        EXPECT_THAT(Send(holder.name, request).text, Not(HasSubstr("s3cret-content")));
+      } else if (request.starts_with("GET")) {
+        seen_by_admin.merge(Revealed(holder.name, request));
+      }
+    }
+  }
+  EXPECT_THAT(seen_by_admin, ::testing::UnorderedElementsAreArray(Secrets()));
+  const std::string refusal =
+      git_.Run("one", {"push", UrlFor("pusher", "team/a"), "main~:refs/heads/private"}).out;
+  EXPECT_THAT(refusal,
+              ::testing::AllOf(HasSubstr("a hidden ref is in the way"), Not(HasSubstr("s3cret"))));
+}
+
+TEST_F(PlantedSecretsTest, AReaderStillSeesWhatIsNotHidden) {
+  const std::string symbolic = absl::StrCat(R"( {"value":"ref: )", kHiddenRef, "\"}");
+  EXPECT_EQ(Must("reader", "GET " + r_)["head"], "ref: refs/heads/main");
+  Must("root", "PUT " + r_ + "/-/refs/heads/alias" + symbolic);
+  Must("root", "PUT " + r_ + "/-/head" + symbolic);
+  EXPECT_EQ(Must("reader", "GET " + r_)["head"], "hidden");
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/head").status, 404);
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/refs/heads/alias").text,
+            Send("reader", "GET " + r_ + "/-/refs/heads/none").text);
+
+  std::vector<std::string> names;
+  for (Document page = {{"next", ""}}; page.contains("next");) {
+    page = Must("reader", "GET " + r_ + "/-/refs?limit=1&after=" + page.value("next", ""));
+    names.push_back(page["refs"].at(0)["name"]);
+  }
+  EXPECT_THAT(names, ElementsAre("refs/heads/main", "refs/heads/race", "refs/tags/last"));
+  EXPECT_EQ(Must("reader", "GET /api/conflicts")["conflicts"].at(0)["key"]["name"],
+            "refs/heads/race");
+  EXPECT_EQ(Must("reader", "GET /api/scrub?repository=team/damaged")["damaged"], true);
 }
 
 TEST_F(RouteRightsTest, TheHooksDirectoryMustExist) {

@@ -33,7 +33,7 @@ class PushJudgeTest : public ::testing::Test {
       report_ = PushReport();
       for (const PushCommand& command : request_.commands) report_.refs.push_back({command.name, "", ""});
       REPOTXN_RETURN_IF_ERROR(judge.Judge(txn, id_, PushPolicy(), &report_));
-      REPOTXN_RETURN_IF_ERROR(judge.Stage(txn, id_, &report_));
+      REPOTXN_RETURN_IF_ERROR(judge.Stage(txn, id_, PushPolicy(), &report_));
       if (++attempts == 1) rival();
       return absl::OkStatus();
     });
