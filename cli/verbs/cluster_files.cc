@@ -16,6 +16,7 @@
 #include "absl/strings/strip.h"
 #include "cli/base/certificates.h"
 #include "storage/id128.h"
+#include "storage/os/address_probe.h"
 #include "storage/os/host_paths.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
@@ -83,7 +84,8 @@ absl::Status CheckPlannedEtcd(const ClusterPlan& plan) {
   if (plan.endpoints.empty())
     return absl::InvalidArgumentError("--etcd is missing: expected the endpoints of etcd");
   for (absl::string_view endpoint : plan.endpoints) {
-    if (!absl::ConsumePrefix(&endpoint, "http://")) absl::ConsumePrefix(&endpoint, "https://");
+    const bool has_scheme =
+        absl::ConsumePrefix(&endpoint, "http://") || absl::ConsumePrefix(&endpoint, "https://");
     absl::ConsumeSuffix(&endpoint, "/");
     const auto parsed = ParsePlannedNode(absl::StrCat("etcd=", endpoint));
     if (!parsed.ok() ||
@@ -91,6 +93,13 @@ absl::Status CheckPlannedEtcd(const ClusterPlan& plan) {
       return absl::InvalidArgumentError(
           "invalid value for --etcd: expected a comma-separated list of HOST:PORT, each with or "
           "without http:// or https://");
+    }
+    // The nodes would refuse such a file, and this command does not write theirs a second time.
+    if (!has_scheme && plan.etcd_ca.empty() && plan.etcd_certificate.empty() &&
+        !storage::IsLoopbackHost(parsed->host)) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "etcd holds hooks and configuration, and would be reached in clear text: write https://",
+          endpoint, " or give --etcd-ca, or write http://", endpoint, " to allow that"));
     }
   }
   if (plan.etcd_certificate.empty() != plan.etcd_key.empty())

@@ -1,23 +1,17 @@
 #include "cluster/etcd/etcd_endpoint.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
+#include "storage/os/address_probe.h"
 
 namespace repotxn::cluster {
 
 bool EtcdEndpoint::IsLocal() const {
   if (absl::StartsWith(target, "unix:")) return true;
   const std::string host = target.substr(0, target.rfind(':'));
-  in_addr address = {};
-  if (inet_pton(AF_INET, host.c_str(), &address) == 1) {
-    return ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET;
-  }
-  return host == "[::1]" || absl::EqualsIgnoreCase(host, "localhost");
+  return host == "[::1]" || storage::IsLoopbackHost(host);
 }
 
 absl::StatusOr<EtcdEndpoint> ParseEtcdEndpoint(absl::string_view text) {

@@ -31,11 +31,11 @@ absl::Status CheckEtcdEndpoints(const EtcdOptions& options) {
   for (const std::string& text : options.endpoints) {
     REPOTXN_ASSIGN_OR_RETURN(const EtcdEndpoint endpoint, ParseEtcdEndpoint(text));
     are_all_http = are_all_http && endpoint.scheme == EtcdEndpoint::Scheme::kHttp;
-    if (!options.user.empty() && !options.has_tls_files() &&
-        endpoint.scheme == EtcdEndpoint::Scheme::kNone && !endpoint.IsLocal()) {
+    if (!options.has_tls_files() && endpoint.scheme == EtcdEndpoint::Scheme::kNone &&
+        !endpoint.IsLocal()) {
       return absl::InvalidArgumentError(
-          "the etcd password would be sent in clear text: set ca or use https:// endpoints, or "
-          "write http:// to allow it");
+          "etcd holds hooks and configuration, and would be reached in clear text: write "
+          "https://HOST:PORT or set its ca, or write http://HOST:PORT to allow that");
     }
   }
   if (are_all_http && options.has_tls_files()) {

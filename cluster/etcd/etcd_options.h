@@ -42,8 +42,8 @@ struct EtcdOptions {
   bool has_tls_files() const { return !ca_certificates.empty() || !certificate.empty(); }
 };
 
-// kInvalidArgument with the cause, which never holds the password. A password is refused for a remote endpoint without TLS,
-// unless that endpoint starts with http://.
+// kInvalidArgument with the cause, which never holds the password. A remote endpoint without TLS is
+// refused, unless it starts with http://.
 absl::Status CheckEtcdOptions(const EtcdOptions& options);
 // kInvalidArgument unless it is short, printable and ends with a slash.
 absl::Status CheckEtcdPrefix(absl::string_view prefix);

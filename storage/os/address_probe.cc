@@ -1,12 +1,15 @@
 #include "storage/os/address_probe.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 
 #include <cerrno>
 #include <memory>
 
+#include "absl/strings/match.h"
 #include "storage/clock.h"
 #include "storage/os/descriptor.h"
 
@@ -59,6 +62,14 @@ Presence ProbeAddress(const std::string& address, absl::Duration timeout) {
     if (presence != Presence::kRefused) return presence;
   }
   return Presence::kRefused;
+}
+
+bool IsLoopbackHost(const std::string& host) {
+  in_addr address = {};
+  if (inet_pton(AF_INET, host.c_str(), &address) == 1) {
+    return ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET;
+  }
+  return host == "::1" || absl::EqualsIgnoreCase(host, "localhost");
 }
 
 }  // namespace repotxn::storage

@@ -19,6 +19,9 @@ enum class Presence {
 // `address`: "host:port", "[IPv6]:port". Waits for at most `timeout`, and for the name service when the host is a name.
 Presence ProbeAddress(const std::string& address, absl::Duration timeout);
 
+// Whether `host` is "localhost", "::1" or an address in 127.0.0.0/8. Asks no name service.
+bool IsLoopbackHost(const std::string& host);
+
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_ADDRESS_PROBE_H_

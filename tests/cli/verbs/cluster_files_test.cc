@@ -27,12 +27,26 @@ TEST(ClusterFilesTest, ReadsANodeOrSaysWhatItExpected) {
   }
 }
 
+TEST(ClusterFilesTest, ARemoteEtcdNeedsTlsOrAnExplicitHttp) {
+  const auto plan = [](const char* endpoints, const char* ca = "") {
+    return ReadClusterPlan({{"site", "a=10.0.0.1"}, {{"etcd", endpoints}, {"etcd-ca", ca}}})
+        .status();
+  };
+  for (const char* good : {"https://e:1", "http://e:1", "127.0.0.1:1", "localhost:1", "[::1]:1"}) {
+    EXPECT_OK(plan(good)) << good;
+  }
+  EXPECT_OK(plan("e:1", "ca.pem"));
+  for (const char* bad : {"e:1", "https://d:1,e:1"}) {
+    EXPECT_THAT(plan(bad).ToString(), ::testing::HasSubstr("write http://e:1 to allow")) << bad;
+  }
+}
+
 TEST(ClusterFilesTest, AddsANodeToTheSameStoreAndOverwritesNothing) {
   const testing::TempDirectory scratch;
   ClusterPlan plan;
   plan.directory = scratch.path() + "/files";
   plan.nodes = {{"a", "a.example.org"}};
-  plan.endpoints = {"etcd.example.org:2379"};
+  plan.endpoints = {"https://etcd.example.org:2379"};
   const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
   const auto read = [&](const char* name) { return testing::BytesOfFile(plan.directory + name); };
   ASSERT_OK(WriteClusterFiles(plan, now));
@@ -86,7 +100,7 @@ TEST(ClusterFilesTest, NamesAReaderOnlyInItsOwnFileAndBesideSevenMembers) {
   for (const char* name : {"a", "b", "c", "d", "e", "f", "g", "r", "s"}) {
     plan.nodes.push_back({.name = name, .host = name, .is_reader = name[0] >= 'r'});
   }
-  plan.endpoints = {"etcd.example.org:2379"};
+  plan.endpoints = {"https://etcd.example.org:2379"};
   ASSERT_OK(WriteClusterFiles(plan, absl::FromUnixSeconds(1'800'000'000)));
 
   const auto read = [&](const char* name) { return testing::BytesOfFile(plan.directory + name); };

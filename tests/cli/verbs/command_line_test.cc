@@ -115,7 +115,8 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
     if (verb.name() == "repo quota") arguments.back() = "1G";
     if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
     if (verb.name() == "repo migrate") arguments.emplace_back("--ref-format=files");
-    if (verb.name() == "cluster init") arguments = {"cluster", "init", "d", "a=h", "--etcd=h:1"};
+    if (verb.name() == "cluster init")
+      arguments = {"cluster", "init", "d", "a=h", "--etcd=https://h:1"};
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {
       std::vector<std::string> all = arguments;
       all.emplace_back(where);

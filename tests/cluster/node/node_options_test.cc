@@ -19,7 +19,7 @@ constexpr const char* kValid = R"({
   "store": "0123456789abcdef0123456789abcdef", "node": "b", "lease": "4s",
   "nodes": {"a": {"peer": "10.0.0.1:7400", "url": "http://10.0.0.1:8470"},
             "b": {"peer": "10.0.0.2:7400", "url": "http://10.0.0.2:8470"}},
-  "etcd": {"endpoints": ["10.0.0.1:2379"]},
+  "etcd": {"endpoints": ["127.0.0.1:2379"]},
   "certificates": {"ca": "ca.pem", "certificate": "b.pem", "key": "b.key"}})";
 
 TEST(NodeOptionsTest, ReadsEveryField) {
@@ -32,19 +32,30 @@ TEST(NodeOptionsTest, ReadsEveryField) {
   ASSERT_EQ(options->names().size(), 2u);
   EXPECT_EQ(options->nodes.at(options->self).peer, "10.0.0.2:7400");
   EXPECT_EQ(options->nodes.at(options->self).url, "http://10.0.0.2:8470");
-  EXPECT_EQ(options->endpoints, std::vector<std::string>{"10.0.0.1:2379"});
+  EXPECT_EQ(options->endpoints, std::vector<std::string>{"127.0.0.1:2379"});
   EXPECT_EQ(options->certificates.key, "b.key");
   EXPECT_TRUE(options->etcd_certificates.ca.empty());
 }
 
 TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
   const std::pair<const char*, const char*> changes[] = {
-      {"\"lease\": \"4s\"", "\"lesae\": \"4s\""}, {"\"4s\"", "4"},          {"\"4s\"", "\"0.5s\""},
-      {"\"4s\"", "\"6m\""},                       {"\"b\",", "\"c\","},     {"\"b\",", "\"../b\","},
-      {"0123456789abcdef01", "xyz"},              {"\"a\":", "\"A\":"},     {"http://10.0.0.1", "ftp://10.0.0.1"},
-      {"\"peer\"", "\"pear\""},                   {"[\"10.0.0.1:2379\"]", "[]"}, {"[\"10.0.0.1:2379\"]", "[1]"},
-      {", \"key\": \"b.key\"", ""},               {"{", ""},                {"\"a\":", "\"a.01234567\":"},
-      {"10.0.0.1:2379", "http://10.0.0.1"},       {"\"lease\"", "\"reader\""},
+      {"\"lease\": \"4s\"", "\"lesae\": \"4s\""},
+      {"\"4s\"", "4"},
+      {"\"4s\"", "\"0.5s\""},
+      {"\"4s\"", "\"6m\""},
+      {"\"b\",", "\"c\","},
+      {"\"b\",", "\"../b\","},
+      {"0123456789abcdef01", "xyz"},
+      {"\"a\":", "\"A\":"},
+      {"http://10.0.0.1", "ftp://10.0.0.1"},
+      {"\"peer\"", "\"pear\""},
+      {"[\"127.0.0.1:2379\"]", "[]"},
+      {"[\"127.0.0.1:2379\"]", "[1]"},
+      {", \"key\": \"b.key\"", ""},
+      {"{", ""},
+      {"\"a\":", "\"a.01234567\":"},
+      {"127.0.0.1:2379", "http://10.0.0.1"},
+      {"\"lease\"", "\"reader\""},
   };
   for (const auto& [from, to] : changes) {
     const std::string text = absl::StrReplaceAll(kValid, {{from, to}});
@@ -85,10 +96,11 @@ TEST(NodeOptionsTest, NamesFileLineAndCause) {
       {"\"node\": \"b\",", "", "line 1: the field node is missing"},
       {"\"4s\"", "\"4\"", "line 2: invalid lease"},
       {"10.0.0.2:7400", "http://10.0.0.2:7400", "line 4: invalid peer"},
-      {"10.0.0.1:2379", "a:1,b:2", "line 5: invalid etcd endpoint"},
+      {"127.0.0.1:2379", "a:1,b:2", "line 5: invalid etcd endpoint"},
       {"]},", "]}", "line 6: invalid JSON: unexpected string literal"},
-      {"\"ca.pem\"", "\u201cca.pem\u201d", "line 6: invalid JSON: unexpected character; text needs plain"},
-      {"[\"10.0.0.1:2379\"]", "[,]", "line 5: invalid JSON"},
+      {"\"ca.pem\"", "\u201cca.pem\u201d",
+       "line 6: invalid JSON: unexpected character; text needs plain"},
+      {"[\"127.0.0.1:2379\"]", "[,]", "line 5: invalid JSON"},
       {"\"etcd\"", "/* \"etcd\"", "line 5: invalid JSON"},
   };
   for (const auto& [from, to, message] : cases) {
@@ -111,12 +123,22 @@ TEST(NodeOptionsTest, ChecksTheEtcdSettingsTogether) {
       {"http://etcd:2379", R"(, "user": "u", "password": "s3cret")", ""},
       {"127.0.0.2:2379", R"(, "user": "u", "password": "s3cret")", ""},
       {"127.example.org:2379", R"(, "user": "u", "password": "s3cret")", "in clear text"},
+      {"etcd:2379", "", "write http://HOST:PORT to allow"},
+      {"10.0.0.1:2379", "", "in clear text"},
+      {"dns:///etcd:2379", "", "in clear text"},
+      {"ipv4:10.0.0.1:2379,127.0.0.1:2379", "", "in clear text"},
+      {R"(https://a:2379", "b:2379)", "", "in clear text"},
+      {"http://etcd:2379", "", ""},
+      {"localhost:2379", "", ""},
+      {"[::1]:2379", "", ""},
+      {"unix:/run/etcd", "", ""},
       {"https://u:s3cret@etcd:2379", "", "without a user or a path"},
       {"https://etcd:2379/v3", "", "without a user or a path"},
       {"http://etcd:2379", R"(, "ca": "c")", "expected https://"},
       {"etcd:2379", R"(, "ca": "c", "key": "k")", "both certificate and key"},
       {"localhost:2379", R"(, "user": "u:s3cret")", "either password or password_file"},
-      {"localhost:2379", R"(, "user": "u", "password": "s3cret", "password_file": "p")", "either password"},
+      {"localhost:2379", R"(, "user": "u", "password": "s3cret", "password_file": "p")",
+       "either password"},
       {"localhost:2379", R"(, "password": "s3cret")", "needs a user"},
       {"localhost:2379", R"(, "user": "u", "password": 1234)", "not a string"},
       {"localhost:2379", R"(, "user": "u", "password": "s3cret\q")", "invalid JSON"},
@@ -124,7 +146,8 @@ TEST(NodeOptionsTest, ChecksTheEtcdSettingsTogether) {
   };
   for (const auto& [endpoint, fields, error] : cases) {
     const std::string etcd = absl::StrCat(endpoint, "\"]", fields);
-    const absl::Status status = ParseNodeOptions(absl::StrReplaceAll(kValid, {{"10.0.0.1:2379\"]", etcd}})).status();
+    const absl::Status status =
+        ParseNodeOptions(absl::StrReplaceAll(kValid, {{"127.0.0.1:2379\"]", etcd}})).status();
     EXPECT_EQ(status.ok(), *error == '\0') << etcd << status;
     EXPECT_THAT(status.ToString(), ::testing::HasSubstr(error)) << etcd;
     EXPECT_THAT(status.ToString(), ::testing::Not(::testing::HasSubstr("s3cret")));
@@ -143,7 +166,8 @@ TEST(NodeOptionsTest, KeepsAPasswordAsItIsAndCompletesAPrefix) {
 
 TEST(NodeOptionsTest, RefusesDeepNesting) {
   const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
-  const auto options = ParseNodeOptions(absl::StrReplaceAll(kValid, {{"[\"10.0.0.1:2379\"]", deep}}));
+  const auto options =
+      ParseNodeOptions(absl::StrReplaceAll(kValid, {{"[\"127.0.0.1:2379\"]", deep}}));
   EXPECT_THAT(options.status().ToString(), ::testing::HasSubstr("nested too deeply"));
 }
 

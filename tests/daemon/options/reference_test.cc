@@ -145,8 +145,8 @@ absl::StatusOr<cluster::NodeOptions> ClusterFileWith(const std::string& key,
   return cluster::ParseNodeOptions(absl::StrCat(
       R"({"store": ")", std::string(32, 'a'), R"(", "node": "a", )",
       R"("nodes": {"a": {"peer": "h:1", "url": "http://h:2", )", field_of("nodes.NAME."), "}}, ",
-      R"("etcd": {"endpoints": ["h:3"], )", field_of("etcd."), "}, ", R"("certificates": {)",
-      field_of("certificates."), "}, ", field_of(""), "}"));
+      R"("etcd": {"endpoints": ["https://h:3"], )", field_of("etcd."), "}, ",
+      R"("certificates": {)", field_of("certificates."), "}, ", field_of(""), "}"));
 }
 
 TEST_F(ReferenceTest, ClusterFileHasTheDocumentedKeysAndDefaults) {
