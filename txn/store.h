@@ -444,7 +444,7 @@ class Store {
   // Errors
   //   kNotFound            no such repository.
   //   kAlreadyExists       something stands at `target`.
-  //   kFailedPrecondition  it borrows or lends objects: unlink first.
+  //   kFailedPrecondition  it borrows or lends objects: unlink first. Or it lends to a deleted repository: purge that.
   //   kUnavailable         it is being written or is set aside, or it is deleted and an older snapshot is open: call again.
   // After these nothing has changed. After a disk failure the move may still follow: look the repository up.
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
@@ -521,11 +521,12 @@ class Store {
   absl::StatusOr<std::vector<TaskResult>> RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run);
   absl::StatusOr<RepositoryHousekeeping> HousekeepingStatus(const RepositoryPath& path);
   HousekeepingOverview HousekeepingStatus();
-  // While paused the background begins no task. A single node forgets it at a restart. In a cluster it holds for all nodes
-  // until it is changed; if the sequencer does not take it, it is made here and on the nodes that answer, and published later.
+  // While paused the background begins no task. It holds until it is changed, also across a restart, and in a cluster for
+  // all nodes; if the sequencer does not take it, it is made here and on the nodes that answer, and published later.
   void PauseHousekeeping(bool is_paused);
   // The same, but in a cluster it fails instead: kResourceExhausted the sequencer is full, and nothing has changed;
-  // kUnavailable it does not answer, and the change may still take effect.
+  // kUnavailable it does not answer, and the change may still take effect. If a single node cannot store the change, it
+  // returns the error, and the change holds until a restart. kFailedPrecondition: see CheckNotOutsideCluster().
   absl::Status SetHousekeepingPaused(bool is_paused);
   // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
   void StopHousekeeping();
@@ -533,7 +534,8 @@ class Store {
   // Verifies this node's log, catalogue and repositories with stock Git, while commits and reads go on (txn/verify.h).
   // Damage is a finding, not an error. Repairs nothing.
   //
-  // Errors: kNotFound no such repository; kCancelled; kUnavailable the store closes or its log has stopped;
+  // Errors: kNotFound no such repository; kInvalidArgument accepting without a repository; kCancelled;
+  // kUnavailable the store closes or its log has stopped;
   // kResourceExhausted; kAborted a repository's alternates kept changing; those of the file system and the metadata store.
   absl::StatusOr<VerifyReport> Verify(const VerifyOptions& options);
 

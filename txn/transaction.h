@@ -73,7 +73,8 @@ enum class Access : uint8_t { kReadOnly, kReadWrite };
 
 // One file of a repository: its content and permission bits.
 struct FileValue {
-  // With this mode, PutFile() keeps that of an existing file. Its permission bits are 0644, so `mode |= 0111` gives 0755.
+  // With this mode, PutFile() keeps that of an existing file, gives a new hook 0755, and refuses a hook that would stay
+  // switched off. Its permission bits are 0644, so `mode |= 0111` gives 0755.
   static constexpr uint32_t kUnsetFlag = 1U << 31;
   static constexpr uint32_t kUnsetMode = kUnsetFlag | 0644;
 

@@ -17,7 +17,7 @@ func (r *Repository) ReadFile(path string) ([]byte, error) {
 }
 
 // WriteFile writes a file of the bare repository, and creates its missing parents. With a mode of
-// 0, an existing file keeps its own, and a new one has 0644.
+// 0, an existing file keeps its own, and a new one has 0644, or 0755 if it is a hook.
 func (r *Repository) WriteFile(path string, content []byte, mode fs.FileMode) error {
 	return r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		return C.repotxn_file_put(tx, cID(r.ID), a.text(path), cBytes(a, content), C.uint32_t(mode))

@@ -413,7 +413,7 @@ VerbGroup BasicVerbs() {
        {.list = "/status/tasks",
         .columns = {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"},
         .heading = PauseHeading}},
-      {{{"housekeeping", "pause"}, "pause background tasks until resume; a single node also resumes at a restart",
+      {{{"housekeeping", "pause"}, "pause background tasks until resume",
         {}, 0, {}}, HousekeepingPause},
       {{{"housekeeping", "resume"}, "resume background tasks", {}, 0, {}}, HousekeepingResume},
       {{{"scrub", "run"}, "verify checksums now, and repair indexes; a cluster node also repairs from its peers", {"PATH"}, 0, {}},
