@@ -30,6 +30,7 @@ repotxn_e2e(WellFormedDamageLosesNoPush cluster/cluster_damage --sweep well-form
   --only "owner.stopped.files.source.old-loose|lagging.stopped.reftable.fork.*lost-last")
 repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster/cluster_reads --rounds 20 LABELS slow)
 repotxn_e2e(AnyNodeAnswersAsTheOwnerDoes cluster/cluster_front)
+repotxn_e2e(NodeWithOtherHooksTakesNoPush cluster/cluster_hooks)
 repotxn_e2e(LagAndDryRunsAreShownOnAnyNode cluster/cluster_operator)
 repotxn_e2e(WaitingWritesFindTheOwnerOrAreDropped cluster/cluster_waiting_writes LABELS slow)
 repotxn_e2e(EventsAndPauseOutliveFailovers cluster/cluster_settings)
