@@ -31,6 +31,7 @@
 #include "storage/clock.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
+#include "storage/os/address_probe.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/first_process.h"
 #include "storage/os/host_checks.h"
@@ -101,7 +102,7 @@ absl::StatusOr<http::TlsContext::Shared> LoadServerTls(const ServerOptions& opti
 }
 
 absl::Status CheckHasTokens(const ServerOptions& options) {
-  if (!options.token_file.empty() || IsLoopback(options.http.host)) return absl::OkStatus();
+  if (!options.token_file.empty() || storage::IsLoopbackHost(options.http.host)) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "listening on an address other than loopback requires --token-file");
 }

@@ -83,17 +83,4 @@ bool EqualInConstantTime(absl::string_view a, absl::string_view b) {
   return difference == 0;
 }
 
-bool IsLoopback(absl::string_view host) {
-  if (host == "::1" || absl::EqualsIgnoreCase(host, "localhost")) return true;
-  const std::vector<absl::string_view> parts = absl::StrSplit(host, '.');
-  if (parts.size() != 4 || parts[0] != "127") return false;
-  for (const absl::string_view part : parts) {
-    int value = 0;
-    // Digits only: a resolver takes what is no plain address for a name.
-    if (part.find_first_not_of("0123456789") != absl::string_view::npos) return false;
-    if (part.size() > 3 || !absl::SimpleAtoi(part, &value) || value < 0 || value > 255) return false;
-  }
-  return true;
-}
-
 }  // namespace repotxn::daemon

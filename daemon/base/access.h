@@ -51,9 +51,6 @@ class AccessList {
 // Whether both are equal, in a time that depends on the lengths only.
 bool EqualInConstantTime(absl::string_view a, absl::string_view b);
 
-// Whether `host` names this machine only: 127.0.0.0/8, ::1, localhost.
-bool IsLoopback(absl::string_view host);
-
 }  // namespace repotxn::daemon
 
 #endif  // REPOTXN_DAEMON_ACCESS_H_

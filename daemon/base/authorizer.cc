@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/base/check.h"
+#include "storage/os/address_probe.h"
 #include "storage/status_macros.h"
 #include "txn/repository_path.h"
 
@@ -16,7 +17,7 @@ namespace {
 bool IsLoopbackAuthority(absl::string_view authority) {
   const size_t port = authority.find_last_not_of("0123456789");
   if (port != authority.npos && authority[port] == ':') authority = authority.substr(0, port);
-  return authority == "[::1]" || IsLoopback(authority);
+  return authority == "[::1]" || storage::IsLoopbackHost(std::string(authority));
 }
 
 // Whether proxies add this header to what they pass on. `name` is in lower case.

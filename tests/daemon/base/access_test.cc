@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "gtest/gtest.h"
+#include "storage/os/address_probe.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 
@@ -76,11 +77,11 @@ TEST_F(AccessListTest, SaysThatAFileIsNotThere) {
 
 TEST(LoopbackTest, KnowsAddressesOfThisMachineOnly) {
   for (const char* host : {"127.0.0.1", "127.9.8.7", "::1", "localhost", "LOCALHOST"}) {
-    EXPECT_TRUE(IsLoopback(host)) << host;
+    EXPECT_TRUE(storage::IsLoopbackHost(host)) << host;
   }
   for (const char* host : {"0.0.0.0", "::", "10.0.0.1", "127.0.0.1.evil.example", "127.1", "",
                            "localhost.example", "127.0.0.256", "127.0.0.+1"}) {
-    EXPECT_FALSE(IsLoopback(host)) << host;
+    EXPECT_FALSE(storage::IsLoopbackHost(host)) << host;
   }
 }
 
