@@ -143,7 +143,7 @@ class StoresBench final : public Program {
     const Work commit = [&stores](int thread, int64_t number) {
       return stores[static_cast<size_t>(thread)].Commit(number);
     };
-    REPOTXN_ASSIGN_OR_RETURN(const LoadResult result, MeasureLoad(count, state, commit));
+    REPOTXN_ASSIGN_OR_RETURN(LoadResult result, MeasureLoad(count, state, commit));
     for (BenchedStore& store : stores) REPOTXN_RETURN_IF_ERROR(store.nodes().AwaitAlike());
     if (count == kStoresMax) {
       // The full length covers one round of each node's slowest periodic work.
@@ -168,7 +168,7 @@ class StoresBench final : public Program {
     REPOTXN_RETURN_IF_ERROR(WarmUp(threads, work));
     REPOTXN_ASSIGN_OR_RETURN(const int64_t bytes_before, UsedBytes());
     std::vector<std::vector<double>> times(static_cast<size_t>(threads));
-    const LoadResult result = RunLoad(threads, Length(2.5, 0.7), [&](int thread, int64_t number) {
+    LoadResult result = RunLoad(threads, Length(2.5, 0.7), [&](int thread, int64_t number) {
       const absl::Time start = absl::Now();
       absl::Status status = work(thread, number);
       times[static_cast<size_t>(thread)].push_back(absl::ToDoubleMilliseconds(absl::Now() - start));

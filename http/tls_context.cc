@@ -35,7 +35,7 @@ TlsContext::~TlsContext() { SSL_CTX_free(context_); }
 
 absl::StatusOr<TlsContext::Shared> TlsContext::ForServer(const std::string& cert_file,
                                                          const std::string& key_file) {
-  const auto tls = std::make_shared<const TlsContext>();
+  auto tls = std::make_shared<const TlsContext>();
   ERR_clear_error();
   if (SSL_CTX_use_certificate_chain_file(tls->get(), cert_file.c_str()) != 1) {
     return Unusable("certificate", cert_file, "a PEM file that starts with the server's own");
@@ -48,7 +48,7 @@ absl::StatusOr<TlsContext::Shared> TlsContext::ForServer(const std::string& cert
 }
 
 absl::StatusOr<TlsContext::Shared> TlsContext::ForClient(const std::string& ca_file) {
-  const auto tls = std::make_shared<const TlsContext>();
+  auto tls = std::make_shared<const TlsContext>();
   ERR_clear_error();
   SSL_CTX_set_verify(tls->get(), SSL_VERIFY_PEER, nullptr);
   const int loaded = ca_file.empty() ? SSL_CTX_set_default_verify_paths(tls->get())

@@ -136,7 +136,7 @@ absl::StatusOr<std::string> BackupPaths::ResolveBelowRoot(const std::string& nam
     return absl::FailedPreconditionError(
         "the server has no backup directory: start it with --backup-directory DIR");
   }
-  const absl::Status outside = absl::InvalidArgumentError(
+  absl::Status outside = absl::InvalidArgumentError(
       absl::StrCat("the path is not allowed: expected the server's --backup-directory, ", root_,
                    ", or a path below it without \"..\""));
   if (storage::IsBucketUrl(root_)) return ResolveInBucket(root_, name, outside);

@@ -17,8 +17,7 @@ absl::StatusOr<std::optional<txn::RepositoryPath>> ScrubbedPath(const Call& call
     return std::nullopt;
   }
   REPOTXN_RETURN_IF_ERROR(call.prefix.Check(call.query.at("repository")));
-  REPOTXN_ASSIGN_OR_RETURN(const auto path,
-                           txn::RepositoryPath::Parse(call.query.at("repository")));
+  REPOTXN_ASSIGN_OR_RETURN(auto path, txn::RepositoryPath::Parse(call.query.at("repository")));
   return path;
 }
 

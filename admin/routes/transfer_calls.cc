@@ -157,7 +157,7 @@ Json ImportReportToJson(const txn::ImportReport& report) {
 }
 
 absl::StatusOr<txn::ImportReport> ImportReportFromJson(const Json& body) {
-  const absl::Status malformed =
+  absl::Status malformed =
       absl::UnavailableError("the server's reply is not the report of an import");
   try {
     const auto verdict = std::find(kImportVerdictNames.begin(), kImportVerdictNames.end(),

@@ -43,7 +43,7 @@ absl::string_view StoreDirectoryOf(absl::string_view key) {
 }  // namespace
 
 absl::StatusOr<std::string> EtcdCompactor::FindStoreOf(const std::string& key) {
-  const std::string directory(StoreDirectoryOf(key));
+  std::string directory(StoreDirectoryOf(key));
   // Under another prefix, a store is recognized by its record or, before it has one, by its nodes.
   if (directory.empty() || absl::StartsWith(directory, kUsualStoreRoot) ||
       absl::StartsWith(key, directory + "node/")) {

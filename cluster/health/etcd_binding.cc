@@ -85,8 +85,7 @@ absl::StatusOr<std::string> EtcdBinding::Answer(absl::string_view header) {
     return absl::InvalidArgumentError("invalid request: expected a cluster id and an epoch");
   } else if (identity->seen() == 0 || identity->seen() == identity->bound()) {
     // Another cluster may have taken its place since the last answer.
-    const absl::Status read =
-        sequencer_->Read({log_->keys().record(), "", 0}, kEtcdLookTimeout).status();
+    absl::Status read = sequencer_->Read({log_->keys().record(), "", 0}, kEtcdLookTimeout).status();
     if (identity->seen() == 0) return read;
   }
   std::string ids;

@@ -142,7 +142,7 @@ absl::StatusOr<Places> FindCommon(CommitTable& commits, uint32_t one, uint32_t o
 }
 
 absl::StatusOr<Places> FindBestCommon(CommitTable& commits, uint32_t one, uint32_t other) {
-  REPOTXN_ASSIGN_OR_RETURN(const Places common,
+  REPOTXN_ASSIGN_OR_RETURN(Places common,
                            FindCommon(commits, one, other, MarkSpread::Order::kByLevel));
   if (common.size() <= 1) return common;
   Places best;

@@ -15,7 +15,7 @@
 namespace repotxn::objects::repack {
 
 absl::StatusOr<RepackedObjects> RepackWriter::Write(std::vector<ObjectAtPath> reachable) {
-  const absl::Status written = WriteAll(std::move(reachable));
+  absl::Status written = WriteAll(std::move(reachable));
   if (written.ok()) return std::move(result_);
   if (written != result_.put_off) return written;
   const storage::StorePath directory = request_.snapshot / kPackDirectory;

@@ -94,8 +94,8 @@ absl::StatusOr<bool> CopyCheck::NoteCopied(int64_t size, absl::string_view sha25
   const objects::GitPath file = objects::ClassifyPath(name_);
   if (!file.format || !absl::c_linear_search(objects::kPackFiles, file.kind)) return true;
   // The next backup may share this file, even if no inventory names it yet.
-  const absl::Status checked = objects::VerifyObjectFile(
-      *state_->file_system(), layout::RepositoryDirectory(id_) / name_, name_);
+  absl::Status checked = objects::VerifyObjectFile(*state_->file_system(),
+                                                   layout::RepositoryDirectory(id_) / name_, name_);
   if (checked.ok() || storage::HasVanished(checked) || IsEvicted(checked)) return true;
   if (!absl::IsDataLoss(checked)) return checked;
   if (!inventory_) damaged_.emplace(id_, name_);

@@ -83,7 +83,7 @@ absl::Status LoadSegmentFiles(Directory* directory, const StoreId& incarnation,
 absl::StatusOr<SegmentFile> LoadSegmentFile(Directory* directory, const StoreId& incarnation,
                                             const SegmentName& name) {
   SegmentFile file{SegmentPath(incarnation, name), name, {}, ""};
-  const absl::Status read = ReadSegmentEnd(directory, incarnation, &file);
+  absl::Status read = ReadSegmentEnd(directory, incarnation, &file);
   if (absl::IsUnimplemented(read)) return read;
   REPOTXN_RETURN_IF_ERROR(directory->outage());
   file.problem = std::string(read.message());

@@ -65,7 +65,7 @@ absl::Status DirectoryBusyError(bool is_pruned) {
 }
 
 absl::StatusOr<bool> HasFile(Directory* directory, const storage::StorePath& path) {
-  const absl::Status status = directory->SizeOf(path).status();
+  absl::Status status = directory->SizeOf(path).status();
   if (status.ok() || absl::IsNotFound(status)) return status.ok();
   return status;
 }

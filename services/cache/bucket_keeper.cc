@@ -295,8 +295,7 @@ absl::StatusOr<std::vector<FileDamage>> BucketKeeper::CheckStranded(
     if (!holdings.IsStranded(stem)) continue;
     REPOTXN_RETURN_IF_ERROR(bucket_->probed_outage());
     const absl::StatusOr<Bundle> marker = records_->files().ReadMarker(id, stem);
-    const absl::Status fault =
-        marker.ok() ? ProbeObject(*bucket_, *marker, cancel) : marker.status();
+    absl::Status fault = marker.ok() ? ProbeObject(*bucket_, *marker, cancel) : marker.status();
     if (fault.ok()) continue;
     // The pack may have been removed or uploaded during the check.
     REPOTXN_ASSIGN_OR_RETURN(const Holdings now, records_->ReadHoldings(id));
@@ -329,7 +328,7 @@ absl::StatusOr<PackGate::Checked> BucketKeeper::CheckCopies(
     return !IsCurrentCopy(now, copy);
   };
   for (const auto& [stem, bundle] : holdings.uploaded) {
-    const absl::Status fault = bucket_->Prove(id, bundle, listed, proof, cancel);
+    absl::Status fault = bucket_->Prove(id, bundle, listed, proof, cancel);
     if (fault.ok()) continue;
     if (!IsFaultOfObject(fault)) return fault;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_skipped, is_obsolete(bundle));

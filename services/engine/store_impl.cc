@@ -98,7 +98,7 @@ absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     storage::StartupThreads threads;
     std::unique_ptr<Impl> store(new Impl(environment, owned, options));
     REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
-    const absl::Status recovered = store->Recover(environment, /*shrinks_log=*/attempt > 2);
+    absl::Status recovered = store->Recover(environment, /*shrinks_log=*/attempt > 2);
     if (recovered.ok()) {
       LogIfCrashed(store->recovery_report_);
       store->Start(environment.replication);

@@ -74,7 +74,7 @@ class Surveyor {
 
   absl::StatusOr<NetworkSurvey> Run(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(survey_.members, ListForkNetwork(*parts_.state, id));
-    const absl::Status searched = Search();
+    absl::Status searched = Search();
     if (searched.ok()) return std::move(survey_);
     // A purge on request does not wait for readers, to whom the missing files look like damage.
     for (const NetworkMember& member : survey_.members) {

@@ -101,7 +101,7 @@ class EnvWithOwnThreads final : public rocksdb::EnvWrapper {
 void CloseWithoutTimer(std::unique_ptr<rocksdb::DB> db) {
   try {
     rocksdb::CancelAllBackgroundWork(db.get(), /*wait=*/false);
-  } catch (const std::system_error&) {
+  } catch (const std::system_error&) {  // NOLINT(bugprone-empty-catch)
     // The timer believes that it runs, and joins its previous thread a second time. That has
     // stopped it, so the destructor will not throw the same.
   }

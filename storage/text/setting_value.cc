@@ -157,7 +157,7 @@ absl::StatusOr<int64_t> ParseCount(absl::string_view text, int64_t min, int64_t 
 }
 
 absl::StatusOr<int64_t> ParseByteSize(absl::string_view text) {
-  const absl::Status invalid = absl::InvalidArgumentError(
+  absl::Status invalid = absl::InvalidArgumentError(
       "expected a positive size below 8 EiB, such as 4096, 64 MiB or 4 GiB");
   const std::string plain = PlainNumberText(text);
   absl::string_view rest = plain;
@@ -174,7 +174,7 @@ absl::StatusOr<int64_t> ParseByteSize(absl::string_view text) {
 
 absl::StatusOr<absl::Duration> ParseTimeSpan(absl::string_view text, absl::Duration max,
                                              BareNumber bare) {
-  const absl::Status invalid =
+  absl::Status invalid =
       absl::InvalidArgumentError("expected a duration such as 30s, 5min, 12h or 1d");
   const std::string plain = PlainNumberText(text);
   absl::Duration total;

@@ -194,7 +194,7 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithFaultsOptionsAndCallsOfTheSt
     Scenario scenario = Generate(seed, with_git);
     if (seed % 3 != 0) scenario = WithStoreCalls(std::move(scenario), seed, with_git);
     if (seed % 4 < 2) scenario = WithOptions(std::move(scenario), seed, with_git);
-    ExpectPasses(seed % 3 == 1 ? scenario : WithFaults(std::move(scenario), seed));
+    ExpectPasses(seed % 3 == 1 ? scenario : WithFaults(scenario, seed));
   }
 }
 

@@ -56,7 +56,7 @@ absl::StatusOr<std::optional<RepositoryId>> NetworkOf(Transaction& transaction,
 absl::StatusOr<bool> IsSharing(Transaction& transaction, const RepositoryId& id) {
   // This tells a missing repository from a missing file.
   REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
-  const absl::Status read = transaction.ReadFile(id, kSharingMarker).status();
+  absl::Status read = transaction.ReadFile(id, kSharingMarker).status();
   if (read.ok() || absl::IsNotFound(read)) return read.ok();
   return read;
 }

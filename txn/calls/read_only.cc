@@ -60,7 +60,7 @@ absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id
       opened->live->IsKnownWritable(changes.snapshot_lsn)) {
     return false;
   }
-  const absl::Status read = transaction.ReadFile(id, kReadOnlyMarker).status();
+  absl::Status read = transaction.ReadFile(id, kReadOnlyMarker).status();
   if (read.ok()) return true;
   const StagedRepository* const found = changes.Find(id);
   if (absl::IsNotFound(read) && found != nullptr && !found->is_removed) return false;

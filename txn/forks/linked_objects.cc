@@ -109,7 +109,7 @@ class ObjectLinker {
   // Releases before 0.8.0 adopted a pack under any name, so a name does not identify the content.
   // The link is named after the checksum, unless it would then replace a different pack.
   absl::StatusOr<std::string> NameOfLink(const std::string& checksum) const {
-    const std::string name = absl::StrCat("pack-", absl::BytesToHexString(checksum));
+    std::string name = absl::StrCat("pack-", absl::BytesToHexString(checksum));
     if (to_->live == nullptr) return name;
     const auto there = ChecksumOf(to_->live->directory() / objects::kPackDirectory, name);
     // A damaged pack can only gain from being replaced.

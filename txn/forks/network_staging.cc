@@ -98,7 +98,7 @@ NetworkStaging::~NetworkStaging() {
 }
 
 void NetworkStaging::Keep() {
-  if (founded_) changes_->paths[locks::PathOfNetworkPool(*founded_)] = PathRow{*founded_};
+  if (founded_) changes_->paths[locks::PathOfNetworkPool(*founded_)] = PathRow{founded_};
   founded_.reset();
   saved_.clear();
 }
@@ -338,7 +338,7 @@ absl::Status NetworkStaging::HandOn(const RepositoryId& source, const Repository
 
 absl::StatusOr<std::vector<std::string>> NetworkStaging::MovablePacks(
     const StagedRepository& member) {
-  const std::vector<std::string> none;
+  std::vector<std::string> none;
   REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, IsShallow(member.id));
   if (is_shallow || member.has_new_objects() || !member.packs.empty() || member.removes_packs() ||
       member.has_operation<wal::ReplaceDerived>()) {

@@ -13,7 +13,7 @@ namespace {
 // copy.
 absl::StatusOr<std::string> WholeLastGroup(const storage::ReadableFile& file,
                                            const ScannedFile& segment) {
-  const absl::Status changed = absl::DataLossError("log entry is damaged");
+  absl::Status changed = absl::DataLossError("log entry is damaged");
   const uint64_t salt = segment.header->salt;
   REPOTXN_ASSIGN_OR_RETURN(RecordAt record,
                            ReadRecordAt(file, salt, segment.scan.last_group_offset));

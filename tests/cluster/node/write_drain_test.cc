@@ -39,7 +39,7 @@ TEST(WriteDrainTest, OverlappingSlowWritesDoNotStarveIt) {
     std::atomic<bool> is_done = false;
     const uint64_t first = drain.Enter("0");
     // Each write ends only after the next one has asked to start.
-    auto writes = std::async(std::launch::async, [&] {
+    [[maybe_unused]] auto writes = std::async(std::launch::async, [&] {
       uint64_t running = first;
       for (int i = 1; !is_done; ++i) {
         auto next = std::async(std::launch::async,

@@ -171,6 +171,7 @@ TEST_F(PackCacheTest, ConcurrentReadersGetTheSameBytes) {
     std::vector<std::unique_ptr<FetchOutput>> readers(4);
     for (auto& reader : readers) reader = Add(a_);
     std::vector<std::jthread> threads;
+    threads.reserve(readers.size());
     for (size_t i = 0; i < readers.size(); ++i) {
       threads.emplace_back([&, i] { EXPECT_TRUE(Read(*readers[i], 9'000U << i) == text_); });
     }

@@ -36,6 +36,7 @@ struct NumberedHistory final : objects::ObjectSource, NewCommitWalk::Repository 
   absl::StatusOr<bool> Has(const ObjectId& commit) override { return Number(commit) < stored; }
   absl::StatusOr<std::vector<ObjectId>> Tips(NewCommitWalk::Refs which) override {
     std::vector<ObjectId> tips;
+    tips.reserve(refs.size());
     for (const size_t ref : refs) tips.push_back(Id(ref));
     if (which == NewCommitWalk::Refs::kLikely) tips.resize(1);
     return tips;

@@ -675,7 +675,7 @@ void RunNode(const std::string& root, const std::string& file, const std::string
 
 }  // namespace
 
-int main(int argc, char** argv) {
+int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
   storage::TrustLockOrder();
   // The compiler cannot tell that no test passes three arguments, so it has to link these calls.
   if (argc == 4) OpenOtherStores(argv[1]), RunNode(argv[1], argv[2], argv[3]);

@@ -356,6 +356,7 @@ class ClonedStoreTest : public ::testing::TestWithParam<bool> {
   std::vector<std::string> RestoredHistories() {
     std::vector<std::string> values;
     const BackupListing listing = ListBackups(&directory_).value();
+    values.reserve(listing.histories.size());
     for (const auto& each : listing.histories) values.push_back(Restored({.history = each.name}));
     return values;
   }

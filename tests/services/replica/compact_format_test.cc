@@ -215,6 +215,7 @@ class CompactClusterTest : public CompactFormatTest {
   }
   std::vector<wal::FormatLevel> Levels() {
     std::vector<wal::FormatLevel> levels;
+    levels.reserve(nodes_.size());
     for (size_t i = 0; i < nodes_.size(); ++i) levels.push_back(LevelOf(nodes_.world(i)));
     return levels;
   }

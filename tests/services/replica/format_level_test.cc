@@ -143,6 +143,7 @@ class ClusterFormatLevelTest : public ::testing::Test {
   void ActAsReleased(size_t node) { nodes_.link(node)->Serve("format.newest_level", nullptr); }
   std::vector<wal::FormatLevel> Levels() {
     std::vector<wal::FormatLevel> levels;
+    levels.reserve(nodes_.size());
     for (size_t i = 0; i < nodes_.size(); ++i) levels.push_back(LevelInFile(nodes_.world(i)));
     return levels;
   }
