@@ -60,6 +60,8 @@ absl::Status PutConfinedFile(txn::Transaction& transaction, const RepositoryId& 
     }
     return absl::OkStatus();
   }
+  // Git follows such a file under any name, as when a hook pushes to a remote of that name.
+  if (file.content.starts_with("gitdir:")) return CheckNotBarred("it points Git elsewhere");
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig settings,
                            txn::ReadSettings(transaction, id));
   REPOTXN_RETURN_IF_ERROR(CheckNotBarred(objects::WhyFileIsBarred(path, before.mode, settings)));

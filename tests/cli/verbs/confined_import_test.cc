@@ -77,6 +77,15 @@ TEST_F(ConfinedImportTest, RefusesOrLeavesOutHooksAndPrograms) {
               ::testing::AllOf(HasSubstr("denydeletes"), Not(HasSubstr("program"))));
 }
 
+TEST_F(ConfinedImportTest, RefusesOrLeavesOutAFileThatPointsGitElsewhere) {
+  std::ofstream(git_.Tree("a.git/mirror")) << "gitdir: /srv/other.git\n";
+  EXPECT_FALSE(Imports("lead"));
+  EXPECT_THAT(said_, HasSubstr("points Git elsewhere"));
+
+  ASSERT_TRUE(Imports("lead", {"--leave-out"})) << said_;
+  EXPECT_EQ(Stored("mirror"), "absent");
+}
+
 TEST_F(ConfinedImportTest, AnUpdateKeepsWhatTheOperatorHasBroughtIn) {
   WriteHook("#!/bin/sh\n");
   git_.Must("a.git", {"config", "merge.x.driver", "program"});

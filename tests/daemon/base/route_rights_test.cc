@@ -434,6 +434,7 @@ TEST_F(RouteRightsTest, AnAdminWithAPrefixBringsInNoProgram) {
       {"hooks/library.sh", {{"content", "x"}}},
       {"policy/library.sh", {{"content", "x"}}},
       {"other/update", {{"content", "#!/bin/sh\n"}}},
+      {"mirror", {{"content", "gitdir: /srv/other.git\n"}}},
       {"bin/check", {{"content", "new"}}},
       {"bin/check", {{"content", "new"}, {"mode", "0644"}}},
       {"config", {{"content", config + "hooksPath = other\n"}}},
