@@ -188,6 +188,9 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
                                live->ListRefs(prefix, changes_->snapshot_lsn));
       for (const refs::NamedRef& ref : refs) {
         if (objects::IsRefHidden(hidden, ref.name.text())) continue;
+        // Such a ref would dangle in the fork, and tell the hidden name to its readers.
+        if (ref.value.is_symbolic() && objects::IsRefHidden(hidden, ref.value.target().text()))
+          continue;
         refs::RefUpdate update{.name = ref.name, .value = ref.value};
         update.no_deref = true;
         REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), source, UpdateRef(id, update)));
