@@ -55,7 +55,9 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
   REPOTXN_ASSIGN_OR_RETURN(const auto pools,
                            committed.AlternatesOf(id, transaction.snapshot_lsn()));
   if (!pools.empty()) {
-    return absl::FailedPreconditionError("repository borrows objects: unlink it first");
+    return absl::FailedPreconditionError(
+        "repository borrows objects, as forks and their sources do: first run `repo unlink PATH "
+        "POOL` for each alternate that `repo show PATH` lists");
   }
   // The deletion refuses live borrowers, and conflicts with any that come or go meanwhile.
   REPOTXN_RETURN_IF_ERROR(CheckNoDeletedBorrower(committed, id, transaction.snapshot_lsn()));

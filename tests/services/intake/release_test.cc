@@ -28,5 +28,18 @@ TEST(ReleaseTest, IsRefusedUntilADeletedBorrowerIsPurged) {
   }
 }
 
+TEST(ReleaseTest, TellsTheSourceOfAForkHowToLeaveItsNetwork) {
+  World world;
+  ASSERT_OK(world.Open());
+  const RepositoryId source = world.Create("source");
+  const auto fork = [&](txn::Transaction& txn) {
+    return txn.ForkRepository(source, *txn::RepositoryPath::Parse("fork"), {}).status();
+  };
+  ASSERT_OK(world.store().Run({}, fork).status);
+
+  EXPECT_THAT(world.store().Unadopt(source, "leaving.git").ToString(),
+              ::testing::HasSubstr("repo unlink PATH POOL"));
+}
+
 }  // namespace
 }  // namespace repotxn::testing
