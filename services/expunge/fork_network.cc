@@ -96,17 +96,29 @@ class Surveyor {
     std::vector<ObjectId> roots(not_blobs_.begin(), not_blobs_.end());
     if (!survey_.holders.empty() || (roots.empty() && survey_.reached.empty()))
       return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(survey_.reached, FindReachedObjects(parts_, survey_.members, roots,
-                                                                 survey_.reached, limit_));
-    std::erase_if(survey_.reached,
-                  [this](const ObjectId& oid) { return std::ranges::binary_search(named_, oid); });
-    if (survey_.reached.empty()) return absl::OkStatus();
-
+    REPOTXN_RETURN_IF_ERROR(AddReachedBy(roots));
     meant_ = referrers_.found();
     meant_.insert(survey_.reached.begin(), survey_.reached.end());
+    // The later commits go too, and nothing would lead to their versions of a secret file then.
+    // Another history that one of them has merged is not meant.
+    std::vector<ObjectId> later(descendants_.found().begin(), descendants_.found().end());
+    std::erase_if(later, [this](const ObjectId& oid) { return IsNamed(oid); });
+    if (!later.empty()) REPOTXN_RETURN_IF_ERROR(AddReachedBy(later));
+    if (survey_.reached.empty()) return absl::OkStatus();
+
     std::vector<ObjectId> all = named_;
     all.insert(all.end(), survey_.reached.begin(), survey_.reached.end());
     return SearchFor(all).status();
+  }
+
+  bool IsNamed(const ObjectId& oid) const { return std::ranges::binary_search(named_, oid); }
+
+  absl::Status AddReachedBy(std::vector<ObjectId> roots) {
+    std::ranges::sort(roots);
+    REPOTXN_ASSIGN_OR_RETURN(survey_.reached, FindReachedObjects(parts_, survey_.members, roots,
+                                                                 survey_.reached, limit_));
+    std::erase_if(survey_.reached, [this](const ObjectId& oid) { return IsNamed(oid); });
+    return absl::OkStatus();
   }
 
   // Sets the targets and holders, and returns those of `objects` that no member has.
@@ -184,7 +196,10 @@ class Surveyor {
     return objects::ScanLinks(
         scan, std::move(ids),
         [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
-          if (std::ranges::binary_search(named_, oid)) not_blobs_.insert(oid);
+          if (IsNamed(oid)) not_blobs_.insert(oid);
+          // The first link of a commit is its tree.
+          if (meant_.empty() && type == objects::ObjectType::kCommit)
+            descendants_.Take(oid, type, links.subspan(1));
           if (!meant_.empty() && type != objects::ObjectType::kTree && !meant_.contains(oid))
             unmeant_.insert(oid);
           if (!referrers_.Take(oid, type, links)) absl::StrAppend(&again, oid.ToHex(), "\n");
@@ -258,7 +273,8 @@ class Surveyor {
   const std::vector<ObjectId>& named_;
   const storage::WaitLimit limit_;
   Referrers referrers_{named_};
-  std::set<ObjectId> not_blobs_;  // Of the named objects.
+  Referrers descendants_{named_};  // By parents alone.
+  std::set<ObjectId> not_blobs_;   // Of the named objects.
   // Once there are reached objects: those with the named ones and their referrers, and all other
   // commits and tags.
   absl::flat_hash_set<ObjectId> meant_, unmeant_;

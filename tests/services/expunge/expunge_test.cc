@@ -108,17 +108,33 @@ TEST_P(ExpungeTest, RemovesTheObjectAndItsReferrersAndNoOtherGarbage) {
   EXPECT_EQ(FilesWithSecret(), "");
 }
 
-TEST_P(ExpungeTest, ACommitTakesItsFilesThoughALaterCommitHasThemToo) {
+TEST_P(ExpungeTest, ACommitTakesItsFilesAndThoseOfLaterCommits) {
   LeaveBehind();
   LeakAndDeleteRef();
   named_ = {Parse("leak~")};
 
-  EXPECT_EQ(Expunge(/*dry_run=*/true).removals.at(0).objects, 6);
+  EXPECT_EQ(Expunge(/*dry_run=*/true).removals.at(0).objects, 7);
   ExpectExpungeSucceeds();
 
-  EXPECT_TRUE(Has(Parse("leak:other")));
+  EXPECT_FALSE(Has(Parse("leak:other")));
   EXPECT_TRUE(Exists(4));
   ExpectSoundAtRest();
+}
+
+TEST_P(ExpungeTest, NamesAHistoryThatALaterCommitHasMergedAndChangesNothing) {
+  git().Run(absl::StrCat("cd work; git checkout -qb merged ", commits_[2],
+                         "\necho y >third; git add .; git commit -qm third\n",
+                         "git checkout -q leak; git merge -q -m merge merged"));
+  LeakAndDeleteRef();
+  named_ = {Parse("leak~2")};
+
+  const txn::ExpungeReport report = Expunge();
+
+  ASSERT_EQ(HoldersOf(report), Names({"repository r"}));
+  EXPECT_THAT(report.holders[0].detail, ::testing::EndsWith("are " + Parse("merged").ToHex()));
+  EXPECT_TRUE(Has(Parse("merged:third")));
+  named_.push_back(Parse("merged"));
+  ExpectExpungeSucceeds();
 }
 
 TEST_P(ExpungeTest, ATagTakesTheHistoryThatNoRefOfTheNetworkReaches) {
