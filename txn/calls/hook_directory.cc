@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <set>
 #include <utility>
 
@@ -146,7 +147,8 @@ class HookCopy final : public HookDirectory {
     const ScopedSnapshot snapshot(context_.registry.get());
     REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn lsn,
                              context_.snapshots->LinkInto(live_.get(), directory));
-    REPOTXN_ASSIGN_OR_RETURN(const AllRefs newest, ReadAllRefs(fs_, directory, format_));
+    REPOTXN_ASSIGN_OR_RETURN(AllRefs read, ReadAllRefs(fs_, directory, format_));
+    const auto newest = std::make_shared<const AllRefs>(std::move(read));
     for (HookCopy* const copy : copies) {
       if (!is_behind(copy)) continue;
       if (const absl::Status status = copy->Follow(newest, lsn); !status.ok())
@@ -168,16 +170,33 @@ class HookCopy final : public HookDirectory {
     return hold;
   }
 
+  // How `newest` differs from the refs that this copy has been given or has had collected.
+  absl::StatusOr<std::vector<CapturedRef>> ChangesUntil(const RefValues& newest) {
+    if (base_refs_ == nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(AllRefs first, ReadAllRefs(fs_, original_, format_));
+      base_refs_ = std::make_shared<const AllRefs>(std::move(first));
+    }
+    RefValues before;
+    RefValues after;
+    for (const CapturedRef& ref : DiffRefs(base_refs_->values, newest)) {
+      before[ref.name.text()] = ref.before;
+      after[ref.name.text()] = ref.after;
+    }
+    for (const auto& [name, value] : collected_refs_) {
+      before[name] = value;
+      if (const auto found = newest.find(name); found != newest.end()) after[name] = found->second;
+    }
+    return DiffRefs(before, after);
+  }
+
   // Changes the refs that others have changed, and leaves those that only this copy has written.
-  absl::Status Follow(const AllRefs& newest, wal::Lsn lsn) {
+  absl::Status Follow(const std::shared_ptr<const AllRefs>& newest, wal::Lsn lsn) {
     // The packs of the new values may still wait in memory, where Git cannot see them.
     REPOTXN_ASSIGN_OR_RETURN(newest_hold_, HoldSince(lsn, HoldStrength::kOnDisk));
-    REPOTXN_ASSIGN_OR_RETURN(AllRefs known, ReadAllRefs(fs_, original_, format_));
-    for (const auto& [name, value] : collected_refs_) known.values[name] = value;
-    std::vector<CapturedRef> changes = DiffRefs(known.values, newest.values);
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<CapturedRef> changes, ChangesUntil(newest->values));
     // A mirror would take the removal of a damaged ref for a deletion.
-    std::erase_if(changes,
-                  [&](const CapturedRef& ref) { return newest.damaged.contains(ref.name.text()); });
+    std::erase_if(
+        changes, [&](const CapturedRef& ref) { return newest->damaged.contains(ref.name.text()); });
     refs::RefReader reader(fs_, copy_, format_);
     std::vector<std::string> overwritten;
     for (const CapturedRef& ref : changes) {
@@ -196,6 +215,7 @@ class HookCopy final : public HookDirectory {
       followed_.insert(ref.name);
     }
     overwritten_.insert(overwritten.begin(), overwritten.end());
+    if (newest->damaged.empty()) base_refs_ = newest;
     shown_ = lsn;
     return written;
   }
@@ -498,6 +518,9 @@ class HookCopy final : public HookDirectory {
   std::map<std::string, std::optional<FileValue>> collected_files_;
   bool is_damaged_ = false;
 
+  // The refs of `original_`, except for those in `collected_refs_`. The copies share the last
+  // listing, since every push would otherwise read all refs once more for each running job.
+  std::shared_ptr<const AllRefs> base_refs_;
   // The refs that Follow() has changed. `collected_refs_` has their values.
   std::set<refs::RefName> followed_;
   std::set<std::string>

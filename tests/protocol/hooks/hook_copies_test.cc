@@ -69,6 +69,16 @@ TEST_P(HookCopiesTest, RunningHookSeesLaterPushesAndKeepsItsOwnRefs) {
   EXPECT_EQ(Refs(), "@1 refs/heads/a\n@1 refs/heads/main\n@1 refs/kept/early\n");
 }
 
+TEST_P(HookCopiesTest, RunningHookFollowsRefsBackToTheirFirstValues) {
+  InstallSlow("true", list_, "true", /*is_job=*/false);
+  StartSlowPush("@0 @1 refs/heads/a");
+  Push({advance_, "@1 @0 refs/heads/a", "@0 @2 refs/heads/b"});
+  SetRef("refs/heads/main", At("@1"));
+  Push({"@0 @1 refs/heads/a", "@2 @0 refs/heads/b"});
+  EXPECT_EQ(Release(), "@1 refs/heads/a\n@1 refs/heads/main\n");
+  EXPECT_EQ(slow_push_.messages, "");
+}
+
 TEST_P(HookCopiesTest, WriteThatALaterPushOverwritesIsReported) {
   InstallSlow("git update-ref refs/heads/b @1", "git rev-parse b", "true", /*is_job=*/false);
   StartSlowPush("@0 @1 refs/heads/a");
