@@ -60,15 +60,13 @@ absl::Status PutConfinedFile(txn::Transaction& transaction, const RepositoryId& 
     }
     return absl::OkStatus();
   }
-  // Git follows such a file under any name, as when a hook pushes to a remote of that name.
-  if (file.content.starts_with("gitdir:")) return CheckNotBarred("it points Git elsewhere");
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig settings,
                            txn::ReadSettings(transaction, id));
-  REPOTXN_RETURN_IF_ERROR(CheckNotBarred(objects::WhyFileIsBarred(path, before.mode, settings)));
+  REPOTXN_RETURN_IF_ERROR(CheckNotBarred(objects::WhyFileIsBarred(path, file.content, before.mode, settings)));
   // Only the staged file tells which mode it gets.
   REPOTXN_RETURN_IF_ERROR(transaction.PutFile(id, path, file));
   REPOTXN_ASSIGN_OR_RETURN(const txn::FileValue after, transaction.ReadFile(id, path));
-  return CheckNotBarred(objects::WhyFileIsBarred(path, after.mode, settings));
+  return CheckNotBarred(objects::WhyFileIsBarred(path, file.content, after.mode, settings));
 }
 
 absl::StatusOr<Reply> PutFile(const Matched& matched) {

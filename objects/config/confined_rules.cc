@@ -82,7 +82,10 @@ bool IsAmongHooks(absl::string_view path, const ParsedConfig& settings) {
 
 bool IsConfigFile(absl::string_view path) { return path == "config" || path == "config.worktree"; }
 
-std::string WhyFileIsBarred(absl::string_view path, uint32_t modes, const ParsedConfig& settings) {
+std::string WhyFileIsBarred(absl::string_view path, absl::string_view content, uint32_t modes,
+                            const ParsedConfig& settings) {
+  // Git follows such a file under any name, as when a hook pushes to a remote of that name.
+  if (absl::StartsWith(content, "gitdir:")) return "it points Git elsewhere";
   // `git init` puts these into every repository.
   if (MatchesAnyPattern(path, "hooks/*.sample") && std::ranges::count(path, '/') == 1) return "";
   if (IsAmongHooks(path, settings)) return "hooks run as the server";

@@ -18,7 +18,8 @@ bool IsConfigFile(absl::string_view path);
 
 // For writing the file `path`. `modes` is the union of its old and new permission bits, and
 // `settings` are those that the repository has.
-std::string WhyFileIsBarred(absl::string_view path, uint32_t modes, const ParsedConfig& settings);
+std::string WhyFileIsBarred(absl::string_view path, absl::string_view content, uint32_t modes,
+                            const ParsedConfig& settings);
 
 // For a setting in a file that replaces `before`, whose own settings may stay. The result does not
 // quote the value.

@@ -92,17 +92,18 @@ absl::Status ImportConfinement::ConfineFile(Transaction& transaction, const std:
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(path));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<FileValue> stored, ReadStored(transaction, name));
   const uint32_t mode = info.mode & 0777;
-  std::string why = objects::WhyFileIsBarred(name, mode | (stored ? stored->mode : 0), settings);
-  if (why.empty() && info.size <= kFileBytesMax) {
-    // Git follows such a file under any name, as when a hook pushes to a remote of that name.
-    REPOTXN_ASSIGN_OR_RETURN(const std::string text, storage::ReadFile(fs_, path));
-    if (text.starts_with("gitdir:")) why = "it points Git elsewhere";
+  std::string content;
+  // Git takes no larger file for a pointer.
+  if (info.size <= kFileBytesMax) {
+    REPOTXN_ASSIGN_OR_RETURN(content, storage::ReadFile(fs_, path));
   }
+  const std::string why =
+      objects::WhyFileIsBarred(name, content, mode | (stored ? stored->mode : 0), settings);
   if (why.empty()) return absl::OkStatus();
   relied_on_[name] = stored;
-  if (stored && std::ssize(stored->content) == info.size && ((stored->mode ^ mode) & 0111) == 0) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs_, path));
-    if (content == stored->content) return absl::OkStatus();
+  if (stored && std::ssize(stored->content) == info.size && content == stored->content &&
+      ((stored->mode ^ mode) & 0111) == 0) {
+    return absl::OkStatus();
   }
   Bar(name, why);
   REPOTXN_RETURN_IF_ERROR(fs_.Remove(path));

@@ -66,12 +66,12 @@ TEST(ConfinedRulesTest, BarsHooksAndWhatTheyRead) {
   for (const char* path :
        {"hooks/update", "hooks/a.sample/update", "hooks/update.d/a.sample", "custom_hooks/update",
         "policy/a.sh", "remotes/m", "inner/HEAD", "worktrees/a/gitdir"}) {
-    EXPECT_NE(WhyFileIsBarred(path, 0644, settings), "") << path;
+    EXPECT_NE(WhyFileIsBarred(path, "", 0644, settings), "") << path;
   }
-  EXPECT_NE(WhyFileIsBarred("bin/tool", 0610, settings), "");
-  EXPECT_EQ(WhyFileIsBarred("policy2/a.sh", 0644, settings), "");
-  EXPECT_EQ(WhyFileIsBarred("hooks/update.sample", 0755, settings), "");
-  EXPECT_EQ(WhyFileIsBarred("description", 0755, settings), "");
+  EXPECT_NE(WhyFileIsBarred("bin/tool", "", 0610, settings), "");
+  EXPECT_EQ(WhyFileIsBarred("policy2/a.sh", "", 0644, settings), "");
+  EXPECT_EQ(WhyFileIsBarred("hooks/update.sample", "", 0755, settings), "");
+  EXPECT_EQ(WhyFileIsBarred("description", "", 0755, settings), "");
 }
 
 }  // namespace
