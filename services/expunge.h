@@ -2,8 +2,8 @@
 //
 // The named objects go from the whole fork network of a repository, together with the unreachable
 // objects that refer to them, in spite of the grace period and the ref history. So does all that
-// only they reach, such as the files and ancestors of a commit. If an unreachable commit or tag
-// that is not named has some of that too, it is a holder, and nothing is changed.
+// only they reach, such as the files and ancestors of a commit, and the files of later commits. If
+// another unreachable commit or tag has some of that too, it is a holder, and nothing is changed.
 //
 // Each node then deletes its other copies: replaced packs, cached responses, payload and old log
 // files. Files are deleted, not overwritten, so their blocks stay on the device until they are

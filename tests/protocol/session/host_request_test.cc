@@ -207,7 +207,7 @@ TEST_P(PushedHistoryTest, ListsTheCommitsThatNoRefReaches) {
   Succeeds("work", {"push", "host:app", "main"});
   EXPECT_EQ(listed_["all"], RevList("main"));
   EXPECT_EQ(pack_bytes_, store_->PlanHousekeeping(push_.path)->sizes.pack_bytes);
-  ForkApp("fork");
+  ForkApp("fork", {.network = false});
 
   // A refused ref leaves its commits in the repository, but they are still new afterwards.
   AddCommits("work", 4);
