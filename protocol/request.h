@@ -46,6 +46,9 @@ struct RequestSettings {
   std::optional<bool> deny_delete_current = {};     // receive.denyDeleteCurrent
   std::optional<bool> deny_non_fast_forwards = {};  // receive.denyNonFastForwards
   std::optional<bool> fsck_objects = {};            // receive.fsckObjects
+  // A push neither lists nor updates the refs that are hidden only from fetches. A client that
+  // learns the id of such a ref can fetch it.
+  bool hides_unfetchable_refs = false;
 };
 
 struct Request {

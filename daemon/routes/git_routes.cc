@@ -37,15 +37,16 @@ bool ChoosesObjectFormat(absl::string_view user_agent) {
          absl::SimpleAtoi(words.second, &version.second) && version >= std::pair(2, 28);
 }
 
-protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view actor,
+protocol::Request PushOf(const txn::RepositoryPath& path, const Caller& caller,
                          const HttpRequest& request) {
   return {.service = protocol::Service::kReceivePack,
           .path = path,
-          .actor = std::string(actor),
+          .actor = caller.name,
           .origin = request.peer,
           .deadline = request.deadline,
           .transaction = request.transaction,
-          .chooses_object_format = ChoosesObjectFormat(request.Header("user-agent"))};
+          .chooses_object_format = ChoosesObjectFormat(request.Header("user-agent")),
+          .settings = {.hides_unfetchable_refs = caller.right < Right::kAdmin}};
 }
 
 void NotePushFailure(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
@@ -93,7 +94,7 @@ void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path, const
                        is_upload ? "application/x-git-upload-pack-advertisement"
                                  : "application/x-git-receive-pack-advertisement");
   const protocol::Result result =
-      server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, "", request), stream);
+      server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, caller, request), stream);
   if (!is_upload) NotePushFailure(store_, cluster_, path, result.status, 0);
   stream.Finish(ResultFor(caller, result));
 }
@@ -116,7 +117,7 @@ void GitRoutes::Push(const txn::RepositoryPath& path, const Caller& caller,
   }
   WatchPush(store_, cluster_, path, body, [&](const BodyReader& counted) {
     HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
-    protocol::Result result = server_.ServeStateless(PushOf(path, caller.name, request), stream);
+    protocol::Result result = server_.ServeStateless(PushOf(path, caller, request), stream);
     stream.Finish(ResultFor(caller, result));
     return result;
   });

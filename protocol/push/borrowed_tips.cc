@@ -12,7 +12,6 @@
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"
 #include "txn/ref_selection.h"
-#include "txn/repository_settings.h"
 #include "txn/stored_objects.h"
 
 namespace repotxn::protocol {
@@ -44,16 +43,13 @@ absl::StatusOr<std::vector<RepositoryId>> Chain(txn::Transaction& transaction,
 // Appends the unhidden tips of `owner` that are new to `known`, until there are `tips_max`.
 absl::Status AppendTipsOf(txn::Transaction& transaction, const RepositoryId& owner, absl::Span<const std::string> hidden,
                           size_t tips_max, absl::flat_hash_set<ObjectId>* known, std::vector<ObjectId>* tips) {
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(transaction, owner));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> unfetchable, config.HiddenRefs("uploadpack"));
-  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, owner, {}));
+  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, owner, {.hides_unfetchable_refs = true}));
   // Branches go first, and are known by the time all refs are walked.
   for (const char* prefix : {"refs/heads/", ""}) {
     if (tips->size() == tips_max) break;
     REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection listed, transaction.SelectRefs(owner, {prefix}));
     listed.refs.ForEach([&](const refs::RefList::Ref& ref) {
       if (ref.hex.empty() || policy.IsHidden(ref.name) || objects::IsRefHidden(hidden, ref.name)) return true;
-      if (objects::IsRefHidden(unfetchable, ref.name)) return true;
       const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex);
       if (oid.ok() && known->insert(*oid).second) tips->push_back(*oid);
       return tips->size() < tips_max;

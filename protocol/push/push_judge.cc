@@ -91,6 +91,10 @@ absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const Repositor
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(txn, id));
   REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, PushPolicy::Parse(config));
   policy.Override(request);
+  if (request.hides_unfetchable_refs) {
+    REPOTXN_ASSIGN_OR_RETURN(policy.unfetchable, config.HiddenRefs("uploadpack"));
+    policy.unfetchable.insert(policy.unfetchable.end(), request.hidden_refs.begin(), request.hidden_refs.end());
+  }
   return policy;
 }
 

@@ -102,7 +102,7 @@ void PushPolicy::Override(const RequestSettings& settings) {
 }
 
 bool PushPolicy::IsHidden(absl::string_view name) const {
-  return objects::IsRefHidden(hidden, name);
+  return objects::IsRefHidden(hidden, name) || objects::IsRefHidden(unfetchable, name);
 }
 
 bool PushPolicy::IsForProcReceive(absl::string_view name, bool is_create, bool is_delete) const {

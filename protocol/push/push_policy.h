@@ -28,6 +28,8 @@ struct PushPolicy {
   bool fsck_objects = false;            // receive.fsckObjects, else transfer.fsckObjects
   // transfer.hideRefs and receive.hideRefs in file order; '!' shows again what an earlier line hid.
   std::vector<std::string> hidden;
+  // The patterns for fetches, with RequestSettings::hides_unfetchable_refs. Either list hides a ref.
+  std::vector<std::string> unfetchable = {};
 
   bool warn_delete_current = false;    // receive.denyDeleteCurrent = warn
   bool http_receive_pack = true;       // http.receivepack; applies to stateless requests only

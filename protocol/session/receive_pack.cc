@@ -131,7 +131,7 @@ void AddAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
     if (!std::exchange(is_first, false)) return lines.Add(hex, " ", name, "\n");
     return lines.Add(hex, " ", name, absl::string_view("\0", 1), Capabilities(shown), "\n");
   };
-  const bool hides_refs = !shown.policy.hidden.empty();
+  const bool hides_refs = !shown.policy.hidden.empty() || !shown.policy.unfetchable.empty();
   if (shown.refs) {
     shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
       return (hides_refs && shown.policy.IsHidden(ref.name)) || add(ref.hex, ref.name);

@@ -601,6 +601,19 @@ TEST_F(PlantedSecretsTest, NoRouteRevealsOneBelowAdmin) {
               ::testing::AllOf(HasSubstr("a hidden ref is in the way"), Not(HasSubstr("s3cret"))));
 }
 
+TEST_F(PlantedSecretsTest, APushBelowAdminLacksWhatOnlyFetchesHide) {
+  Must("root",
+       "PUT " + r_ +
+           R"(/-/files/config {"content":"[uploadpack]\nhideRefs = refs/heads/private\n"})");
+  const std::string listing = "GET /team/a.git/info/refs?service=git-receive-pack";
+  EXPECT_THAT(Revealed("pusher", listing), IsEmpty());
+  EXPECT_THAT(Revealed("root", listing), ::testing::Contains(hidden_));
+  const std::string refusal = git_.Run("one", {"push", "-f", UrlFor("pusher", "team/a"),
+                                               absl::StrCat("main~:", kHiddenRef)})
+                                  .out;
+  EXPECT_THAT(refusal, ::testing::AllOf(HasSubstr("hidden ref"), Not(HasSubstr(hidden_))));
+}
+
 TEST_F(PlantedSecretsTest, AReaderStillSeesWhatIsNotHidden) {
   const std::string symbolic = absl::StrCat(R"( {"value":"ref: )", kHiddenRef, "\"}");
   EXPECT_EQ(Must("reader", "GET " + r_)["head"], "ref: refs/heads/main");
