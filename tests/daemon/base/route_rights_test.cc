@@ -602,9 +602,10 @@ TEST_F(PlantedSecretsTest, NoRouteRevealsOneBelowAdmin) {
 }
 
 TEST_F(PlantedSecretsTest, APushBelowAdminLacksWhatOnlyFetchesHide) {
-  Must("root",
-       "PUT " + r_ +
-           R"(/-/files/config {"content":"[uploadpack]\nhideRefs = refs/heads/private\n"})");
+  Must(
+      "root",
+      "PUT " + r_ +
+          R"(/-/files/config {"content":"[uploadpack]\nhideRefs = refs/heads/private\nhideRefs = refs/review\n"})");
   const std::string listing = "GET /team/a.git/info/refs?service=git-receive-pack";
   EXPECT_THAT(Revealed("pusher", listing), IsEmpty());
   EXPECT_THAT(Revealed("root", listing), ::testing::Contains(hidden_));

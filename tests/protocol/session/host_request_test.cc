@@ -208,6 +208,7 @@ TEST_P(PushedHistoryTest, ListsTheCommitsThatNoRefReaches) {
   EXPECT_EQ(listed_["all"], RevList("main"));
   EXPECT_EQ(pack_bytes_, store_->PlanHousekeeping(push_.path)->sizes.pack_bytes);
   ForkApp("fork", {.network = false});
+  ChangeApp([](auto& txn, const RepositoryId& id) { return txn::SetSharing(txn, id, true); });
 
   // A refused ref leaves its commits in the repository, but they are still new afterwards.
   AddCommits("work", 4);

@@ -1,6 +1,7 @@
 // An unadoption leaves no deleted fork without its objects.
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::testing {
@@ -29,8 +30,7 @@ TEST(ReleaseTest, IsRefusedUntilADeletedBorrowerIsPurged) {
 }
 
 TEST(ReleaseTest, TellsTheSourceOfAForkHowToLeaveItsNetwork) {
-  World world;
-  ASSERT_OK(world.Open());
+  GitStore world;
   const RepositoryId source = world.Create("source");
   const auto fork = [&](txn::Transaction& txn) {
     return txn.ForkRepository(source, *txn::RepositoryPath::Parse("fork"), {}).status();

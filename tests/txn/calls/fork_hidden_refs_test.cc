@@ -1,14 +1,13 @@
 // A fork has settings of its own, so it must not start with what its source hides.
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "tests/txn/world.h"
+#include "tests/txn/git_store.h"
 
 namespace repotxn::testing {
 namespace {
 
 TEST(ForkHiddenRefsTest, LeavesOutASymbolicRefToAHiddenOne) {
-  World world;
-  ASSERT_OK(world.Open());
+  GitStore world;
   const RepositoryId source = world.Create("source");
   const std::string config = "[core]\nbare = true\n[transfer]\nhideRefs = refs/secret\n";
   const auto hide = [&](txn::Transaction& txn) { return txn.PutFile(source, "config", {config}); };
