@@ -1,11 +1,12 @@
 #include "objects/config/confined_rules.h"
 
 #include <algorithm>
-#include <filesystem>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
@@ -73,8 +74,16 @@ bool IsAmongHooks(absl::string_view path, const ParsedConfig& settings) {
   if (AreaOfPath(path) == PathArea::kHooks) return true;
   return std::ranges::any_of(settings.settings(), [&](const ParsedConfig::Setting& setting) {
     if (setting.key != "core.hookspath" || setting.value.value_or("").empty()) return false;
-    const std::string directory = std::filesystem::path(*setting.value + "/").lexically_normal();
-    return absl::StartsWith(path, directory);
+    if (setting.value->starts_with('/')) return false;
+    std::vector<absl::string_view> parts;
+    for (const absl::string_view part : absl::StrSplit(*setting.value, '/', absl::SkipEmpty())) {
+      if (part == ".." && !parts.empty() && parts.back() != "..") {
+        parts.pop_back();
+      } else if (part != ".") {
+        parts.push_back(part);
+      }
+    }
+    return parts.empty() || absl::StartsWith(path, absl::StrJoin(parts, "/") + "/");
   });
 }
 

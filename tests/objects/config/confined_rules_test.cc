@@ -68,6 +68,10 @@ TEST(ConfinedRulesTest, BarsHooksAndWhatTheyRead) {
         "policy/a.sh", "remotes/m", "inner/HEAD", "worktrees/a/gitdir"}) {
     EXPECT_NE(WhyFileIsBarred(path, "", 0644, settings), "") << path;
   }
+  for (const std::string directory : {".", "a/../policy"}) {
+    const ParsedConfig other = *ParsedConfig::Parse("[core]\nhooksPath = " + directory);
+    EXPECT_NE(WhyFileIsBarred("policy/a.sh", "", 0644, other), "") << directory;
+  }
   EXPECT_NE(WhyFileIsBarred("bin/tool", "", 0610, settings), "");
   EXPECT_EQ(WhyFileIsBarred("policy2/a.sh", "", 0644, settings), "");
   EXPECT_EQ(WhyFileIsBarred("hooks/update.sample", "", 0755, settings), "");
