@@ -1,15 +1,18 @@
 #include "protocol/hooks/hook_copies.h"
 
 #include "absl/cleanup/cleanup.h"
+#include "storage/base/check.h"
 
 namespace repotxn::protocol {
 
 void HookCopies::Add(txn::HookDirectory* copy) {
-  Exclusively(copy->repository().value(), [copy](Copies& copies) { copies.push_back(copy); });
+  REPOTXN_DCHECK(copy->repository().has_value());
+  Exclusively(*copy->repository(), [copy](Copies& copies) { copies.push_back(copy); });
 }
 
 void HookCopies::Remove(txn::HookDirectory* copy) {
-  Exclusively(copy->repository().value(), [copy](Copies& copies) { std::erase(copies, copy); });
+  REPOTXN_DCHECK(copy->repository().has_value());
+  Exclusively(*copy->repository(), [copy](Copies& copies) { std::erase(copies, copy); });
 }
 
 absl::Status HookCopies::Refresh(const RepositoryId& id) {

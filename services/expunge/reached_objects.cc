@@ -68,6 +68,7 @@ class ReachFinder {
     REPOTXN_ASSIGN_OR_RETURN(view.staged,
                              parts_.stager->StageObjectsToWalk(id, live, snapshot.lsn()));
     std::vector<storage::StorePath> directories;
+    directories.reserve(member.chain.size());
     for (const RepositoryId& each : member.chain)
       directories.push_back(layout::RepositoryDirectory(each) / "objects");
     REPOTXN_ASSIGN_OR_RETURN(
@@ -99,7 +100,7 @@ class ReachFinder {
     }
     if (revisions.empty()) return absl::OkStatus();
     for (const ObjectId& tip : view.tips) absl::StrAppend(&revisions, "^", tip.ToHex(), "\n");
-    const absl::Status walked =
+    absl::Status walked =
         Walk(member, view, std::move(revisions), [this](const ObjectId& oid, absl::string_view) {
           found_.insert(oid);
           return absl::OkStatus();

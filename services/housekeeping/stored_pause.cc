@@ -17,7 +17,7 @@ absl::Status StoredPause::Set(bool is_paused) {
   housekeeper_->Pause(is_paused);
   storage::MetadataBatch batch;
   is_paused ? batch.Put(kHousekeepingPausedKey, "") : batch.Delete(kHousekeepingPausedKey);
-  const absl::Status stored = metadata_->Write(batch, storage::MetadataSync::kSynced);
+  absl::Status stored = metadata_->Write(batch, storage::MetadataSync::kSynced);
   if (stored.ok()) return stored;
   return storage::WithPayloadsOf(
       {stored.code(), absl::StrCat("housekeeping is ", is_paused ? "paused" : "resumed",

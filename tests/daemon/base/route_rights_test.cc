@@ -443,13 +443,13 @@ TEST_F(RouteRightsTest, AnAdminWithAPrefixBringsInNoProgram) {
       {"config.worktree", {{"content", "[core]\nfsmonitor = sh\n"}}}};
   for (const auto& [name, body] : barred) {
     SCOPED_TRACE(name + body.dump());
-    const std::string before = Send("root", "GET /api/" + files + name).text;
+    const std::string before = Send("root", absl::StrCat("GET /api/", files, name)).text;
     EXPECT_EQ(put("team-lead", name, body), 403);
     const Document operation = {{"method", "PUT"}, {"path", files + name}, {"body", body}};
     EXPECT_EQ(
         Send("team-lead", R"(POST /api/batch {"operations":[)" + operation.dump() + "]}").status,
         403);
-    EXPECT_EQ(Send("root", "GET /api/" + files + name).text, before);
+    EXPECT_EQ(Send("root", absl::StrCat("GET /api/", files, name)).text, before);
   }
   EXPECT_EQ(put("team-lead", "config", {{"content", config + "[receive]\ndenyDeletes\n"}}), 200);
   EXPECT_EQ(put("team-lead", "description", {{"content", "ours"}}), 200);
