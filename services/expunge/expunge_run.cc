@@ -45,7 +45,7 @@ class ExpungeRun {
         limit_{.cancellation = options.cancellation} {}
 
   absl::StatusOr<ExpungeReport> Run() {
-    REPOTXN_ASSIGN_OR_RETURN(noted_, ReadReachedNote(*parts_.state->metadata(), named_));
+    REPOTXN_ASSIGN_OR_RETURN(noted_, ReadReachedNote(parts_, named_));
     survey_.reached = noted_;
     REPOTXN_RETURN_IF_ERROR(Survey());
     WarnAboutNames();
@@ -124,7 +124,7 @@ class ExpungeRun {
   absl::Status Note(const std::vector<ObjectId>& reached) {
     if (reached == noted_) return absl::OkStatus();
     noted_ = reached;
-    return WriteReachedNote(*parts_.state->metadata(), named_, reached);
+    return WriteReachedNote(parts_, named_, reached);
   }
 
   void WarnAboutNames() {

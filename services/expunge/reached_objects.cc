@@ -7,16 +7,20 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/object_packing.h"
-#include "services/scan/copy_walk.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
 #include "txn/state/file_hold.h"
+#include "txn/transaction.h"
+#include "wal/format/reserved_keys.h"
 
 namespace repotxn::txn::expunge {
 namespace {
@@ -155,8 +159,23 @@ std::string JoinedIdBytes(const std::vector<ObjectId>& ids) {
   return bytes;
 }
 
-std::string ReachedNoteKey(const std::vector<ObjectId>& named) {
-  return absl::StrCat(kExpungeNotePrefix, storage::Sha256(JoinedIdBytes(named)));
+std::string NotePieceKey(const std::vector<ObjectId>& named, size_t piece) {
+  return absl::StrCat(kKeyPrefixOfPartition, wal::kExpungeKeyPrefix,
+                      absl::BytesToHexString(storage::Sha256(JoinedIdBytes(named))), "/", piece);
+}
+
+// A note is cut into pieces of the size that any other value may have.
+absl::StatusOr<std::vector<std::string>> ReadNotePieces(const StoreParts& parts,
+                                                        const std::vector<ObjectId>& named,
+                                                        wal::Lsn at) {
+  std::vector<std::string> pieces;
+  while (true) {
+    const std::string key =
+        KeyOfKeySpace(wal::kNameSpacePartition, NotePieceKey(named, pieces.size()));
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row, parts.state->rows()->Get(key, at));
+    if (!row) return pieces;
+    pieces.push_back(std::move(row->value));
+  }
 }
 
 }  // namespace
@@ -169,29 +188,38 @@ absl::StatusOr<std::vector<ObjectId>> FindReachedObjects(const StoreParts& parts
   return ReachFinder(parts, limit).Run(members, roots, earlier);
 }
 
-absl::StatusOr<std::vector<ObjectId>> ReadReachedNote(storage::MetadataStore& metadata,
+absl::StatusOr<std::vector<ObjectId>> ReadReachedNote(const StoreParts& parts,
                                                       const std::vector<ObjectId>& named) {
-  std::vector<ObjectId> reached;
-  const absl::StatusOr<std::string> note = metadata.Get(ReachedNoteKey(named));
-  if (absl::IsNotFound(note.status())) return reached;
-  REPOTXN_RETURN_IF_ERROR(note.status());
+  const ScopedSnapshot snapshot(parts.state->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto pieces, ReadNotePieces(parts, named, snapshot.lsn()));
+  const std::string note = absl::StrJoin(pieces, "");
   const size_t size = named.front().bytes().size();
-  if (note->size() % size != 0) return absl::DataLossError("malformed note of an earlier expunge");
-  for (size_t at = 0; at < note->size(); at += size) {
-    REPOTXN_ASSIGN_OR_RETURN(reached.emplace_back(), ObjectId::FromBytes(note->substr(at, size)));
+  if (note.size() % size != 0) return absl::DataLossError("malformed note of an earlier expunge");
+  std::vector<ObjectId> reached;
+  for (size_t at = 0; at < note.size(); at += size) {
+    REPOTXN_ASSIGN_OR_RETURN(reached.emplace_back(), ObjectId::FromBytes(note.substr(at, size)));
   }
   return reached;
 }
 
-absl::Status WriteReachedNote(storage::MetadataStore& metadata, const std::vector<ObjectId>& named,
+absl::Status WriteReachedNote(const StoreParts& parts, const std::vector<ObjectId>& named,
                               const std::vector<ObjectId>& reached) {
-  storage::MetadataBatch batch;
-  if (reached.empty()) {
-    batch.Delete(ReachedNoteKey(named));
-  } else {
-    batch.Put(ReachedNoteKey(named), JoinedIdBytes(reached));
+  const ScopedSnapshot snapshot(parts.state->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto former, ReadNotePieces(parts, named, snapshot.lsn()));
+  wal::Manifest manifest = parts.pipeline->NewOwnManifest();
+  const std::string note = JoinedIdBytes(reached);
+  size_t piece = 0;
+  for (size_t at = 0; at < note.size(); at += kValueBytesMax) {
+    manifest.operations.emplace_back(wal::PutKey{
+        wal::kNameSpacePartition, NotePieceKey(named, piece++), note.substr(at, kValueBytesMax)});
   }
-  return metadata.Write(batch, storage::MetadataSync::kSynced);
+  while (piece < former.size())
+    manifest.operations.emplace_back(
+        wal::DeleteKey{wal::kNameSpacePartition, NotePieceKey(named, piece++)});
+  if (manifest.operations.empty()) return absl::OkStatus();
+  auto commit = std::make_unique<PendingCommit>();
+  commit->snapshot_lsn = snapshot.lsn();
+  return parts.pipeline->CommitOwn(manifest, std::move(commit)).status;
 }
 
 }  // namespace repotxn::txn::expunge

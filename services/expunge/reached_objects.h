@@ -18,13 +18,13 @@ absl::StatusOr<std::vector<ObjectId>> FindReachedObjects(const StoreParts& parts
                                                          const std::vector<ObjectId>& earlier,
                                                          const storage::WaitLimit& limit);
 
-// Once a commit is removed, nothing tells a repeated expunge which files to look for. So this node
-// keeps a note of them under the sorted ids that were `named`. Reading gives none if there is no
-// note, and writing none removes it. A write is durable. Errors: those of the metadata store, and
-// kDataLoss for a malformed note.
-absl::StatusOr<std::vector<ObjectId>> ReadReachedNote(storage::MetadataStore& metadata,
+// Once a commit is removed, nothing tells a repeated expunge which files to look for. So the store
+// keeps a note of them under the sorted ids that were `named`, which any later owner of the log
+// finds. Reading gives none if there is no note, and writing none removes it. A write is durable.
+// Errors: those of a commit, and kDataLoss for a malformed note.
+absl::StatusOr<std::vector<ObjectId>> ReadReachedNote(const StoreParts& parts,
                                                       const std::vector<ObjectId>& named);
-absl::Status WriteReachedNote(storage::MetadataStore& metadata, const std::vector<ObjectId>& named,
+absl::Status WriteReachedNote(const StoreParts& parts, const std::vector<ObjectId>& named,
                               const std::vector<ObjectId>& reached);
 
 }  // namespace repotxn::txn::expunge

@@ -20,7 +20,7 @@ namespace {
 bool IsRowOfThisNode(absl::string_view key) {
   for (const absl::string_view prefix :
        {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix, kSharedPrefix, kLocalBackupPrefix,
-        kOwedPathPrefix, kProbationKey, kLostConsumersPrefix, kExpungeNotePrefix}) {
+        kOwedPathPrefix, kProbationKey, kLostConsumersPrefix}) {
     if (absl::StartsWith(key, prefix)) return true;
   }
   return key == kPositionsKey || key == kHousekeepingPausedKey;

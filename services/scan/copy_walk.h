@@ -22,8 +22,6 @@ namespace repotxn::txn {
 
 // Rows about the backups that this node has written. They are not copied.
 inline constexpr absl::string_view kLocalBackupPrefix = "m/backups/";
-// Rows about the unfinished expunges that this node has run. They are not copied either.
-inline constexpr absl::string_view kExpungeNotePrefix = "m/expunge/";
 
 // Visits the rows that begin with `prefix` in key order, except those that belong to this node.
 absl::Status VisitCopiedRows(
