@@ -72,8 +72,6 @@ class HookDirectory {
   // Returns what was written since the last successful call, for transaction `id`. New objects are
   // hashed and checked like pushed ones, with the errors of ObjectStaging::IndexPack().
   virtual absl::StatusOr<HookWrites> Collect(const TransactionId& id) = 0;
-  // What Collect() would return now, without the objects. It leaves the writes for that call.
-  virtual absl::StatusOr<HookWrites> Preview() = 0;
 
   // Gives the refs of `copies`, which are of one existing repository, the same newest values, while
   // programs may run in them. A write to such a ref that was not collected yet is dropped. A copy

@@ -171,12 +171,18 @@ bool PushHooks::CanKeep(const txn::HookWrites& writes) const {
   return writes.dropped.empty();
 }
 
-bool PushHooks::CanKeepPreparedWrites() const {
-  const absl::StatusOr<txn::HookWrites> writes = workspace_->directory().Preview();
-  if (writes.ok()) return CanKeep(*writes);
-  context_.print(absl::StrCat("error: cannot keep what the hooks wrote: ",
-                              CleanLine(storage::ClientMessage(writes.status())), "\n"));
-  return false;
+bool PushHooks::CollectPreparedWrites() {
+  absl::StatusOr<txn::HookWrites> writes = workspace_->directory().Collect(context_.transaction_id);
+  if (!writes.ok()) {
+    context_.print(absl::StrCat("error: cannot keep what the hooks wrote: ",
+                                CleanLine(storage::ClientMessage(writes.status())), "\n"));
+    return false;
+  }
+  if (!CanKeep(*writes)) return false;
+  if (writes->empty()) return true;
+  has_written_ = true;
+  prepared_writes_.push_back(*std::move(writes));
+  return true;
 }
 
 bool PushHooks::Prepare(const PushReport& report) {
@@ -196,7 +202,7 @@ bool PushHooks::Prepare(const PushReport& report) {
     return lines.empty() || Ask(Hook::kReferenceTransaction, programs, {"prepared"}, lines);
   };
   if (accepts(ServerPrograms(Hook::kReferenceTransaction), written_refs_ + updates) &&
-      accepts(OwnPrograms(Hook::kReferenceTransaction), updates) && CanKeepPreparedWrites()) {
+      accepts(OwnPrograms(Hook::kReferenceTransaction), updates) && CollectPreparedWrites()) {
     return true;
   }
   Conclude("aborted");

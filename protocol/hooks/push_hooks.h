@@ -65,6 +65,8 @@ class PushHooks {
   // Asks reference-transaction about the updates that `report` applies. A retry with the same
   // updates gets the same answer without a call; other updates abort the earlier ones first.
   bool Prepare(const PushReport& report);
+  // What the hook has written in all accepted calls of Prepare(), to be staged with the push.
+  const std::vector<txn::HookWrites>& prepared_writes() const { return prepared_writes_; }
 
   // Ends the push: runs the hooks that follow its `commit`, and commits what they write. `commit`
   // is null if none was attempted.
@@ -75,7 +77,7 @@ class PushHooks {
   absl::Status MakeWorkspace(const PushedObjects& objects);
   // Both tell the user of each write that a repository cannot hold.
   bool CanKeep(const txn::HookWrites& writes) const;
-  bool CanKeepPreparedWrites() const;
+  bool CollectPreparedWrites();
   // Hands the copy to HookJobs if it is still in use, and commits its writes if it may.
   void CloseWorkspace();
   absl::Status OpenAfterCommit(const RepositoryId& repository);
@@ -116,6 +118,7 @@ class PushHooks {
   absl::flat_hash_set<size_t> seen_by_server_;
   // The updates whose outcome reference-transaction has not heard yet.
   std::optional<std::string> prepared_;
+  std::vector<txn::HookWrites> prepared_writes_;
   // Refs that hooks wrote. Git has told only the repository's reference-transaction of them.
   std::string written_refs_;
   std::optional<bool> has_written_;  // No value before the first collection.

@@ -214,6 +214,9 @@ absl::Status PushGuards::Stage(txn::Transaction& txn, const RepositoryId& id, Pu
   }
   if (goes_on()) REPOTXN_RETURN_IF_ERROR(ReserveStaged(txn, report));
   if (goes_on() && !push_hooks_.Prepare(*report)) report->RefuseAll(reason::kAbortedByHook);
+  for (const txn::HookWrites& writes : push_hooks_.prepared_writes()) {
+    if (goes_on()) REPOTXN_RETURN_IF_ERROR(txn::StageHookWrites(txn, id, writes));
+  }
   // Before the commit, so that whoever sees the new values also finds who made them.
   NoteChanges(*report, wal::Lsn::Zero());
   return absl::OkStatus();

@@ -129,8 +129,15 @@ class HookCopy final : public HookDirectory {
     return lookup->Exists(oid);
   }
 
-  absl::StatusOr<HookWrites> Collect(const TransactionId& id) override { return Look(&id); }
-  absl::StatusOr<HookWrites> Preview() override { return Look(nullptr); }
+  absl::StatusOr<HookWrites> Collect(const TransactionId& id) override {
+    REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
+    if (is_damaged_) return HookWrites();
+    absl::StatusOr<HookWrites> writes = CollectOnce(id);
+    for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
+      writes = CollectOnce(id);
+    }
+    return writes;
+  }
 
   // As HookDirectory::Refresh(). This copy is one of `copies`.
   absl::Status RefreshAll(const std::vector<HookCopy*>& copies) {
@@ -233,16 +240,6 @@ class HookCopy final : public HookDirectory {
   }
 
   // Collects for the transaction `*id`, or only previews if that is null.
-  absl::StatusOr<HookWrites> Look(const TransactionId* id) {
-    REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
-    if (is_damaged_) return HookWrites();
-    absl::StatusOr<HookWrites> writes = LookOnce(id);
-    for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
-      writes = LookOnce(id);
-    }
-    return writes;
-  }
-
   absl::Status WriteFirstRefs(const RefValues& values) {
     std::map<std::string, refs::RefState> states;
     for (const auto& [name, value] : values)
@@ -254,7 +251,7 @@ class HookCopy final : public HookDirectory {
         .status();
   }
 
-  absl::StatusOr<HookWrites> LookOnce(const TransactionId* id) {
+  absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
     REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
     if (is_withdrawn_) state["HEAD"] = state_.at("HEAD");
     REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
@@ -271,7 +268,7 @@ class HookCopy final : public HookDirectory {
     }
     if (!writes.is_damaged) REPOTXN_RETURN_IF_ERROR(CollectRefs(difference, &writes));
     if (writes.is_damaged) {
-      is_damaged_ = id != nullptr;
+      is_damaged_ = true;
       writes.refs.clear();
       return writes;
     }
@@ -285,16 +282,17 @@ class HookCopy final : public HookDirectory {
       if (allowed.ok()) writes.made_directories.push_back(std::move(path));
     }
     writes.removed_directories = std::move(difference.removed_directories);
-    if (id == nullptr) return writes;
     REPOTXN_ASSIGN_OR_RETURN(writes.objects,
-                             CollectObjects(*id, {difference.loose_objects, difference.packs}));
+                             CollectObjects(id, {difference.loose_objects, difference.packs}));
 
     state_ = std::move(state);
     overwritten_.clear();
     for (const CapturedRef& ref : writes.refs) collected_refs_[ref.name.text()] = ref.after;
     refs_ = std::move(copy.next);
     for (const HookWrites::File& file : writes.files) collected_files_[file.path] = file.after;
-    // Later objects find the pushed ones in the live repository, if the copy has one.
+    has_collected_ = true;
+    // Later objects find the pushed ones in the copy, if it has a live repository to commit them
+    // to.
     if (live_ != nullptr) pushed_ = nullptr;
     return writes;
   }
@@ -487,6 +485,8 @@ class HookCopy final : public HookDirectory {
     if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
     context.options.shallow = shallow.ok() ? shallow->content : "";
     context.options.borrowed = context_.options.borrowed;
+    // The objects of an earlier collection may not be committed yet.
+    if (has_collected_) context.options.borrowed.push_back(copy_ / "objects");
     // No repository has this id, so the commit checks again what was found in those directories.
     if (!context.options.borrowed.empty()) context.links_from = {RepositoryId()};
     REPOTXN_ASSIGN_OR_RETURN(const auto staged, StagedObjects::Create(context, id, live_, format_));
@@ -516,6 +516,7 @@ class HookCopy final : public HookDirectory {
   refs::RefCopy refs_;
   RefValues collected_refs_;
   std::map<std::string, std::optional<FileValue>> collected_files_;
+  bool has_collected_ = false;
   bool is_damaged_ = false;
 
   // The refs of `original_`, except for those in `collected_refs_`. The copies share the last

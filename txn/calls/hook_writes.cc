@@ -10,12 +10,17 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/id_file.h"
 #include "objects/config/ref_format_config.h"
+#include "objects/format/git_path.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/hook_directory.h"
+#include "txn/staging/staged_objects.h"
+#include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -120,13 +125,35 @@ absl::Status StageShallowLines(Transaction& txn, const RepositoryId& id,
   return txn.PutFile(id, file.path, std::move(value));
 }
 
+// A transaction takes one staged pack for each repository, so a further one is read like a written
+// pack.
+absl::Status AddHookPack(Transaction& txn, const RepositoryId& id,
+                         const std::shared_ptr<ObjectStaging>& objects) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(txn, id));
+  StagedRepository& repository = parts.changes->repositories.at(id);
+  const auto pack = std::dynamic_pointer_cast<StagedObjects>(objects);
+  if (pack == nullptr || !pack->has_pack() || repository.objects == nullptr)
+    return txn.AddPack(id, objects);
+  REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(id));
+  return parts.Call(id, [&](const ActiveCall&) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(pack->WritePack());
+    const storage::StorePath file =
+        pack->directory() / objects::PackFilePath(pack->pack_name(), objects::PathKind::kPack);
+    REPOTXN_ASSIGN_OR_RETURN(const objects::InputSource bytes,
+                             objects::FileSource(*parts.state->file_system(), file));
+    return AddWrittenPack(*parts.state, *parts.stager, parts.changes, &repository, bytes,
+                          pack->context().options.shallow.value_or(""))
+        .status();
+  });
+}
+
 absl::Status StageHookObjects(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
   // A commit must be listed before it arrives without its parents, and until they have arrived.
   for (const HookWrites::File& file : writes.files) {
     if (file.path == "shallow")
       REPOTXN_RETURN_IF_ERROR(StageShallowLines(txn, id, file, /*removes=*/false));
   }
-  return writes.objects != nullptr ? txn.AddPack(id, writes.objects) : absl::OkStatus();
+  return writes.objects != nullptr ? AddHookPack(txn, id, writes.objects) : absl::OkStatus();
 }
 
 }  // namespace

@@ -92,6 +92,35 @@ TEST_F(HooksTest, RetryRunsNoHookAgainUnlessTheUpdatesChange) {
   EXPECT_EQ(File("log"), "first\nrival\nrefs/heads/main\nrefs/heads/b\n");
 }
 
+TEST_F(HooksTest, AConflictOnAWriteOfPreparedRefusesThePush) {
+  Install("reference-transaction", "[ $1 != prepared ] || echo hook >state");
+  Put("state", "first\n");
+  int attempts = 0;
+  options_.push.policy = [&](PendingPush&) {
+    if (++attempts == 1) Put("state", "rival\n");
+    return absl::OkStatus();
+  };
+  Restart();
+  EXPECT_THAT(Push({advance_}).report, StartsWith("ng refs/heads/main "));
+  EXPECT_EQ(Refs(), unchanged_);
+  EXPECT_EQ(File("state"), "rival\n");
+  EXPECT_EQ(Push({advance_}).report, "ok refs/heads/main\n");
+  EXPECT_EQ(File("state"), "hook\n");
+}
+
+TEST_F(HooksTest, PreparedMayWriteObjectsThatNeedThoseOfThePushAndOfEarlierHooks) {
+  const std::string git =
+      "git -c core.hooksPath=/dev/null -c user.name=A -c user.email=a@example.org ";
+  Install("update", git + "tag -m first first $3");
+  Install("reference-transaction",
+          "[ $1 != prepared ] || " + git + "-c advice.nestedTag=false tag -m second second first");
+  const Pushed pushed = Push({advance_});
+  EXPECT_EQ(pushed.messages, "");
+  EXPECT_EQ(pushed.report, "ok refs/heads/main\n");
+  EXPECT_EQ(Git("rev-parse second^{}"), "@2\n");
+  EXPECT_EQ(Git("fsck --no-progress"), "");
+}
+
 TEST_F(HooksTest, ExhaustedRetriesAreTold) {
   int rivals = 0;
   options_.push.retries_max = 1;
