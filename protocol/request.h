@@ -46,9 +46,9 @@ struct RequestSettings {
   std::optional<bool> deny_delete_current = {};     // receive.denyDeleteCurrent
   std::optional<bool> deny_non_fast_forwards = {};  // receive.denyNonFastForwards
   std::optional<bool> fsck_objects = {};            // receive.fsckObjects
-  // A push neither lists nor updates the refs that are hidden only from fetches. A client that
-  // learns the id of such a ref can fetch it.
-  bool hides_unfetchable_refs = false;
+  // Hides more than Git does, since a client can fetch any id that it learns. A push neither lists
+  // nor updates the refs that are hidden from fetches, and a symbolic ref to one is hidden too.
+  bool conceals_hidden_refs = false;
 };
 
 struct Request {

@@ -155,7 +155,7 @@ Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(Jo
   protocol::StagedPushes pushes(
       matched.git != nullptr ? matched.git : &own_server.emplace(&matched.store),
       {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline,
-       .context = call.context, .settings = {.hidden_refs = call.hidden_refs, .hides_unfetchable_refs = call.right < Right::kAdmin},
+       .context = call.context, .settings = {.hidden_refs = call.hidden_refs, .conceals_hidden_refs = call.right < Right::kAdmin},
        .cancellation = call.cancellation},
       options.begin.transaction_id);
   options.retries_max = pushes.retries_max();

@@ -14,6 +14,7 @@
 #include "objects/read/revision.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/push/push_judge.h"
+#include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
@@ -126,8 +127,10 @@ absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) cons
   if (!oid.ok()) {
     REPOTXN_ASSIGN_OR_RETURN(const auto ref,
                              txn::FindNamedRef(*transaction_, id_, parsed.name, hidden_));
-    if (ref) return git_->Resolve(ref->name.text() + revision.substr(parsed.name.size()));
-    if (parsed.name == "HEAD") return absl::NotFoundError("the branch of HEAD has no commit yet");
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_shown, ref ? IsShown(ref->name) : false);
+    if (is_shown) return git_->Resolve(ref->name.text() + revision.substr(parsed.name.size()));
+    if (!ref && parsed.name == "HEAD")
+      return absl::NotFoundError("the branch of HEAD has no commit yet");
   }
   if (hidden_.empty()) return git_->Resolve(revision);
   if (oid.ok()) {
@@ -137,6 +140,13 @@ absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) cons
   return absl::NotFoundError(absl::StrCat(
       "unknown revision ", objects::QuoteInput(parsed.name),
       ": expected a ref that fetches show, or the full id of a commit that one reaches"));
+}
+
+absl::StatusOr<bool> ShownContent::IsShown(const refs::RefName& name) const {
+  if (hidden_.empty() || matched_->call.right >= Right::kAdmin) return true;
+  const auto read = [this](const refs::RefName& hop) { return transaction_->ReadRef(id_, hop); };
+  REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef end, refs::ResolveSymbolic(name, read));
+  return !objects::IsRefHidden(hidden_, end.name.view());
 }
 
 absl::StatusOr<ObjectId> ShownContent::ResolveCommit(const std::string& revision) const {

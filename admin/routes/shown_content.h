@@ -64,6 +64,8 @@ class ShownContent {
                             AttributeFiles* attributes = nullptr) const;
 
  private:
+  // False, below admin, for a symbolic ref that leads to a hidden one.
+  absl::StatusOr<bool> IsShown(const refs::RefName& name) const;
   ShownContent(const Matched* matched, txn::Transaction* transaction)
       : matched_(matched), transaction_(transaction) {}
   absl::StatusOr<bool> IsReached(const ObjectId& oid) const;

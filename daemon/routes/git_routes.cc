@@ -21,11 +21,17 @@ std::string AcceptedProtocol(absl::string_view header) {
   return "";
 }
 
-protocol::Request FetchOf(const txn::RepositoryPath& path, const HttpRequest& request) {
+protocol::RequestSettings SettingsFor(const Caller& caller) {
+  return {.conceals_hidden_refs = caller.right < Right::kAdmin};
+}
+
+protocol::Request FetchOf(const txn::RepositoryPath& path, const Caller& caller,
+                          const HttpRequest& request) {
   return {.service = protocol::Service::kUploadPack,
           .path = path,
           .version = protocol::ParseVersion(AcceptedProtocol(request.Header("git-protocol"))),
-          .deadline = request.deadline};
+          .deadline = request.deadline,
+          .settings = SettingsFor(caller)};
 }
 
 // Libraries that pose as Git name version 1.0 or 2.0.
@@ -46,7 +52,7 @@ protocol::Request PushOf(const txn::RepositoryPath& path, const Caller& caller,
           .deadline = request.deadline,
           .transaction = request.transaction,
           .chooses_object_format = ChoosesObjectFormat(request.Header("user-agent")),
-          .settings = {.hides_unfetchable_refs = caller.right < Right::kAdmin}};
+          .settings = SettingsFor(caller)};
 }
 
 void NotePushFailure(txn::Store* store, ClusterRole* cluster, const txn::RepositoryPath& path,
@@ -93,20 +99,20 @@ void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path, const
   HttpGitStream stream(nullptr, out,
                        is_upload ? "application/x-git-upload-pack-advertisement"
                                  : "application/x-git-receive-pack-advertisement");
-  const protocol::Result result =
-      server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, caller, request), stream);
+  const protocol::Result result = server_.Advertise(
+      is_upload ? FetchOf(path, caller, request) : PushOf(path, caller, request), stream);
   if (!is_upload) NotePushFailure(store_, cluster_, path, result.status, 0);
   stream.Finish(ResultFor(caller, result));
 }
 
-void GitRoutes::Fetch(const txn::RepositoryPath& path, const HttpRequest& request,
-                      const BodyReader& body, ResponseWriter& out) {
+void GitRoutes::Fetch(const txn::RepositoryPath& path, const Caller& caller,
+                      const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   if (request.Header("content-type") != "application/x-git-upload-pack-request") {
     return out.Reply(415, "text/plain",
                      "invalid Content-Type: expected application/x-git-upload-pack-request\n");
   }
   HttpGitStream stream(&body, out, "application/x-git-upload-pack-result");
-  stream.Finish(server_.ServeStateless(FetchOf(path, request), stream));
+  stream.Finish(server_.ServeStateless(FetchOf(path, caller, request), stream));
 }
 
 void GitRoutes::Push(const txn::RepositoryPath& path, const Caller& caller,

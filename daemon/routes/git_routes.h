@@ -27,8 +27,8 @@ class GitRoutes {
   void Advertise(bool is_upload, const txn::RepositoryPath& path, const Caller& caller,
                  const HttpRequest& request, ResponseWriter& out);
   // Answers POST git-upload-pack.
-  void Fetch(const txn::RepositoryPath& path, const HttpRequest& request, const BodyReader& body,
-             ResponseWriter& out);
+  void Fetch(const txn::RepositoryPath& path, const Caller& caller, const HttpRequest& request,
+             const BodyReader& body, ResponseWriter& out);
   // Answers POST git-receive-pack.
   void Push(const txn::RepositoryPath& path, const Caller& caller, const HttpRequest& request,
             const BodyReader& body, ResponseWriter& out);

@@ -237,7 +237,7 @@ void RequestHandler::Git(const Route& route, const Caller& caller, const HttpReq
   if (route.kind == RequestKind::kAdvertise) {
     git_.Advertise(route.is_upload, *path, caller, request, out);
   } else {
-    route.is_upload ? git_.Fetch(*path, request, body, out)
+    route.is_upload ? git_.Fetch(*path, caller, request, body, out)
                     : git_.Push(*path, caller, request, body, out);
   }
 }

@@ -5,7 +5,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "protocol/wire/ref_completer.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -68,10 +70,7 @@ absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& conf
                            config.Number("http.maxrequestbuffer", policy.request_bytes_max_));
   REPOTXN_ASSIGN_OR_RETURN(policy.allows_filter_, config.Bool("uploadpack.allowfilter", true));
   REPOTXN_ASSIGN_OR_RETURN(policy.hidden_, config.HiddenRefs("uploadpack"));
-  for (const std::string& pattern : request.hidden_refs) {
-    policy.hidden_.push_back(pattern);
-    policy.overrides_.push_back(absl::StrCat("transfer.hideRefs=", pattern));
-  }
+  for (const std::string& pattern : request.hidden_refs) policy.Hide(pattern);
   for (const objects::ParsedConfig::Setting& setting : config.settings())
     policy.restricts_filters_ |= absl::StartsWith(setting.key, "uploadpackfilter.");
   policy.needs_git_ = std::ranges::any_of(config.settings(), ShapesPacks);
@@ -81,6 +80,38 @@ absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& conf
                              config.Has("uploadpack.allowreachablesha1inwant") ||
                              config.Has("uploadpack.allowanysha1inwant");
   return policy;
+}
+
+absl::StatusOr<FetchPolicy> FetchPolicy::Read(txn::Transaction& txn, const RepositoryId& id,
+                                              const objects::ParsedConfig& config,
+                                              const Request& request) {
+  REPOTXN_ASSIGN_OR_RETURN(FetchPolicy policy, Parse(config, request.settings));
+  if (!request.settings.conceals_hidden_refs || policy.hidden_.empty()) return policy;
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn.SelectRefs(id, {""}));
+  refs::RefList::Override head{"HEAD", {}};
+  REPOTXN_ASSIGN_OR_RETURN(head.value, txn.ReadRef(id, refs::RefName::Head()));
+  RefCompleter completer(txn, id, /*peel=*/false);
+  const auto hide_alias = [&](refs::RefList::Override& ref) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(completer.Complete(&ref));
+    if (!ref.target.empty() && objects::IsRefHidden(policy.hidden_, ref.target))
+      policy.Hide(ref.name);
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(hide_alias(head));
+  if (request.version != Version::kV2 && head.value.is_object() &&
+      objects::IsRefHidden(policy.hidden_, head.target)) {
+    return absl::FailedPreconditionError(
+        "HEAD leads to a hidden ref: use protocol version 2, or have HEAD point to a visible "
+        "branch");
+  }
+  for (refs::RefList::Override& ref : all.refs.overrides())
+    REPOTXN_RETURN_IF_ERROR(hide_alias(ref));
+  return policy;
+}
+
+void FetchPolicy::Hide(const std::string& pattern) {
+  hidden_.push_back(pattern);
+  overrides_.push_back(absl::StrCat("transfer.hideRefs=", pattern));
 }
 
 absl::Status FetchPolicy::AdmitStateless(size_t request_bytes) const {

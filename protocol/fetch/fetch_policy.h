@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "objects/config/parsed_config.h"
 #include "protocol/request.h"
+#include "txn/transaction.h"
 
 namespace repotxn::protocol {
 
@@ -32,6 +33,14 @@ class FetchPolicy {
   // kFailedPrecondition if a setting has an invalid value.
   static absl::StatusOr<FetchPolicy> Parse(const objects::ParsedConfig& config,
                                            const RequestSettings& request = {});
+
+  // As Parse(), and with RequestSettings::conceals_hidden_refs it also hides the symbolic refs of
+  // repository `id` that lead to a hidden ref. That reads all its refs. kFailedPrecondition if HEAD
+  // is one of them and the request has a protocol before version 2, in which Git names its target
+  // anyway.
+  static absl::StatusOr<FetchPolicy> Read(txn::Transaction& txn, const RepositoryId& id,
+                                          const objects::ParsedConfig& config,
+                                          const Request& request);
 
   // The patterns of the repository, followed by those of the request.
   const std::vector<std::string>& hidden() const { return hidden_; }
@@ -55,6 +64,8 @@ class FetchPolicy {
   const std::vector<std::string>& overrides() const { return overrides_; }
 
  private:
+  void Hide(const std::string& pattern);
+
   bool http_upload_pack_ = true;
   int64_t request_bytes_max_ = std::numeric_limits<int64_t>::max();
   bool allows_filter_ = true;

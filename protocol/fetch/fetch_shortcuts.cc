@@ -170,7 +170,8 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(*view.transaction, view.id));
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(config, request.settings));
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy,
+                           FetchPolicy::Read(*view.transaction, view.id, config, request));
   if (session_version == nullptr) {
     REPOTXN_RETURN_IF_ERROR(policy.AdmitStateless(input.size()));
   } else if (view.version.empty() || view.version != *session_version) {

@@ -186,7 +186,8 @@ absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
   reading.format = info.format;
   REPOTXN_ASSIGN_OR_RETURN(reading.config, txn::ReadSettings(*reading.txn, reading.id));
   REPOTXN_RETURN_IF_ERROR(reading.config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(reading.policy, FetchPolicy::Parse(reading.config, request.settings));
+  REPOTXN_ASSIGN_OR_RETURN(reading.policy,
+                           FetchPolicy::Read(*reading.txn, reading.id, reading.config, request));
   if (is_stateless) {
     REPOTXN_RETURN_IF_ERROR(reading.policy.AdmitStateless(command.value_or("").size()));
   }

@@ -199,7 +199,8 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
     store_->SuspectDamage(request.path);
     return snapshot.ok() ? config.status() : snapshot.status();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config, request.settings));
+  REPOTXN_ASSIGN_OR_RETURN(txn, store_->Begin(txn::LocalReading()));
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Read(*txn, id, *config, request));
   return Source{id.ToHex(), *snapshot, policy};
 }
 

@@ -43,7 +43,7 @@ absl::StatusOr<std::vector<RepositoryId>> Chain(txn::Transaction& transaction,
 // Appends the unhidden tips of `owner` that are new to `known`, until there are `tips_max`.
 absl::Status AppendTipsOf(txn::Transaction& transaction, const RepositoryId& owner, absl::Span<const std::string> hidden,
                           size_t tips_max, absl::flat_hash_set<ObjectId>* known, std::vector<ObjectId>* tips) {
-  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, owner, {.hides_unfetchable_refs = true}));
+  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, owner, {.conceals_hidden_refs = true}));
   // Branches go first, and are known by the time all refs are walked.
   for (const char* prefix : {"refs/heads/", ""}) {
     if (tips->size() == tips_max) break;

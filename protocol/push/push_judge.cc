@@ -45,7 +45,7 @@ absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const Repository
 }
 
 void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefReport* ref) {
-  if (!policy.IsHidden(command.name)) return;
+  if (!policy.IsHidden(command.name, ref->target)) return;
   ref->refusal = std::string(command.is_delete() ? reason::kHiddenDeletion : reason::kHidden);
 }
 
@@ -91,7 +91,7 @@ absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const Repositor
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(txn, id));
   REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, PushPolicy::Parse(config));
   policy.Override(request);
-  if (request.hides_unfetchable_refs) {
+  if (request.conceals_hidden_refs) {
     REPOTXN_ASSIGN_OR_RETURN(policy.unfetchable, config.HiddenRefs("uploadpack"));
     policy.unfetchable.insert(policy.unfetchable.end(), request.hidden_refs.begin(), request.hidden_refs.end());
   }
@@ -196,7 +196,8 @@ absl::Status PushJudge::JudgeOne(txn::Transaction& txn, const RepositoryId& id,
     return absl::OkStatus();
   }
   ref->target = found.name == name ? "" : found.name.text();
-  if (command.is_delete() && !command.is_create()) {
+  RefuseIfHidden(policy, command, ref);
+  if (ref->ok() && command.is_delete() && !command.is_create()) {
     REPOTXN_RETURN_IF_ERROR(JudgeDeletion(txn, id, policy, pass, name, found.name, ref));
   }
   if (ref->ok() && pass != Pass::kBeforeUpdateHook && !found.value.SameAs(ValueOf(command.old_value))) {

@@ -101,8 +101,9 @@ void PushPolicy::Override(const RequestSettings& settings) {
   fsck_objects = settings.fsck_objects.value_or(fsck_objects);
 }
 
-bool PushPolicy::IsHidden(absl::string_view name) const {
-  return objects::IsRefHidden(hidden, name) || objects::IsRefHidden(unfetchable, name);
+bool PushPolicy::IsHidden(absl::string_view name, absl::string_view target) const {
+  return objects::IsRefHidden(hidden, name) || objects::IsRefHidden(unfetchable, name) ||
+         (!target.empty() && objects::IsRefHidden(unfetchable, target));
 }
 
 bool PushPolicy::IsForProcReceive(absl::string_view name, bool is_create, bool is_delete) const {

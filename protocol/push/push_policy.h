@@ -28,7 +28,7 @@ struct PushPolicy {
   bool fsck_objects = false;            // receive.fsckObjects, else transfer.fsckObjects
   // transfer.hideRefs and receive.hideRefs in file order; '!' shows again what an earlier line hid.
   std::vector<std::string> hidden;
-  // The patterns for fetches, with RequestSettings::hides_unfetchable_refs. Either list hides a ref.
+  // The patterns for fetches, with RequestSettings::conceals_hidden_refs. Either list hides a ref.
   std::vector<std::string> unfetchable = {};
 
   bool warn_delete_current = false;    // receive.denyDeleteCurrent = warn
@@ -56,8 +56,8 @@ struct PushPolicy {
   // Puts the settings of one request on top of the repository's.
   void Override(const RequestSettings& settings);
 
-  // The last pattern that is the name or a directory of it decides.
-  bool IsHidden(absl::string_view name) const;
+  // The last pattern that is the name or a directory of it decides. `target` is where a symbolic ref leads.
+  bool IsHidden(absl::string_view name, absl::string_view target = "") const;
   // Whether a command goes to the proc-receive hook instead of updating its ref.
   bool IsForProcReceive(absl::string_view name, bool is_create, bool is_delete) const;
 

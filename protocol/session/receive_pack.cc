@@ -72,7 +72,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
   absl::flat_hash_set<ObjectId> known;
   shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
     const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex, shown.format);
-    if (oid.ok() && !shown.policy.IsHidden(ref.name)) known.insert(*oid);
+    if (oid.ok() && !shown.policy.IsHidden(ref.name, ref.target)) known.insert(*oid);
     return true;
   });
   REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, sharing, std::move(known), request.settings.hidden_refs));
@@ -134,7 +134,7 @@ void AddAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
   const bool hides_refs = !shown.policy.hidden.empty() || !shown.policy.unfetchable.empty();
   if (shown.refs) {
     shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
-      return (hides_refs && shown.policy.IsHidden(ref.name)) || add(ref.hex, ref.name);
+      return (hides_refs && shown.policy.IsHidden(ref.name, ref.target)) || add(ref.hex, ref.name);
     });
   }
   for (const ObjectId& oid : shown.borrowed) add(oid.ToHex(), kBorrowedName);

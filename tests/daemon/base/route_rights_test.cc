@@ -615,6 +615,32 @@ TEST_F(PlantedSecretsTest, APushBelowAdminLacksWhatOnlyFetchesHide) {
   EXPECT_THAT(refusal, ::testing::AllOf(HasSubstr("hidden ref"), Not(HasSubstr(hidden_))));
 }
 
+TEST_F(PlantedSecretsTest, ASymbolicRefToAHiddenOneIsHiddenFromGitToo) {
+  const std::string symbolic = absl::StrCat(R"( {"value":"ref: )", kHiddenRef, "\"}");
+  Must("root", "PUT " + r_ + "/-/refs/heads/alias" + symbolic);
+  const auto listed = [&](const char* holder, const char* protocol) {
+    return git_.Must("one", {"-c", protocol, "ls-remote", "--symref", UrlFor(holder, "team/a")});
+  };
+  const auto is_secret = ::testing::AnyOf(HasSubstr("s3cret"), HasSubstr(hidden_));
+  for (const char* protocol : {"protocol.version=0", "protocol.version=2"}) {
+    EXPECT_THAT(listed("root", protocol), HasSubstr(hidden_));
+    EXPECT_THAT(listed("reader", protocol),
+                ::testing::AllOf(HasSubstr("refs/heads/main"), Not(is_secret)));
+  }
+  EXPECT_THAT(Revealed("pusher", "GET /team/a.git/info/refs?service=git-receive-pack"), IsEmpty());
+  EXPECT_THAT(
+      git_.Run("one", {"push", "-f", UrlFor("pusher", "team/a"), "main~:refs/heads/alias"}).out,
+      ::testing::AllOf(HasSubstr("hidden ref"), Not(is_secret)));
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/log?rev=alias").status, 404);
+  EXPECT_EQ(Send("root", "GET " + r_ + "/-/log?rev=alias").status, 200);
+
+  Must("root", "PUT " + r_ + "/-/head" + symbolic);
+  EXPECT_THAT(listed("reader", "protocol.version=2"), Not(is_secret));
+  EXPECT_THAT(Send("reader", "GET /team/a.git/info/refs?service=git-upload-pack").text,
+              ::testing::AllOf(HasSubstr("use protocol version 2"), Not(is_secret)));
+  EXPECT_EQ(Send("reader", "GET " + r_ + "/-/log").status, 404);
+}
+
 TEST_F(PlantedSecretsTest, AReaderStillSeesWhatIsNotHidden) {
   const std::string symbolic = absl::StrCat(R"( {"value":"ref: )", kHiddenRef, "\"}");
   EXPECT_EQ(Must("reader", "GET " + r_)["head"], "ref: refs/heads/main");
