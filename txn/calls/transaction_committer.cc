@@ -34,10 +34,11 @@ bool ChangesFiles(const StagedChanges& changes) {
 }
 
 // In a cluster, a new repository has an inventory only if its entry says so.
-void LogNewInventories(const StagedChanges& changes, CommitPipeline& pipeline, wal::Note* note) {
+void LogNewInventories(const StagedChanges& changes, const CommitPipeline& pipeline,
+                       wal::Note* note) {
   for (const auto& [id, repository] : changes.repositories) {
     if (!repository.created) continue;
-    if (note->inventories.empty() && !pipeline.TryInventoryLevel()) return;
+    if (note->inventories.empty() && !pipeline.MayLogInventories()) return;
     note->inventories.push_back({id, ""});
   }
 }
@@ -177,11 +178,24 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* ch
   commit->actor = changes->record->actor();
   absl::Status status = FinishStaging(changes);
   if (!status.ok()) return NotCommitted(changes->id, std::move(status));
-  const absl::StatusOr<wal::FormatLevel> level = MakeEntry(*changes, commit, cleanup);
-  status = level.ok() ? CheckEntry(*commit, *level, changes) : level.status();
-  if (status.ok()) status = TakeLsn(changes, commit);
-  if (status.ok()) return std::nullopt;
-  CommitResult result = NotCommitted(changes->id, std::move(status));
+  const auto reserve = [&](bool logs_inventories) -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(const EntryLevels levels,
+                             MakeEntry(*changes, logs_inventories, commit, cleanup));
+    REPOTXN_RETURN_IF_ERROR(CheckEntry(*commit, changes));
+    return TakeLsn(levels, changes, commit);
+  };
+  absl::StatusOr<bool> is_reserved = reserve(/*logs_inventories=*/true);
+  if (is_reserved.ok() && !*is_reserved) {
+    CleanUp(*cleanup, NotCommitted(changes->id, absl::AbortedError("the entry is made again")));
+    cleanup->created.clear();
+    commit->parts.clear();
+    commit->object_uses.clear();
+    commit->effects = {};
+    is_reserved = reserve(/*logs_inventories=*/false);
+  }
+  REPOTXN_DCHECK(is_reserved.value_or(true));
+  if (is_reserved.ok()) return std::nullopt;
+  CommitResult result = NotCommitted(changes->id, std::move(is_reserved).status());
   CleanUp(*cleanup, result);
   return result;
 }
@@ -202,17 +216,22 @@ absl::Status TransactionCommitter::FinishStaging(StagedChanges* changes) {
   return ProveNothingIsLost(*state_, *validator_, changes);
 }
 
-absl::StatusOr<wal::FormatLevel> TransactionCommitter::MakeEntry(const StagedChanges& changes,
-                                                                 PendingCommit* commit,
-                                                                 Cleanup* cleanup) {
+absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const StagedChanges& changes,
+                                                            bool logs_inventories,
+                                                            PendingCommit* commit,
+                                                            Cleanup* cleanup) {
   cleanup->id = changes.id;
   if (ChangesFiles(changes) || payloads_->IsHeld(changes.id))
     cleanup->payload = payloads_->Of(changes.id);
   // The manifest can be large, so it does not live on while the commit waits.
   REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest,
                            BuildManifest(*root_, changes, cleanup->payload.get()));
-  if (root_->options().keep_inventories && pipeline_->is_replicated())
+  EntryLevels levels{.required = wal::FormatLevelOf(manifest)};
+  if (logs_inventories && root_->options().keep_inventories && pipeline_->is_replicated()) {
+    const bool had_none = manifest.note.inventories.empty();
     LogNewInventories(changes, *pipeline_, &manifest.note);
+    levels.has_optional_inventories = had_none && !manifest.note.inventories.empty();
+  }
   cleanup->file_bytes = LargeFileBytes(manifest);
   const absl::Status prepared = Prepare(changes, manifest, &cleanup->payload, commit);
   // Some skeletons may have been staged even if that has failed.
@@ -220,23 +239,20 @@ absl::StatusOr<wal::FormatLevel> TransactionCommitter::MakeEntry(const StagedCha
     cleanup->created.push_back(operation.id);
   cleanup->manifest_bytes = commit->prepared.body_payload.size;
   REPOTXN_RETURN_IF_ERROR(prepared);
-  return wal::FormatLevelOf(manifest);
+  levels.has_payload = cleanup->payload != nullptr && pipeline_->is_replicated() &&
+                       !cleanup->payload->files().empty();
+  return levels;
 }
 
-absl::Status TransactionCommitter::CheckEntry(const PendingCommit& commit, wal::FormatLevel level,
-                                              StagedChanges* changes) {
+absl::Status TransactionCommitter::CheckEntry(const PendingCommit& commit, StagedChanges* changes) {
   REPOTXN_RETURN_IF_ERROR(CheckNotSetAside(commit.effects));
   REPOTXN_RETURN_IF_ERROR(CheckNoneIsBlocked(*state_, *changes, commit.effects));
   REPOTXN_RETURN_IF_ERROR(CheckNoneIsReadOnly(*state_, *changes));
-  REPOTXN_RETURN_IF_ERROR(YieldToLines(commit, changes));
-  // The level never falls, so a commit that has already lost a conflict must not raise it. A
-  // follower is refused later; its dry run would report a conflict instead.
-  if (level > root_->format_level() && pipeline_->refusal().ok())
-    REPOTXN_RETURN_IF_ERROR(pipeline_->CheckFootprint(commit));
-  return pipeline_->RequireFormatLevel(level);
+  return YieldToLines(commit, changes);
 }
 
-absl::Status TransactionCommitter::TakeLsn(StagedChanges* changes, PendingCommit* commit) {
+absl::StatusOr<bool> TransactionCommitter::TakeLsn(const EntryLevels& levels,
+                                                   StagedChanges* changes, PendingCommit* commit) {
   pipeline_->AwaitPackMerge(commit->effects, changes->limit);
   ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
   absl::Status reserved;
@@ -245,11 +261,17 @@ absl::Status TransactionCommitter::TakeLsn(StagedChanges* changes, PendingCommit
     REPOTXN_RETURN_IF_ERROR(looks.Take());
     REPOTXN_RETURN_IF_ERROR(CheckNotDeferred(*changes, commit->effects));
     REPOTXN_RETURN_IF_ERROR(changes->record->Admit());
+    absl::StatusOr<bool> has_levels = pipeline_->RaiseLevelsFor(levels, commit);
+    if (!has_levels.value_or(false)) {
+      changes->record->Reopen();
+      return has_levels;
+    }
     reserved = pipeline_->committer()->Reserve(commit);
     if (!reserved.ok()) changes->record->Reopen();
   } while (commit->are_looks_outdated());
   if (!reserved.ok() && commit->lost_on) NoteLoss(*commit, *commit->lost_on, changes);
-  return reserved;
+  REPOTXN_RETURN_IF_ERROR(reserved);
+  return true;
 }
 
 absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,

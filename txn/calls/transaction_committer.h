@@ -75,14 +75,15 @@ class TransactionCommitter {
   std::optional<CommitResult> ReserveEntry(StagedChanges* changes, PendingCommit* commit,
                                            Cleanup* cleanup);
   // The steps of ReserveEntry(), in order. The first adds the packs that the calls have left for
-  // the commit. The second encodes the entry, and returns the format level that it needs.
+  // the commit. The second encodes the entry.
   absl::Status FinishStaging(StagedChanges* changes);
-  absl::StatusOr<wal::FormatLevel> MakeEntry(const StagedChanges& changes, PendingCommit* commit,
-                                             Cleanup* cleanup);
+  absl::StatusOr<EntryLevels> MakeEntry(const StagedChanges& changes, bool logs_inventories,
+                                        PendingCommit* commit, Cleanup* cleanup);
   // Refuses what the repositories or the store cannot take, whatever the conflict check will say.
-  absl::Status CheckEntry(const PendingCommit& commit, wal::FormatLevel level,
-                          StagedChanges* changes);
-  absl::Status TakeLsn(StagedChanges* changes, PendingCommit* commit);
+  absl::Status CheckEntry(const PendingCommit& commit, StagedChanges* changes);
+  // Returns false, and takes none, if CommitPipeline::RaiseLevelsFor() does.
+  absl::StatusOr<bool> TakeLsn(const EntryLevels& levels, StagedChanges* changes,
+                               PendingCommit* commit);
   // Lets the writers that stand in line for the keys of `commit` go first. kAborted if it is put
   // off.
   absl::Status YieldToLines(const PendingCommit& commit, StagedChanges* changes);

@@ -157,17 +157,22 @@ absl::Status CommitPipeline::TakeCompactLevel() {
   return root_->RaiseFormatLevel(wal::kCompactFormatLevel);
 }
 
-bool CommitPipeline::TryCompactLevel(bool may_raise) {
-  constexpr absl::Duration kPauseMin = absl::Seconds(10);
-  if (is_compact_.load(std::memory_order_acquire)) return true;
-  const bool has_level = root_->format_level() >= wal::kCompactFormatLevel;
+bool CommitPipeline::IsCompactLevelDue(const PendingCommit& commit) const {
+  if (is_compact_.load(std::memory_order_acquire)) return false;
   // Turning inventories off is the older way to keep a store's level.
   const StoreOptions& options = root_->options();
-  if (!has_level && !(may_raise && options.take_compact_format && options.keep_inventories))
-    return false;
+  const bool may_raise =
+      !commit.is_of_store && options.take_compact_format && options.keep_inventories;
+  return (may_raise || root_->format_level() >= wal::kCompactFormatLevel) &&
+         absl::ToInt64Nanoseconds(root_->clock()->Monotonic()) >= compact_level_due_ns_.load();
+}
+
+bool CommitPipeline::TryCompactLevel() {
+  constexpr absl::Duration kPauseMin = absl::Seconds(10);
+  const bool has_level = root_->format_level() >= wal::kCompactFormatLevel;
   int64_t due = compact_level_due_ns_.load();
   const absl::Duration begun = root_->clock()->Monotonic();
-  if (absl::ToInt64Nanoseconds(begun) < due || !refusal().ok() ||
+  if (absl::ToInt64Nanoseconds(begun) < due ||
       !compact_level_due_ns_.compare_exchange_strong(due, std::numeric_limits<int64_t>::max()))
     return false;
   if (!TakeCompactLevel().ok()) {
@@ -189,13 +194,50 @@ std::string CommitPipeline::EncodeForLog(const wal::Manifest& manifest) const {
   return is_compact_.load() ? wal::EncodeCompactManifest(manifest) : wal::EncodeManifest(manifest);
 }
 
-bool CommitPipeline::TryInventoryLevel() {
-  constexpr absl::Duration kPause = absl::Seconds(10);
-  const auto now = [this] { return absl::ToInt64Nanoseconds(root_->clock()->Monotonic()); };
-  if (!refusal().ok() || now() < inventory_level_due_ns_.load()) return false;
-  if (RequireFormatLevel(wal::kInventoryFormatLevel).ok()) return true;
-  inventory_level_due_ns_.store(now() + absl::ToInt64Nanoseconds(kPause));
-  return false;
+bool CommitPipeline::MayLogInventories() const {
+  return refusal().ok() &&
+         absl::ToInt64Nanoseconds(root_->clock()->Monotonic()) >= inventory_level_due_ns_.load();
+}
+
+absl::Status CommitPipeline::ForeseeRefusal(const PendingCommit& commit) {
+  // On a follower the dry run would report a conflict, so this comes first.
+  REPOTXN_RETURN_IF_ERROR(refusal());
+  REPOTXN_RETURN_IF_ERROR(commit.limit.Check());
+  if (committer_->is_draining()) return absl::UnavailableError("store is closing");
+  return committer_->DryRun(commit);
+}
+
+absl::StatusOr<bool> CommitPipeline::RaiseLevelsFor(const EntryLevels& levels,
+                                                    PendingCommit* commit) {
+  const wal::FormatLevel needed = levels.has_optional_inventories
+                                      ? std::max(levels.required, wal::kInventoryFormatLevel)
+                                      : levels.required;
+  const wal::FormatLevel level = root_->format_level();
+  bool wants_journal = levels.has_payload && role_->is_replica() &&
+                       root_->options().keep_inventories && level < wal::kJournalFormatLevel;
+  bool wants_compact = IsCompactLevelDue(*commit);
+  if (needed > level || wants_journal || wants_compact) {
+    if (absl::Status refused = ForeseeRefusal(*commit); !refused.ok()) {
+      if (needed > level) return refused;
+      // The reservation finds the same, and also tells the next attempt where to stand in line.
+      wants_journal = wants_compact = false;
+    }
+  }
+  // This is the only raise that can refuse the commit, so it is the first.
+  REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(levels.required));
+  if (levels.has_optional_inventories && !RequireFormatLevel(wal::kInventoryFormatLevel).ok()) {
+    constexpr absl::Duration kPause = absl::Seconds(10);
+    inventory_level_due_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic() + kPause));
+    return false;
+  }
+  if (wants_journal) role_->TryJournalLevel();
+  // An entry is valid in either encoding, and one in a payload file is not worth sending again.
+  if (wants_compact && TryCompactLevel() && !commit->prepared.body_is_payload()) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest,
+                             wal::DecodeManifest(commit->prepared.body));
+    REPOTXN_ASSIGN_OR_RETURN(commit->prepared, wal::PrepareCompactEntry(manifest));
+  }
+  return true;
 }
 
 absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
@@ -205,9 +247,8 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   if (absl::Status valid = ValidateOwnManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
-  auto prepared = TryCompactLevel(/*may_raise=*/!commit->is_of_store)
-                      ? wal::PrepareCompactEntry(manifest)
-                      : wal::PrepareEntry(manifest);
+  auto prepared = is_compact_.load(std::memory_order_acquire) ? wal::PrepareCompactEntry(manifest)
+                                                              : wal::PrepareEntry(manifest);
   // A record may fill a quarter of a segment. Nobody can make a prune, a fork or a purge smaller.
   constexpr int64_t kRecordHeadersBytesMax = 1024;
   const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
@@ -239,7 +280,6 @@ absl::Status CommitPipeline::StagePayload(const TransactionId& id, TransactionPa
   // The commits whose payload has travelled together arrive here together, and share the sync.
   if (staged.ok()) staged = payload.AwaitJournal();
   payload_times_.Add(root_->clock()->Monotonic() - begun);
-  if (staged.ok()) role_->TryJournalLevel();
   return staged;
 }
 
@@ -294,11 +334,13 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   commit->is_of_store = true;
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(wal::FormatLevelOf(manifest)));
     for (const wal::LoggedInventory& inventory : manifest.note.inventories)
       reads.whole_repositories.push_back(inventory.id);
     REPOTXN_RETURN_IF_ERROR(PrepareManifest(manifest, reads, &payload, commit.get()));
-    return FillEffectsToPublish(manifest, nullptr, &commit->effects);
+    REPOTXN_RETURN_IF_ERROR(FillEffectsToPublish(manifest, nullptr, &commit->effects));
+    const EntryLevels levels{.required = wal::FormatLevelOf(manifest),
+                             .has_payload = !payload->files().empty()};
+    return RaiseLevelsFor(levels, commit.get()).status();
   };
   if (absl::Status prepared = prepare(); !prepared.ok()) {
     return NotCommitted(manifest.transaction_id, std::move(prepared));

@@ -27,6 +27,15 @@ class Freshness;
 
 CommitResult NotCommitted(const TransactionId& id, absl::Status why);
 
+// The format levels that an entry needs.
+struct EntryLevels {
+  wal::FormatLevel required = wal::kBaseFormatLevel;
+  // It logs inventories that it could do without, and `required` does not count them.
+  bool has_optional_inventories = false;
+  // It has payload files, which a cluster sends faster at the level of the journal.
+  bool has_payload = false;
+};
+
 class CommitPipeline {
  public:
   // `log` has been acquired and ends at `tail`. `queue` gives the group limits and the space
@@ -42,11 +51,16 @@ class CommitPipeline {
   // it is created if the manifest needs it.
   absl::Status PrepareManifest(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                                std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
-  // Raises the format level of the store, and of its cluster, before an entry of `level` is logged.
+  // The one place where a commit raises the format level, to what it needs and to what the options
+  // ask for. The level never falls, so this comes after every refusal, just before the reservation,
+  // and raises nothing for a commit that has lost a conflict already. Returns false if the cluster
+  // cannot take the optional inventories: the entry must then be made again without them.
+  absl::StatusOr<bool> RaiseLevelsFor(const EntryLevels& levels, PendingCommit* commit);
+  // Raises the format level of the store, and of its cluster, for work that precedes its entry.
   absl::Status RequireFormatLevel(wal::FormatLevel level);
-  // Tries RequireFormatLevel() for inventories, which no commit should fail or keep waiting for.
-  // After a failure it returns false for a while without asking the other nodes.
-  bool TryInventoryLevel();
+  // Whether an entry should have optional inventories. It is false for a while after
+  // RaiseLevelsFor() has returned false, so that few commits wait for the other nodes.
+  bool MayLogInventories() const;
   // Both return kAborted with the conflict if a locked key was written after the snapshot.
   absl::Status CheckFootprint(const PendingCommit& check);
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);
@@ -98,13 +112,16 @@ class CommitPipeline {
   void AddTo(StoreMetrics* metrics) const;
 
  private:
-  // Whether entries get the compact encoding. If `may_raise` and the options allow it, this first
-  // tries to raise the store. No commit fails for that, only one waits, and a failure is followed
-  // by a pause.
-  bool TryCompactLevel(bool may_raise);
+  // Whether TryCompactLevel() should be called before `commit` is logged.
+  bool IsCompactLevelDue(const PendingCommit& commit) const;
+  // Returns whether entries get the compact encoding from now on. No commit fails for that, only
+  // one waits, and a failure is followed by a pause.
+  bool TryCompactLevel();
   absl::Status TakeCompactLevel();
   // Encodes `manifest` as TryCompactLevel() has last allowed.
   std::string EncodeForLog(const wal::Manifest& manifest) const;
+  // What Committer::Reserve() would refuse `commit` with, as far as that is known already.
+  absl::Status ForeseeRefusal(const PendingCommit& commit);
   // Makes `payload` durable, in a cluster also on other nodes.
   absl::Status StagePayload(const TransactionId& id, TransactionPayload& payload);
   // Replaces the time of a prepared entry, and all of its effects that follow from the time.

@@ -12,6 +12,7 @@
 #include "tests/txn/replicas.h"
 #include "txn/commit/feature_level.h"
 #include "txn/format/outcome_block.h"
+#include "txn/read_only.h"
 #include "txn/state/stored_level.h"
 #include "wal/format/manifest_codec.h"
 
@@ -69,8 +70,62 @@ class CompactFormatTest : public ::testing::Test {
         txn::RebuildCatalogue({&world.fs(), &world.clock(), &world.random()}, World::Options()));
   }
 
+  // Each refused transaction would need the levels of a dot name, and in a cluster those of an
+  // inventory and of the journal. `reopen` gives `world` the default options.
+  template <typename Reopen>
+  static void RefuseWrites(World& world, const RepositoryId& id, const RepositoryId& frozen,
+                           Reopen reopen) {
+    ASSERT_OK(world.store()
+                  .Run({}, [&](auto& txn) { return txn::SetReadOnly(txn, frozen, true); })
+                  .status);
+    reopen();
+    const auto begin = [&](const RepositoryId& written, const txn::BeginOptions& options) {
+      auto txn = world.store().Begin(options).value();
+      EXPECT_OK(txn->CreateRepository(Path(".new"), {}));
+      EXPECT_OK(
+          txn->PutFile(written, "large", {std::string(wal::kInlineContentBytesMax + 1, 'x')}));
+      return txn;
+    };
+    EXPECT_THAT(begin(frozen, {})->Commit().status, StatusIs(absl::StatusCode::kPermissionDenied));
+    storage::CancellationSource source;
+    txn::BeginOptions options;
+    options.cancellation = source.get_token();
+    const auto cancelled = begin(id, options);
+    source.request_stop();
+    EXPECT_THAT(cancelled->Commit().status, StatusIs(absl::StatusCode::kCancelled));
+  }
+
   World world_;
 };
+
+TEST_F(CompactFormatTest, ARefusedWriteRaisesNoLevel) {
+  txn::StoreOptions kept = World::Options();
+  kept.take_compact_format = false;
+  ASSERT_OK(world_.Open(kept));
+  const RepositoryId id = world_.Create("a"), frozen = world_.Create("b");
+  RefuseWrites(world_, id, frozen, [&] { ASSERT_OK(world_.Reopen()); });
+  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+  Move(world_, id, 1);
+  EXPECT_EQ(LevelOf(world_), kCompact);
+}
+
+TEST_F(CompactFormatTest, AWriteThatHasLostAConflictRaisesNoLevel) {
+  FaultFileSystem fault(&world_.fs());
+  ASSERT_OK(world_.OpenOn(&fault));
+  // The winner commits during the pause after a failed raise.
+  fault.AddRule({.operation = FileOperation::kRename, .status = absl::UnavailableError("rename")});
+  const RepositoryId id = world_.Create("a");
+  {
+    const auto loser = world_.Begin();
+    ASSERT_OK(loser->ReadRef(id, Branch("main")));
+    ASSERT_OK(loser->UpdateRef(id, {.name = Branch("main"), .value = World::At(2)}));
+    Move(world_, id, 1);
+    world_.clock().Advance(absl::Seconds(10));
+    EXPECT_THAT(loser->Commit().status, StatusIs(absl::StatusCode::kAborted));
+  }
+  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+  world_.Drop();
+}
 
 TEST_F(CompactFormatTest, TheFirstCommitTakesItAndOlderOutcomesStay) {
   txn::StoreOptions kept = World::Options();
@@ -202,6 +257,29 @@ TEST_F(CompactFormatTest, ARestoreKeepsOutcomesAndFindsTheFeatureLevel) {
   ExpectOutcome(restored, in_archive);
   EXPECT_EQ(World::Name(restored.Read(id, Branch("main"))), "c2");
   EXPECT_FALSE(restored.store().cache()->is_in_use());
+}
+
+TEST_F(CompactFormatTest, ARefusedWriteRaisesNoNodeOfACluster) {
+  Replicas nodes(3);
+  txn::StoreOptions kept = World::Options();
+  kept.keep_inventories = false;
+  for (size_t node = 0; node < nodes.size(); ++node) ASSERT_OK(nodes.Open(node, kept));
+  ASSERT_OK(nodes.replica(0).Found(nodes.names()));
+  ASSERT_OK(nodes.replica(0).TakeOver());
+  const RepositoryId id = nodes.Create(0, "a"), frozen = nodes.Create(0, "b");
+  RefuseWrites(nodes.world(0), id, frozen, [&] {
+    nodes.world(0).Drop();
+    ASSERT_OK(nodes.Open(0));
+    ASSERT_OK(nodes.replica(0).TakeOver());
+  });
+  for (size_t node = 0; node < nodes.size(); ++node)
+    EXPECT_EQ(LevelOf(nodes.world(node)), wal::kBaseFormatLevel);
+
+  // An old member refuses the dot name. It only costs an ordinary repository its inventory.
+  nodes.link(2)->Serve("format.newest_level", nullptr);
+  EXPECT_THAT(CreateDotGroup(nodes.world(0)), StatusIs(absl::StatusCode::kFailedPrecondition));
+  Move(nodes.world(0), nodes.Create(0, "c"), 1);
+  EXPECT_EQ(LevelOf(nodes.world(0)), wal::kBaseFormatLevel);
 }
 
 class CompactClusterTest : public CompactFormatTest {
