@@ -10,7 +10,7 @@
 //   objects              new loose objects and packs; see txn/staging/captured_objects.h
 // What Git leaves for its own use and nobody misses, ignored at the top of the repository: FETCH_HEAD, COMMIT_EDITMSG,
 // TAG_EDITMSG, NOTES_EDITMSG, EDIT_DESCRIPTION (scratch files); FETCH_HEAD is written in place, so snapshots have none.
-// Reflog records inside reftables are ignored too.
+// Reflog records inside reftables are ignored too, and so are commit-graphs, multi-pack indexes and bitmaps.
 // Everything else is foreign (ForeignKind): it is reported by name and makes the capture fail; nothing is dropped.
 //
 // Thread-safe: pure functions.
@@ -39,7 +39,7 @@ enum class ForeignKind : uint8_t {
   kSpecialFile,     // device, socket, pipe
   kLockFile,        // *.lock, gc.pid: something was interrupted, or still runs
   kReflog,          // a store keeps no reflogs
-  kObjectFile,      // below objects/ and neither a loose object nor a pack with its index: keep files, graphs, temporaries
+  kObjectFile,      // below objects/ and neither a loose object nor a pack with its index: keep files, temporaries
   kAlternates,      // objects/info/alternates was changed
   kWrittenInPlace,  // a file was changed in place and has another hard link, through which it can still change
   kKindChanged,     // a file where a directory was, or the other way round

@@ -89,6 +89,7 @@ absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& comma
       "gc.autoDetach=false",
       "receive.autogc=false",
       "maintenance.auto=false",
+      "fetch.writeCommitGraph=false",
       absl::StrCat("safe.directory=", command.repository),
   };
   if (command.is_check) {

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
@@ -27,6 +28,12 @@ constexpr absl::string_view kObjects = "objects/";
 bool IsScratch(absl::string_view path) {
   return path == "FETCH_HEAD" || path == "COMMIT_EDITMSG" || path == "TAG_EDITMSG" ||
          path == "NOTES_EDITMSG" || path == "EDIT_DESCRIPTION";
+}
+
+// Housekeeping writes the repository's own, so nothing is lost with these.
+bool IsDerivedFile(absl::string_view path) {
+  const PathKind kind = objects::ClassifyPath(path).kind;
+  return objects::DerivedKindOf(path) || kind == PathKind::kPackBitmap || kind == PathKind::kMultiPackChain;
 }
 
 class Differ {
@@ -82,7 +89,7 @@ class Differ {
       return;
     }
     if (old != nullptr && IsUntouched(*old, item)) return;
-    if (IsScratch(path)) return;
+    if (IsScratch(path) || IsDerivedFile(path)) return;
     // Git renews the time of an object that it would write again, and a local clone links to it.
     const bool is_lent = absl::StartsWith(path, kLentPackPrefix) || objects::ClassifyPath(path).kind == PathKind::kLooseObject;
     if (is_lent && old != nullptr && old->inode == item.inode && old->size == item.size) return;

@@ -67,7 +67,7 @@ TEST(ClosedGitTest, CommandLineIsExactlyThis) {
                           ::testing::MatchesRegex("pack.threads=[1-4]"), "-c", "grep.threads=1",
                           "-c", "index.threads=1", "-c", "gc.auto=0",
                           "-c", "gc.autoDetach=false", "-c", "receive.autogc=false", "-c",
-                          "maintenance.auto=false", "-c", "safe.directory=/srv/x.git", "-c",
+                          "maintenance.auto=false", "-c", "fetch.writeCommitGraph=false", "-c", "safe.directory=/srv/x.git", "-c",
                           "core.commitGraph=false", "-c", "core.multiPackIndex=false", "-c", "uploadpack.allowFilter=true", "rev-list",
                           "--all"));
   EXPECT_THAT(environment, ::testing::Contains("GIT_NO_REPLACE_OBJECTS=1"));

@@ -433,8 +433,6 @@ INSTANTIATE_TEST_SUITE_P(
                   std::filesystem::create_directory(at + "/objects/pack");
                   Leave(at + "/objects/pack/tmp_pack_x");
                 }},
-        Foreign{"CommitGraph", ForeignKind::kObjectFile, "objects/info/commit-graph",
-                [](const std::string& at) { GitWorld::Git(at, {"commit-graph", "write", "--reachable"}); }},
         Foreign{"Alternates", ForeignKind::kAlternates, "objects/info/alternates",
                 [](const std::string& at) {
                   std::ofstream(at + "/objects/info/alternates", std::ios::app) << "/elsewhere\n";
@@ -473,6 +471,27 @@ TEST_F(WriteSnapshotTest, IsCapturedOnceItIsInOrderAgain) {
   Leave(lock);
   ASSERT_THAT(txn->Capture(snapshot), StatusIs(absl::StatusCode::kFailedPrecondition));
   std::filesystem::remove(lock);
+
+  ASSERT_THAT(txn->Capture(snapshot), IsOk());
+  ASSERT_TRUE(txn->Commit().committed());
+
+  EXPECT_TRUE(world_.Read(a_, "refs/heads/main").SameAs(At(1)));
+}
+
+TEST_F(WriteSnapshotTest, IgnoresDerivedFiles) {
+  auto txn = Begin();
+  WriteSnapshot* const snapshot = Open(*txn, {a_});
+  const std::string at = snapshot->absolute_path(a_);
+  GitWorld::RunIn(*snapshot, a_, {Point("refs/heads/main", 1)});
+  GitWorld::Git(at, {"commit-graph", "write", "--reachable", "--split"});
+  ASSERT_TRUE(std::filesystem::exists(at + "/objects/info/commit-graphs/commit-graph-chain"));
+  std::filesystem::create_directories(at + "/objects/pack/multi-pack-index.d");
+  const std::string hash(40, 'a');
+  for (const std::string& name : std::vector<std::string>{"info/commit-graph", "pack/multi-pack-index", "pack/pack-" + hash + ".bitmap",
+                                                          "pack/multi-pack-index-" + hash + ".bitmap",
+                                                          "pack/multi-pack-index.d/multi-pack-index-chain"}) {
+    Leave(absl::StrCat(at, "/objects/", name));
+  }
 
   ASSERT_THAT(txn->Capture(snapshot), IsOk());
   ASSERT_TRUE(txn->Commit().committed());
