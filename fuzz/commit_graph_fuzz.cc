@@ -35,7 +35,7 @@ bool ReadFuzzedGraph(storage::FileSystem& fs, const storage::StorePath& reposito
   bool is_consistent = true;
   for (uint32_t place = 0; place < reader.commits(); ++place) {
     is_consistent &= reader.Find(reader.IdAt(place)) == place;
-    is_consistent &= !reader.TreeAt(place).empty() && reader.TimeAt(place) >= 0;
+    is_consistent &= !reader.TreeAt(place).empty() && reader.TimeAt(place) <= kGraphTimeMax;
     reader.MayChange(place, hashes);
     for (const uint32_t parent : reader.ParentsAt(place))
       is_consistent &= reader.LevelAt(parent) < reader.LevelAt(place);

@@ -37,7 +37,11 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (const auto commit = ParseCommit(bytes, format); commit.ok()) {
       RawCommit raw;
       REPOTXN_DCHECK(ParseRawCommit(bytes, format, &raw, [](const repotxn::ObjectId&) {}).ok());
-      REPOTXN_DCHECK(raw.CommitterTime() == commit->committer.time);
+      REPOTXN_DCHECK(WalkTimeOf(bytes, format).value_or(0) == raw.WalkTime());
+      if (const auto regular = FormatCommit(*commit, format); regular.ok()) {
+        REPOTXN_DCHECK(WalkTimeOf(*regular, format).value_or(0) ==
+                       static_cast<uint64_t>(commit->committer.time));
+      }
       auto expected = commit->parents;
       expected.insert(expected.begin(), commit->tree);
       const auto links = ParseObjectLinks(ObjectType::kCommit, bytes, format);
@@ -63,7 +67,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   if (IsDotGit(bytes) || IsDotGitmodules(bytes) || IsDotGitattributes(bytes))
     REPOTXN_DCHECK(size >= 4);
-  REPOTXN_DCHECK(!IsPlainGitmodules(bytes) || CheckGitmodules(bytes).ok());
   REPOTXN_DCHECK(!IsPlainSymlinkName(bytes) || !IsDotGitmodules(bytes));
   for (const absl::Status& status :
        {CheckGitmodules(bytes), CheckGitattributes(bytes), ParseRevision(bytes).status()})

@@ -49,7 +49,8 @@ absl::Status CheckGraphPage(const storage::ReadableFile& file, const LayerSeal& 
 }
 
 absl::StatusOr<LayerSeal> ReadLayerSeal(const storage::ReadableFile& file,
-                                        const storage::StorePath& repository, ObjectFormat format) {
+                                        const storage::StorePath& repository, ObjectFormat format,
+                                        SealAge oldest) {
   REPOTXN_ASSIGN_OR_RETURN(const int64_t signed_size, file.Size());
   const auto size = static_cast<uint64_t>(signed_size);
   REPOTXN_ASSIGN_OR_RETURN(const std::string head,
@@ -64,14 +65,16 @@ absl::StatusOr<LayerSeal> ReadLayerSeal(const storage::ReadableFile& file,
     return GraphIsForeign();
   // The first page has the layout, and its hash also covers the header of the seal.
   REPOTXN_RETURN_IF_ERROR(CheckGraphPage(file, seal, 0));
+  if (AgeOfSeal(seal.bytes) < oldest) return GraphIsForeign();
   return seal;
 }
 
 }  // namespace
 
 absl::StatusOr<bool> IsSealedLayer(const storage::ReadableFile& file,
-                                   const storage::StorePath& repository, ObjectFormat format) {
-  const absl::StatusOr<LayerSeal> seal = ReadLayerSeal(file, repository, format);
+                                   const storage::StorePath& repository, ObjectFormat format,
+                                   SealAge oldest) {
+  const absl::StatusOr<LayerSeal> seal = ReadLayerSeal(file, repository, format, oldest);
   absl::Status status = seal.status();
   const uint64_t pages = seal.ok() ? PageTable::PagesOf(seal->layout[GraphChunk::kSeal].begin) : 0;
   for (uint64_t page = 1; page < pages && status.ok(); ++page)
@@ -83,7 +86,8 @@ absl::StatusOr<bool> IsSealedLayer(const storage::ReadableFile& file,
 
 absl::StatusOr<std::shared_ptr<CommitGraph>> CommitGraph::Open(storage::FileSystem* fs,
                                                                const storage::StorePath& repository,
-                                                               ObjectFormat format) {
+                                                               ObjectFormat format,
+                                                               SealAge oldest) {
   // A store writes only chains, and Git prefers this file to a chain.
   REPOTXN_ASSIGN_OR_RETURN(const bool is_whole, storage::Exists(*fs, repository / kCommitGraph));
   if (is_whole) return GraphIsForeign();
@@ -95,17 +99,17 @@ absl::StatusOr<std::shared_ptr<CommitGraph>> CommitGraph::Open(storage::FileSyst
   std::shared_ptr<CommitGraph> graph(new CommitGraph(fs, format));
   std::string bases;
   for (const std::string& hash : *hashes) {
-    const absl::Status added = graph->AddLayer(repository, hash, &bases);
+    const absl::Status added = graph->AddLayer(repository, hash, oldest, &bases);
     REPOTXN_RETURN_IF_ERROR(absl::IsNotFound(added) ? GraphIsDamaged() : added);
   }
   return graph;
 }
 
 absl::Status CommitGraph::AddLayer(const storage::StorePath& repository, const std::string& hash,
-                                   std::string* bases) {
+                                   SealAge oldest, std::string* bases) {
   const storage::StorePath path = repository / LayerPath(hash);
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
-  REPOTXN_ASSIGN_OR_RETURN(LayerSeal seal, ReadLayerSeal(*file, repository, format_));
+  REPOTXN_ASSIGN_OR_RETURN(LayerSeal seal, ReadLayerSeal(*file, repository, format_, oldest));
   const GraphLayout& layout = seal.layout;
   // The places of parents count through all layers, so each must lie on those it was written for.
   const std::string checksum = seal.bytes.substr(layout[GraphChunk::kSeal].size);
@@ -116,6 +120,7 @@ absl::Status CommitGraph::AddLayer(const storage::StorePath& repository, const s
     return GraphIsDamaged();
 
   *bases += checksum;
+  age_ = std::min(age_, AgeOfSeal(seal.bytes));
   missing_filters_ += LoadBigEndian32(&seal.bytes[12]);
   layers_.push_back({path, layout, commits_, std::move(seal.bytes),
                      std::make_unique<PageTable>(layout[GraphChunk::kSeal].begin)});
@@ -235,8 +240,8 @@ uint32_t CommitGraphReader::LevelAt(uint32_t place) {
   return LoadBigEndian32(RowWords(place) + 8) >> 2;
 }
 
-int64_t CommitGraphReader::TimeAt(uint32_t place) {
-  return static_cast<int64_t>(LoadBigEndian64(RowWords(place) + 8) & ((uint64_t{1} << 34) - 1));
+uint64_t CommitGraphReader::TimeAt(uint32_t place) {
+  return LoadBigEndian64(RowWords(place) + 8) & kGraphTimeMax;
 }
 
 CommitGraphReader::Parents CommitGraphReader::ParentsAt(uint32_t place) {

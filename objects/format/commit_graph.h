@@ -26,24 +26,28 @@ namespace repotxn::objects {
 
 // Whether every page of this layer is as it was sealed for `repository`. It reads the whole file.
 absl::StatusOr<bool> IsSealedLayer(const storage::ReadableFile& file,
-                                   const storage::StorePath& repository, ObjectFormat format);
+                                   const storage::StorePath& repository, ObjectFormat format,
+                                   SealAge oldest = SealAge::kCurrent);
 
 // It keeps no file open. Thread-safe. The file system must outlive it.
 class CommitGraph {
  public:
   // Errors, besides those of the file system
   //   kNotFound            the repository has no graph.
-  //   kFailedPrecondition  it has one that was not sealed for it.
-  //   kDataLoss            a part is damaged or missing.
+  //   kFailedPrecondition  it has one that was not sealed for it, or with a seal older than
+  //   `oldest`. kDataLoss            a part is damaged or missing.
   static absl::StatusOr<std::shared_ptr<CommitGraph>> Open(storage::FileSystem* fs,
                                                            const storage::StorePath& repository,
-                                                           ObjectFormat format);
+                                                           ObjectFormat format,
+                                                           SealAge oldest = SealAge::kCurrent);
 
   // The commits have the places from 0 to commits() - 1.
   uint32_t commits() const { return commits_; }
   // The checksums that name the layers, the lowest first.
   std::vector<std::string> LayerHashes() const;
   int64_t missing_filters() const { return missing_filters_; }
+  // That of the oldest seal.
+  SealAge age() const { return age_; }
   // The code of an error that a reader has met, or kOk.
   absl::StatusCode failure() const { return failure_.load(std::memory_order_relaxed); }
 
@@ -63,13 +67,14 @@ class CommitGraph {
 
   CommitGraph(storage::FileSystem* fs, ObjectFormat format) : fs_(fs), format_(format) {}
   absl::Status AddLayer(const storage::StorePath& repository, const std::string& hash,
-                        std::string* bases);
+                        SealAge oldest, std::string* bases);
 
   storage::FileSystem* const fs_;
   const ObjectFormat format_;
   std::vector<Layer> layers_;
   uint32_t commits_ = 0;
   int64_t missing_filters_ = 0;
+  SealAge age_ = SealAge::kCurrent;
   std::atomic<absl::StatusCode> failure_{absl::StatusCode::kOk};
 };
 
@@ -89,8 +94,8 @@ class CommitGraphReader {
   ObjectId TreeAt(uint32_t place);
   // It is above the levels of the parents.
   uint32_t LevelAt(uint32_t place);
-  // The low 34 bits of the committer's time.
-  int64_t TimeAt(uint32_t place);
+  // It is at most kGraphTimeMax.
+  uint64_t TimeAt(uint32_t place);
   Parents ParentsAt(uint32_t place);
   // False only if the path with these PathFilterHashes() is the same in the first parent.
   bool MayChange(uint32_t place, absl::Span<const uint32_t> hashes);

@@ -25,13 +25,13 @@ void AppendGraphNumber(uint64_t value, std::string* out) {
 }
 
 // A filter that was computed has at least one byte.
-uint64_t CountEmptyFilters(absl::string_view ends, uint64_t commits) {
-  uint64_t filled = 0;
+uint32_t CountEmptyFilters(absl::string_view ends, size_t commits) {
+  uint32_t filled = 0;
   for (uint32_t last = 0; !ends.empty(); ends.remove_prefix(4)) {
     const uint32_t end = LoadBigEndian32(ends.data());
     if (std::exchange(last, end) < end) ++filled;
   }
-  return commits - filled;
+  return static_cast<uint32_t>(commits) - filled;
 }
 
 }  // namespace
@@ -87,6 +87,12 @@ bool GraphLayout::HasFittingSizes(size_t id_bytes, size_t bases) const {
 
 uint64_t GraphOwnerOf(absl::string_view directory_name) { return storage::Xxh3(directory_name); }
 
+SealAge AgeOfSeal(absl::string_view seal) {
+  REPOTXN_DCHECK(seal.size() >= kGraphSealHeaderBytes);
+  const bool is_current = LoadBigEndian32(&seal[8]) >= std::to_underlying(SealAge::kCurrent);
+  return is_current ? SealAge::kCurrent : SealAge::kOutdated;
+}
+
 uint64_t GraphPageHash(absl::string_view seal_header, uint64_t number, absl::string_view page) {
   REPOTXN_DCHECK(seal_header.size() == kGraphSealHeaderBytes);
   return storage::Xxh3Seeded(page, storage::Xxh3Seeded(seal_header, number));
@@ -116,7 +122,8 @@ absl::StatusOr<std::string> FormatSealedLayer(GraphChunkBytes chunks, ObjectForm
 
   std::string header;
   AppendGraphNumber(owner, &header);
-  AppendGraphNumber(CountEmptyFilters(chunks[GraphChunk::kFilterEnds],
+  AppendBigEndian32(std::to_underlying(SealAge::kCurrent), &header);
+  AppendBigEndian32(CountEmptyFilters(chunks[GraphChunk::kFilterEnds],
                                       chunks[GraphChunk::kIds].size() / id_bytes),
                     &header);
   file.reserve(offset);

@@ -5,7 +5,8 @@
 // writes for it, and uses no others. The seal is the last chunk, with big-endian numbers:
 //
 //   8 bytes     the hash of the name of the repository's directory, which has its id
-//   8 bytes     the number of commits that lack their changed-path filter
+//   4 bytes     its SealAge, which release 0.8.0 writes as zero and does not read
+//   4 bytes     the number of commits that lack their changed-path filter
 //   8 each      a hash of each page (page_table.h) of the bytes before the seal
 //
 // Private to the library. Thread-safe.
@@ -39,12 +40,22 @@ inline constexpr size_t kGraphChunks = 10;
 
 // Two parents, 30 bits of level and 34 of time.
 inline constexpr size_t kGraphRowWordsBytes = 16;
+// A row has RawCommit::WalkTime() if that is less than this. Otherwise only the commit tells it.
+inline constexpr uint64_t kGraphTimeMax = (uint64_t{1} << 34) - 1;
 inline constexpr uint32_t kGraphNoParent = 0x70000000;
 // In the second parent it says that the rest is a row of kEdges, and there that the list ends. In
 // kDateOffsets it says that the rest is a row of kLargeDateOffsets.
 inline constexpr uint32_t kGraphFlag = 0x80000000;
 inline constexpr size_t kGraphFiltersHeaderBytes = 12;
 inline constexpr size_t kGraphSealHeaderBytes = 16;
+
+// What a seal vouches for.
+enum class SealAge : uint8_t {
+  // The times and generations are as Git wrote them. After an odd date they are wrong, so such a
+  // layer is good only for being sealed again.
+  kOutdated = 0,
+  kCurrent = 1,
+};
 
 class GraphLayout {
  public:
@@ -70,6 +81,7 @@ class GraphLayout {
 
 // The first field of the seals of the repository whose directory has this name.
 uint64_t GraphOwnerOf(absl::string_view directory_name);
+SealAge AgeOfSeal(absl::string_view seal);
 // What a seal with this header has for the page of that number.
 uint64_t GraphPageHash(absl::string_view seal_header, uint64_t number, absl::string_view page);
 

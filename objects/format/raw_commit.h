@@ -11,11 +11,13 @@
 #include <cstring>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "storage/object_id.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::objects {
 
@@ -26,8 +28,8 @@ inline size_t FindLast(absl::string_view text, char byte) {
                           : static_cast<size_t>(static_cast<const char*>(found) - text.data());
 }
 
-// The time in the value of an author, committer or tagger line, or zero if it has none. Some tools
-// wrote two addresses, so it is the number after the last '>'.
+// The time that an author, committer or tagger line shows, or zero if it has none. Some tools wrote
+// two addresses, so it is the number after the last '>'.
 inline int64_t IdentityTime(absl::string_view identity) {
   const size_t close = FindLast(identity, '>');
   if (close == absl::string_view::npos) return 0;
@@ -42,14 +44,24 @@ struct RawCommit {
   ObjectId tree;
   absl::string_view rest;  // The headers after the parents, and the message.
 
-  // The time of the first committer header, or zero if there is none.
-  int64_t CommitterTime() const {
-    for (absl::string_view text = rest;;) {
-      const absl::string_view line = text.substr(0, text.find('\n'));
-      if (line == "committer" || absl::StartsWith(line, "committer ")) return IdentityTime(line);
-      if (line.empty() || line.size() == text.size()) return 0;
-      text.remove_prefix(line.size() + 1);
-    }
+  // The time by which every walk orders the commit, as current Git reads it. It is unsigned, so a
+  // date before 1970 is later than all others. It is zero unless the committer's line follows the
+  // author's, which follows the links.
+  uint64_t WalkTime() const {
+    constexpr size_t kNone = absl::string_view::npos;
+    const size_t author_end = rest.find('\n');
+    if (!absl::StartsWith(rest, "author") || author_end == kNone) return 0;
+    const absl::string_view next = rest.substr(author_end + 1);
+    const size_t end = next.find('\n');
+    if (!absl::StartsWith(next, "committer") || end == kNone) return 0;
+    const size_t close = FindLast(next.substr(0, end), '>');
+    if (close == kNone) return 0;
+    absl::string_view date = next.substr(next.find_first_not_of(" \t\r", close + 1));
+    const bool is_negative = absl::ConsumePrefix(&date, "-");
+    uint64_t time = 0;
+    const std::errc error = std::from_chars(date.data(), date.data() + date.size(), time).ec;
+    if (error == std::errc::result_out_of_range) return UINT64_MAX;
+    return is_negative ? 0 - time : time;
   }
 };
 
@@ -80,6 +92,13 @@ absl::Status ParseRawCommit(absl::string_view content, ObjectFormat format, RawC
     if (content.size() <= absl::string_view("parent ").size() + digits) break;
   }
   return commit->tree.empty() ? absl::DataLossError("commit is malformed") : absl::OkStatus();
+}
+
+// RawCommit::WalkTime() of `content`. It has the errors of ParseRawCommit().
+inline absl::StatusOr<uint64_t> WalkTimeOf(absl::string_view content, ObjectFormat format) {
+  RawCommit commit;
+  REPOTXN_RETURN_IF_ERROR(ParseRawCommit(content, format, &commit, [](const ObjectId&) {}));
+  return commit.WalkTime();
 }
 
 }  // namespace repotxn::objects

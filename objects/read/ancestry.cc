@@ -36,9 +36,7 @@ class MarkSpread {
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(commits_.Load(place));
-    const int64_t priority = order_ == Order::kByLevel && commits_.IsInGraph(place)
-                                 ? INT64_MIN + commits_.LevelAt(place)
-                                 : std::max<int64_t>(commits_.TimeAt(place), 0);
+    REPOTXN_ASSIGN_OR_RETURN(const uint64_t priority, PriorityOf(place));
     queue_.push({priority, ++arrivals_, place});
     return absl::OkStatus();
   }
@@ -58,6 +56,14 @@ class MarkSpread {
 
  private:
   static constexpr uint8_t kQueued = 8;
+
+  absl::StatusOr<uint64_t> PriorityOf(uint32_t place) {
+    if (order_ == Order::kByTime) return commits_.TimeAt(place);
+    if (commits_.IsInGraph(place)) return commits_.LevelAt(place);
+    constexpr uint64_t kAboveLevels = uint64_t{1} << 32;
+    REPOTXN_ASSIGN_OR_RETURN(const uint64_t time, commits_.TimeAt(place));
+    return kAboveLevels + std::min(time, UINT64_MAX - kAboveLevels);
+  }
 
   static std::vector<QueuedCommit> QueueWithRoom() {
     std::vector<QueuedCommit> queue;
@@ -146,6 +152,7 @@ absl::StatusOr<Places> FindBestCommon(CommitTable& commits, uint32_t one, uint32
                            FindCommon(commits, one, other, MarkSpread::Order::kByLevel));
   if (common.size() <= 1) return common;
   Places best;
+  absl::flat_hash_map<uint32_t, uint64_t> times;
   for (const uint32_t place : common) {
     // Outside the graph, a wrong clock can bring up a commit before one that descends from it.
     if (!commits.IsInGraph(place)) {
@@ -155,8 +162,9 @@ absl::StatusOr<Places> FindBestCommon(CommitTable& commits, uint32_t one, uint32
       if (is_below) continue;
     }
     best.push_back(place);
+    REPOTXN_ASSIGN_OR_RETURN(times[place], commits.TimeAt(place));
   }
-  const auto time_of = [&](uint32_t place) { return commits.TimeAt(place); };
+  const auto time_of = [&](uint32_t place) { return times.at(place); };
   std::ranges::sort(best, std::greater(), time_of);
   if (std::ranges::adjacent_find(best, {}, time_of) == best.end()) return best;
 

@@ -6,9 +6,11 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
-#include "absl/strings/match.h"
+#include "absl/container/inlined_vector.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/path_filter.h"
+#include "objects/format/tree_search.h"
 #include "objects/read/commit_table.h"
 #include "objects/read/tree_zip.h"
 
@@ -18,66 +20,105 @@ namespace {
 // An empty id stands for the empty tree.
 using TreePair = std::array<ObjectId, 2>;
 
-// Trees with different ids may differ only in empty directories, or in how they spell a mode.
-absl::StatusOr<bool> DifferInAFile(ObjectSource& source, const TreePair& roots) {
-  std::vector<TreePair> open = {roots};
-  // A few trees that name each other repeatedly can stand for billions of directories.
-  absl::flat_hash_set<TreePair> seen;
-  const auto visit = [&](const std::array<RawTreeEntry, 2>& entries) {
-    if (IsSameEntry(entries[0], entries[1])) return true;
-    if (!entries[0].is_tree() && !entries[1].is_tree()) return false;
-    const TreePair pair = {IdOfEntry(entries[0]), IdOfEntry(entries[1])};
-    if (seen.insert(pair).second) open.push_back(pair);
-    return true;
-  };
-  while (!open.empty()) {
-    constexpr size_t kPairsMax = 1'000'000;
-    if (seen.size() > kPairsMax)
-      return absl::OutOfRangeError("cannot compare trees: expected at most a million directories");
-    REPOTXN_RETURN_IF_ERROR(source.CheckLimits());
-    const TreePair pair = open.back();
-    open.pop_back();
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_same, ZipTrees(source, pair, visit));
-    if (!is_same) return true;
+// Compares two trees at or below a path, entry by entry as Git does, so that irregular trees give
+// its answer too. Trees with different ids may differ only in empty directories, or in how they
+// spell a mode.
+class PathComparison {
+ public:
+  explicit PathComparison(ObjectSource* source) : source_(*source) {}
+
+  absl::StatusOr<bool> DifferInAFile(const TreePair& roots, absl::string_view path) && {
+    if (roots[0] != roots[1]) open_.emplace_back(roots, path);
+    while (!open_.empty()) {
+      constexpr size_t kPairsMax = 1'000'000;
+      if (seen_.size() > kPairsMax)
+        return absl::OutOfRangeError(
+            "cannot compare trees: expected at most a million directories");
+      if (!seen_.empty()) REPOTXN_RETURN_IF_ERROR(source_.CheckLimits());
+      const Step step = open_.back();
+      open_.pop_back();
+      REPOTXN_ASSIGN_OR_RETURN(const bool differ, CompareEntries(step.first, step.second));
+      if (differ) return true;
+    }
+    return false;
   }
-  return false;
-}
+
+ private:
+  // Two trees, and what is left of the path there.
+  using Step = std::pair<TreePair, absl::string_view>;
+
+  // Returns whether a file differs, and queues the directories that do.
+  absl::StatusOr<bool> CompareEntries(const TreePair& trees, absl::string_view path) {
+    std::array<CachedObject, 2> objects;
+    for (size_t n = 0; n < 2; ++n) {
+      if (trees[n].empty()) continue;
+      REPOTXN_ASSIGN_OR_RETURN(objects[n], MustExist(ShareTree(source_, trees[n])));
+    }
+    const auto cursor_of = [&](const CachedObject& tree) {
+      return PathCursor(tree.content ? absl::string_view(*tree.content) : "", source_.format(),
+                        tree.entries.get(), path);
+    };
+    std::array<PathCursor, 2> cursors = {cursor_of(objects[0]), cursor_of(objects[1])};
+    for (std::array<bool, 2> is_taken = {true, true};;) {
+      for (size_t n = 0; n < 2; ++n) {
+        if (is_taken[n] && !cursors[n].Advance(n == 0 ? RawTreeEntry() : cursors[0].entry()))
+          return WithDetail(absl::DataLossError("tree is malformed"), "oid", trees[n].ToHex());
+      }
+      const RawTreeEntry &before = cursors[0].entry(), &after = cursors[1].entry();
+      if (before.name.empty() && after.name.empty()) return false;
+      is_taken = {true, true};
+      if (before.bytes == after.bytes) continue;
+      is_taken = {ComesNext(before, after), ComesNext(after, before)};
+      if (is_taken[0] && is_taken[1] && before.name != after.name) return NamesCollide(trees);
+      const std::array<RawTreeEntry, 2> pair = {is_taken[0] ? before : RawTreeEntry(),
+                                                is_taken[1] ? after : RawTreeEntry()};
+      if (IsSameEntry(pair[0], pair[1])) continue;
+      const RawTreeEntry& entry = pair[is_taken[0] ? 0 : 1];
+      if (!entry.is_tree()) return true;
+      Queue({{IdOfEntry(pair[0]), IdOfEntry(pair[1])},
+             absl::ClippedSubstr(path, entry.name.size() + 1)});
+    }
+  }
+
+  static bool ComesNext(const RawTreeEntry& entry, const RawTreeEntry& other) {
+    return !entry.name.empty() && (other.name.empty() || !SortsBefore(other, entry));
+  }
+
+  // Git takes a directory and a name that goes on with a slash for one entry, and may die of that.
+  static absl::Status NamesCollide(const TreePair& trees) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot tell what changed between the trees ", trees[0].ToHex(), " and ", trees[1].ToHex(),
+        ", because a name in one of them has a slash: ask for the log without a path"));
+  }
+
+  void Queue(const Step& step) {
+    // A few trees that name each other repeatedly can stand for billions of directories. The first
+    // steps are not noted, which spares a regular path the allocation.
+    constexpr int kUnnotedSteps = 32;
+    if (++steps_ <= kUnnotedSteps || seen_.insert(step).second) open_.push_back(step);
+  }
+
+  ObjectSource& source_;
+  absl::InlinedVector<Step, 2> open_;
+  absl::flat_hash_set<Step> seen_;
+  int64_t steps_ = 0;
+};
 
 // The path of a log, which must outlive it.
 struct LoggedPath {
   static absl::StatusOr<LoggedPath> Parse(absl::string_view text) {
     if (text.empty()) return LoggedPath();
     const absl::string_view path = absl::StripSuffix(text, "/");
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<absl::string_view> names, SplitTreePath(path));
-    return LoggedPath{std::move(names), PathFilterHashes(path), path.size() < text.size()};
+    REPOTXN_RETURN_IF_ERROR(SplitTreePath(path).status());
+    return LoggedPath{text, PathFilterHashes(path)};
   }
 
   absl::StatusOr<bool> DiffersBetween(ObjectSource& source, const TreePair& roots) const {
-    constexpr EntryMode kDirectory = EntryMode::kDirectory;
-    const TreeEntry absent{"", kDirectory};
-    std::array<TreeEntry, 2> sides = {{{"", kDirectory, roots[0]}, {"", kDirectory, roots[1]}}};
-    for (const absl::string_view name : names) {
-      if (sides[0] == sides[1]) return false;
-      for (TreeEntry& side : sides) {
-        std::optional<TreeEntry> child;
-        if (side.mode == kDirectory && !side.oid.empty()) {
-          REPOTXN_ASSIGN_OR_RETURN(child, MustExist(LoadEntryOf(source, side.oid, name)));
-        }
-        side = std::move(child).value_or(absent);
-      }
-    }
-    for (TreeEntry& side : sides) {
-      if (is_directory && side.mode != kDirectory && side.mode != EntryMode::kSubmodule)
-        side = absent;
-    }
-    if (sides[0] == sides[1]) return false;
-    if (sides[0].mode != kDirectory || sides[1].mode != kDirectory) return true;
-    return DifferInAFile(source, {sides[0].oid, sides[1].oid});
+    return PathComparison(&source).DifferInAFile(roots, text);
   }
 
-  std::vector<absl::string_view> names = {};
+  absl::string_view text = {};
   std::vector<uint32_t> hashes = {};
-  bool is_directory = false;
 };
 
 // Returns whether the commit changes the path. As in Git, a commit does not if any parent has the
@@ -114,14 +155,15 @@ absl::StatusOr<std::vector<ObjectId>> WalkByTime(ObjectSource& source, CommitTab
     for (const uint32_t parent : parents) {
       if (std::exchange(is_seen[parent], 1) != 0) continue;
       REPOTXN_RETURN_IF_ERROR(commits.Load(parent));
-      queue.push({commits.TimeAt(parent), ++arrivals, parent});
+      REPOTXN_ASSIGN_OR_RETURN(const uint64_t time, commits.TimeAt(parent));
+      queue.push({time, ++arrivals, parent});
     }
     if (queue.empty()) break;
     const uint32_t place = queue.top().place;
     queue.pop();
     parents = commits.ParentsAt(place);
     if (options.follows_first_parent && parents.size() > 1) parents.resize(1);
-    if (!path.names.empty()) {
+    if (!path.text.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const bool changes,
                                ChangesPath(source, commits, path, place, &parents));
       if (!changes) continue;

@@ -73,8 +73,14 @@ absl::Status CommitTable::ReadCommit(uint32_t place) {
       REPOTXN_RETURN_IF_ERROR(MustExist(source_->Info(parent)).status());
   }
   nodes_[place - graphed_] = {oid, commit.tree, first_edge, static_cast<uint32_t>(edges_.size()),
-                              commit.CommitterTime()};
+                              commit.WalkTime()};
   return absl::OkStatus();
+}
+
+absl::StatusOr<uint64_t> CommitTable::ReadFarTime(uint32_t place) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           MustExist(LoadContent(*source_, IdAt(place), ObjectType::kCommit)));
+  return WalkTimeOf(content, source_->format());
 }
 
 CommitTable::Parents CommitTable::ParentsAt(uint32_t place) {

@@ -55,8 +55,12 @@ class CommitTable {
   ObjectId TreeAt(uint32_t place) {
     return IsInGraph(place) ? graph_->TreeAt(place) : At(place).tree;
   }
-  int64_t TimeAt(uint32_t place) {
-    return IsInGraph(place) ? graph_->TimeAt(place) : At(place).time;
+  // RawCommit::WalkTime(), whether or not the graph has the commit.
+  absl::StatusOr<uint64_t> TimeAt(uint32_t place) {
+    if (!IsInGraph(place)) return At(place).time;
+    const uint64_t time = graph_->TimeAt(place);
+    if (time < kGraphTimeMax) return time;
+    return ReadFarTime(place);
   }
   Parents ParentsAt(uint32_t place);
   bool MayChange(uint32_t place, absl::Span<const uint32_t> hashes) {
@@ -74,12 +78,13 @@ class CommitTable {
     ObjectId oid;
     ObjectId tree = {};  // It is empty until the commit is read.
     uint32_t first_edge = 0, end_edge = 0;
-    int64_t time = 0;
+    uint64_t time = 0;
   };
 
   absl::Status Begin(ObjectSource& source);
   void DropGraph();
   absl::Status ReadCommit(uint32_t place);
+  absl::StatusOr<uint64_t> ReadFarTime(uint32_t place);
   const Node& At(uint32_t place) const { return nodes_[place - graphed_]; }
 
   ObjectSource* source_ = nullptr;  // That of the current Run().
@@ -114,7 +119,7 @@ class CommitMarks {
 
 // A commit in a priority queue. Of two with the same priority, the earlier arrival comes first.
 struct QueuedCommit {
-  int64_t priority;
+  uint64_t priority;
   uint32_t arrival, place;
 
   bool operator<(const QueuedCommit& other) const {

@@ -27,13 +27,16 @@ absl::StatusOr<ObjectId> LoadTreeIdOf(ObjectSource& source, const ObjectId& comm
 
 }  // namespace
 
+absl::StatusOr<CachedObject> ShareTree(ObjectSource& source, const ObjectId& oid) {
+  if (auto cached = source.Peek(oid); cached && cached->type == ObjectType::kTree)
+    return *std::move(cached);
+  REPOTXN_ASSIGN_OR_RETURN(std::string content, LoadContent(source, oid, ObjectType::kTree));
+  return CachedObject{ObjectType::kTree, ShareBytes(std::move(content))};
+}
+
 absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,
                                                      absl::string_view name) {
-  CachedObject object = source.Peek(tree).value_or(CachedObject());
-  if (object.type != ObjectType::kTree) {
-    REPOTXN_ASSIGN_OR_RETURN(std::string content, LoadContent(source, tree, ObjectType::kTree));
-    object = {ObjectType::kTree, ShareBytes(std::move(content))};
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const CachedObject object, ShareTree(source, tree));
   const auto searched = SearchTree(*object.content, source.format(), object.entries.get(), name);
   if (!searched.ok()) return WithDetail(searched.status(), "oid", tree.ToHex());
   const std::optional<RawTreeEntry>& entry = *searched;

@@ -53,6 +53,8 @@ absl::StatusOr<T> MustExist(absl::StatusOr<T> result) {
 absl::StatusOr<std::string> LoadContent(ObjectSource& source, const ObjectId& oid, ObjectType type);
 absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& oid,
                                          ObjectType type);
+// The content, with the index of its entries if the cache has one.
+absl::StatusOr<CachedObject> ShareTree(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,

@@ -63,7 +63,7 @@ absl::StatusOr<ReachabilityWalk::Commit> ReachabilityWalk::ReadCommit(uint32_t o
   }));
   if (!is_complete) return IrregularHistory();
   REPOTXN_ASSIGN_OR_RETURN(commit.tree, Resolve(raw.tree.bytes(), ObjectType::kTree));
-  commit.time = raw.CommitterTime();
+  commit.time = raw.WalkTime();
   return commits_[object] = std::move(commit);
 }
 
@@ -124,7 +124,7 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
 absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
   ObjectBits bits(table_->count());
   // Newest first, and in the order of discovery among equal times.
-  std::priority_queue<std::tuple<int64_t, int64_t, uint32_t>> queue;
+  std::priority_queue<std::tuple<uint64_t, int64_t, uint32_t>> queue;
   int64_t sequence = 0;
   const auto enqueue = [&](uint32_t object) -> absl::Status {
     if (object == kElsewhere || bits.Has(object)) return absl::OkStatus();

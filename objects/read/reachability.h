@@ -32,7 +32,7 @@ class ReachabilityWalk {
   using Visitor = std::function<void(uint32_t object, absl::string_view path)>;
 
   struct Commit {
-    int64_t time = 0;
+    uint64_t time = 0;
     uint32_t tree = 0;
     absl::InlinedVector<uint32_t, 2> parents;
   };

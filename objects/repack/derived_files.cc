@@ -14,9 +14,12 @@
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
+#include "objects/format/raw_commit.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "objects/read/object_graph.h"
+#include "objects/read/object_lookup.h"
 #include "objects/read/pack_list.h"
 #include "objects/repack/graph_sealer.h"
 #include "objects/repack/index_coverage.h"
@@ -134,6 +137,8 @@ class Writer {
     command.repository = absolute_;
     command.arguments = std::move(arguments);
     command.environment = {{"GIT_NO_REPLACE_OBJECTS", "1"}};
+    // The sealer computes the generations. After a date before 1970, Git may never finish computing them.
+    command.settings = {"commitGraph.generationVersion=1"};
     command.lock_fd = request_.lock_fd;
     command.cancellation = request_.cancellation;
     command.program = request_.program;
@@ -152,23 +157,29 @@ class Writer {
     return lines;
   }
 
-  // The files of the repository's commit-graph, the chain last; none unless all of them are sound and sealed.
-  absl::StatusOr<SealedGraph> TrustedGraph() {
-    const auto graph = CommitGraph::Open(&fs_, request_.live, request_.format);
+  // Makes the repository's commit-graph the best so far, if all of its files are sound and sealed.
+  absl::Status TakeTrustedGraph() {
+    const auto graph = CommitGraph::Open(&fs_, request_.live, request_.format, SealAge::kOutdated);
     const absl::Status& status = graph.status();
-    if (storage::HasVanished(status) || absl::IsFailedPrecondition(status) || absl::IsDataLoss(status)) return SealedGraph();
+    if (storage::HasVanished(status) || absl::IsFailedPrecondition(status) || absl::IsDataLoss(status)) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(status);
     SealedGraph trusted{.files = {}, .missing_filters = (*graph)->missing_filters()};
     for (const std::string& hash : (*graph)->LayerHashes()) {
       const StorePath path = request_.live / trusted.files.emplace_back(LayerPath(hash));
       REPOTXN_ASSIGN_OR_RETURN(const auto checksum, SoundChecksum(fs_, path, request_.format));
-      if (checksum != hash) return SealedGraph();
+      if (checksum != hash) return absl::OkStatus();
       REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_.OpenForRead(path));
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, IsSealedLayer(*file, request_.live, request_.format));
-      if (!is_sealed) return SealedGraph();
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, IsSealedLayer(*file, request_.live, request_.format, SealAge::kOutdated));
+      if (!is_sealed) return absl::OkStatus();
+    }
+    if ((*graph)->age() == SealAge::kOutdated) {
+      // This keeps the filters, which take most of the time of a new graph.
+      const absl::Status sealed = SealGraphOf(request_.live);
+      return absl::IsDataLoss(sealed) ? absl::OkStatus() : sealed;
     }
     trusted.files.emplace_back(kCommitGraphChain);
-    return trusted;
+    graph_ = std::move(trusted);
+    return absl::OkStatus();
   }
 
   // Gives Git `files` of the best graph so far, in place of whatever an earlier run has left.
@@ -214,10 +225,21 @@ class Writer {
     return RunGraphWrite("--split", filters_max, limits);
   }
 
-  // Makes what Git has written the best graph so far.
-  absl::Status SealWrittenGraph() {
+  absl::StatusOr<uint64_t> ReadWalkTime(ObjectLookup& objects, const ObjectId& commit) const {
+    if (request_.cancellation.stop_requested()) return absl::CancelledError("sealing the commit-graph was cancelled");
+    const absl::StatusOr<ObjectContent> object = MustExist(objects.Read(commit));
+    // One commit that is too large to read must not cost the repository its graph.
+    if (absl::IsOutOfRange(object.status())) return kGraphTimeMax;
+    REPOTXN_RETURN_IF_ERROR(object.status());
+    return WalkTimeOf(object->content, request_.format);
+  }
+
+  // Seals the graph in the directory `from`, and makes it the best so far.
+  absl::Status SealGraphOf(const StorePath& from) {
     const StorePath sealed = request_.snapshot / absl::StrCat("sealed-", ++sealings_);
-    auto graph = SealGraph(fs_, {.format = request_.format, .owner = request_.live, .from = request_.snapshot, .to = sealed});
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectLookup::Open(&fs_, request_.live / "objects", {.format = request_.format}));
+    const auto time_of = [&](const ObjectId& commit) { return ReadWalkTime(*objects, commit); };
+    auto graph = SealGraph(fs_, {.format = request_.format, .owner = request_.live, .from = from, .to = sealed, .time_of = time_of});
     // There is no commit. Or its base is a layer that a pool has got meanwhile, and may lose again.
     if (absl::IsNotFound(graph.status())) graph = SealedGraph();
     REPOTXN_ASSIGN_OR_RETURN(graph_, std::move(graph));
@@ -233,14 +255,14 @@ class Writer {
       REPOTXN_RETURN_IF_ERROR(ShowGraph(graph_.files));
       const absl::StatusOr<GitResult> tried = RunGraphWrite("--split=replace", count, limits);
       if (!absl::IsDeadlineExceeded(tried.status())) REPOTXN_RETURN_IF_ERROR(tried.status());
-      if (tried.ok() && tried->exit_code == 0) REPOTXN_RETURN_IF_ERROR(SealWrittenGraph());
+      if (tried.ok() && tried->exit_code == 0) REPOTXN_RETURN_IF_ERROR(SealGraphOf(request_.snapshot));
     }
     return absl::OkStatus();
   }
 
   absl::Status WriteCommitGraph() {
     if (request_.tips.empty() && !request_.has_all_commits) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(graph_, TrustedGraph());
+    REPOTXN_RETURN_IF_ERROR(TakeTrustedGraph());
     REPOTXN_ASSIGN_OR_RETURN(const RunLimits filter_limits, LimitsForFilters());
     absl::StatusOr<GitResult> tried = AddLayer(request_.new_filters_max, filter_limits);
     // One signal may have any cause. Only a second is put down to the filters.
@@ -251,7 +273,7 @@ class Writer {
     if (omits_filters) tried = AddLayer(0, {.timeout = absl::InfiniteDuration()});
     REPOTXN_ASSIGN_OR_RETURN(const GitResult written, std::move(tried));
     if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
-    REPOTXN_RETURN_IF_ERROR(SealWrittenGraph());
+    REPOTXN_RETURN_IF_ERROR(SealGraphOf(request_.snapshot));
     if (request_.completes_filters && !omits_filters) REPOTXN_RETURN_IF_ERROR(CompleteFilters(filter_limits));
     result_.missing_path_filters = graph_.missing_filters;
     if (graph_.missing_filters > 0 && (request_.completes_filters || omits_filters)) {
@@ -263,9 +285,9 @@ class Writer {
   }
 
   absl::Status KeepCommitGraph() {
-    REPOTXN_ASSIGN_OR_RETURN(graph_, TrustedGraph());
+    REPOTXN_RETURN_IF_ERROR(TakeTrustedGraph());
     WantGraph();
-    return absl::OkStatus();
+    return graph_directory_ == request_.live ? absl::OkStatus() : ShowGraph(graph_.files);
   }
 
   void WantGraph() {

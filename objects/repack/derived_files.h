@@ -7,7 +7,7 @@
 //
 //   commit-graph      A chain of layers. The layers that are there, when all of them are sound and sealed, are linked in first, so
 //                     that Git adds one, merged with those that are not much larger. Otherwise it is written from nothing. What
-//                     Git wrote is then sealed (objects/repack/graph_sealer.h).
+//                     Git wrote is then sealed (objects/repack/graph_sealer.h). Layers with an outdated seal are sealed again first.
 //   multi-pack-index  Kept when it is sound, names exactly these packs, and has the bitmap that is wanted; else written from
 //                     nothing. There is none for a single pack, but to give it a bitmap. One with a bitmap is built in this
 //                     process (objects/repack/pack_bitmap.h), and by Git only if that fails.

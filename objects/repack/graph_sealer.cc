@@ -42,8 +42,10 @@ class LayerBytes {
     return (*this)[GraphChunk::kIds].substr(row * id_bytes_, id_bytes_);
   }
   absl::string_view Tree(uint32_t row) const { return Row(row).substr(0, id_bytes_); }
-  absl::string_view LevelAndTime(uint32_t row) const { return Row(row).substr(id_bytes_ + 8); }
-  uint32_t Level(uint32_t row) const { return LoadBigEndian32(LevelAndTime(row).data()) >> 2; }
+  uint32_t Level(uint32_t row) const { return LoadBigEndian32(&Row(row)[id_bytes_ + 8]) >> 2; }
+  uint64_t Time(uint32_t row) const {
+    return LoadBigEndian64(&Row(row)[id_bytes_ + 8]) & kGraphTimeMax;
+  }
 
   // False if the list has no end.
   bool ReadParents(uint32_t row, std::vector<uint32_t>* parents) const {
@@ -85,19 +87,20 @@ void AppendParents(const std::vector<uint32_t>& parents, GraphChunkBytes* out) {
     AppendBigEndian32(parents[n] | (n + 1 == parents.size() ? kGraphFlag : 0), &edges);
 }
 
-// Only Git reads these. They depend on the ancestors alone, which all stay.
-bool CopyDateOffset(const LayerBytes& layer, uint32_t row, GraphChunkBytes* out) {
-  if (layer[GraphChunk::kDateOffsets].empty()) return true;
-  uint32_t word = layer.Word(GraphChunk::kDateOffsets, row);
-  if (word >= kGraphFlag) {
-    const size_t at = size_t{8} * (word - kGraphFlag);
-    if (at >= layer[GraphChunk::kLargeDateOffsets].size()) return false;
+// Only Git reads the generation, as the sum of the time and an offset.
+void AppendDates(uint32_t level, uint64_t time, uint64_t generation, GraphChunkBytes* out) {
+  REPOTXN_DCHECK(time <= kGraphTimeMax && time <= generation);
+  AppendBigEndian32(level << 2 | static_cast<uint32_t>(time >> 32), &(*out)[GraphChunk::kRows]);
+  AppendBigEndian32(static_cast<uint32_t>(time), &(*out)[GraphChunk::kRows]);
+  const uint64_t offset = generation - time;
+  auto word = static_cast<uint32_t>(offset);
+  if (offset >= kGraphFlag) {
     std::string& large = (*out)[GraphChunk::kLargeDateOffsets];
-    word = kGraphFlag | static_cast<uint32_t>(large.size() / 8);
-    absl::StrAppend(&large, layer[GraphChunk::kLargeDateOffsets].substr(at, 8));
+    AppendBigEndian32(static_cast<uint32_t>(offset >> 32), &large);
+    AppendBigEndian32(word, &large);
+    word = kGraphFlag | static_cast<uint32_t>(large.size() / 8 - 1);
   }
   AppendBigEndian32(word, &(*out)[GraphChunk::kDateOffsets]);
-  return true;
 }
 
 bool CopyFilter(const LayerBytes& layer, uint32_t row, GraphChunkBytes* out) {
@@ -135,16 +138,18 @@ class GraphSealer {
     const bool has_same_bases = old_bases_ == new_bases_;
     old_bases_ += digest;
 
-    const uint32_t kept_before = kept_;
-    if (!PlaceCommits(layer)) return GraphIsInconsistent();
-    if (kept_ == kept_before) return absl::OkStatus();
     const absl::string_view seal = layer[GraphChunk::kSeal];
-    if (has_same_bases && kept_ == places_.size() && !seal.empty() &&
-        LoadBigEndian64(seal.data()) == owner_ && absl::EndsWith(file, digest)) {
+    const bool is_sealed = !seal.empty() && LoadBigEndian64(seal.data()) == owner_ &&
+                           AgeOfSeal(seal) == SealAge::kCurrent;
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<uint64_t> times, ReadTimes(layer, is_sealed));
+    const uint32_t kept_before = kept_;
+    if (!PlaceCommits(layer, times)) return GraphIsInconsistent();
+    if (kept_ == kept_before) return absl::OkStatus();
+    if (has_same_bases && kept_ == places_.size() && is_sealed && absl::EndsWith(file, digest)) {
       REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, NoteLayer(file));
       return fs_.Link(path, target);
     }
-    std::optional<GraphChunkBytes> chunks = CopyKept(layer);
+    std::optional<GraphChunkBytes> chunks = CopyKept(layer, times);
     if (!chunks) return GraphIsInconsistent();
     REPOTXN_ASSIGN_OR_RETURN(const std::string sealed,
                              FormatSealedLayer(*std::move(chunks), sealing_.format, owner_));
@@ -160,32 +165,48 @@ class GraphSealer {
   }
 
  private:
-  // Gives each commit its new place. False unless the ids ascend and the levels are right, on which
-  // the answers of a walk depend.
-  bool PlaceCommits(const LayerBytes& layer) {
+  absl::StatusOr<std::vector<uint64_t>> ReadTimes(const LayerBytes& layer, bool is_sealed) const {
+    std::vector<uint64_t> times(layer.commits());
+    for (uint32_t row = 0; row < layer.commits(); ++row) {
+      times[row] = layer.Time(row);
+      if (is_sealed || !sealing_.time_of) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const uint64_t time,
+                               sealing_.time_of(*ObjectId::FromBytes(layer.Id(row))));
+      times[row] = std::min(time, kGraphTimeMax);
+    }
+    return times;
+  }
+
+  // Gives each commit its new place and its generation. False unless the ids ascend and the levels
+  // are right, on which the answers of a walk depend.
+  bool PlaceCommits(const LayerBytes& layer, const std::vector<uint64_t>& times) {
     const size_t first = places_.size();
     for (uint32_t row = 0; row < layer.commits(); ++row) {
       if (row > 0 && layer.Id(row - 1) >= layer.Id(row)) return false;
       levels_.push_back(layer.Level(row));
     }
     places_.resize(levels_.size());
+    generations_.resize(levels_.size());
     // In this order, a commit comes after its parents.
     std::vector<uint32_t> rows(layer.commits());
     std::iota(rows.begin(), rows.end(), 0);
-    if (sealing_.removed != nullptr)
-      std::ranges::sort(rows, {}, [&](uint32_t row) { return levels_[first + row]; });
+    std::ranges::sort(rows, {}, [&](uint32_t row) { return levels_[first + row]; });
     std::vector<uint32_t> parents;
     for (const uint32_t row : rows) {
       if (!layer.ReadParents(row, &parents)) return false;
       bool is_left_out = sealing_.removed != nullptr &&
                          sealing_.removed->contains(*ObjectId::FromBytes(layer.Id(row)));
       uint32_t level = 1;
+      // Git takes zero for a generation that was not computed.
+      uint64_t generation = std::max<uint64_t>(times[row], 1);
       for (const uint32_t parent : parents) {
         if (parent >= levels_.size()) return false;
         level = std::max(level, levels_[parent] + 1);
+        generation = std::max(generation, generations_[parent] + 1);
         is_left_out |= places_[parent] == kLeftOut;
       }
       if (level != levels_[first + row]) return false;
+      generations_[first + row] = generation;
       if (is_left_out) places_[first + row] = kLeftOut;
     }
     for (size_t place = first; place < places_.size(); ++place) {
@@ -194,23 +215,22 @@ class GraphSealer {
     return true;
   }
 
-  std::optional<GraphChunkBytes> CopyKept(const LayerBytes& layer) const {
+  std::optional<GraphChunkBytes> CopyKept(const LayerBytes& layer,
+                                          const std::vector<uint64_t>& times) const {
     const size_t first = places_.size() - layer.commits();
     GraphChunkBytes out;
     std::array<uint32_t, 256> buckets{};
     std::vector<uint32_t> parents;
     for (uint32_t row = 0; row < layer.commits(); ++row) {
       if (places_[first + row] == kLeftOut) continue;
-      if (!layer.ReadParents(row, &parents) || !CopyDateOffset(layer, row, &out) ||
-          !CopyFilter(layer, row, &out))
-        return std::nullopt;
+      if (!layer.ReadParents(row, &parents) || !CopyFilter(layer, row, &out)) return std::nullopt;
       for (uint32_t& parent : parents) parent = places_[parent];
       REPOTXN_DCHECK(std::ranges::count(parents, kLeftOut) == 0);
       ++buckets[static_cast<uint8_t>(layer.Id(row)[0])];
       absl::StrAppend(&out[GraphChunk::kIds], layer.Id(row));
       absl::StrAppend(&out[GraphChunk::kRows], layer.Tree(row));
       AppendParents(parents, &out);
-      absl::StrAppend(&out[GraphChunk::kRows], layer.LevelAndTime(row));
+      AppendDates(layer.Level(row), times[row], generations_[first + row], &out);
     }
     uint32_t sum = 0;
     for (const uint32_t count : buckets) AppendBigEndian32(sum += count, &out[GraphChunk::kFanout]);
@@ -235,7 +255,9 @@ class GraphSealer {
   const GraphSealing& sealing_;
   const size_t id_bytes_ = ObjectIdBytes(sealing_.format);
   const uint64_t owner_ = GraphOwnerOf(sealing_.owner.Name());
-  std::vector<uint32_t> levels_, places_;  // By the old place of each commit so far.
+  // By the old place of each commit so far.
+  std::vector<uint32_t> levels_, places_;
+  std::vector<uint64_t> generations_;
   uint32_t kept_ = 0;
   std::string old_bases_, new_bases_;  // The checksums of the layers so far.
   std::string chain_;

@@ -2,14 +2,18 @@
 // commits that are removed. The changed-path filters of the others are copied, which saves most of
 // the cost of a new graph.
 //
-// It checks that the graph is consistent, and not that it agrees with the objects. So the graph
-// must be sealed already, or Git must have written it just now.
+// Git cuts a time to 34 bits, and its generations may then fall from a parent to its child. So the
+// times are taken from the commits, and the generations are computed from those.
+//
+// It checks that the rest is consistent, and not that it agrees with the objects. So the graph must
+// be sealed already, or Git must have written it just now.
 //
 // Private to the library. Thread-safe.
 #ifndef REPOTXN_OBJECTS_REPACK_GRAPH_SEALER_H_
 #define REPOTXN_OBJECTS_REPACK_GRAPH_SEALER_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -28,6 +32,9 @@ struct GraphSealing {
   storage::StorePath from, to;
   // These commits are left out, with all that descend from them. It may be null.
   const absl::flat_hash_set<ObjectId>* removed = nullptr;
+  // Gives RawCommit::WalkTime() of a commit in a layer that has no current seal. If it is unset,
+  // the times in the graph are believed.
+  std::function<absl::StatusOr<uint64_t>(const ObjectId&)> time_of = nullptr;
 };
 
 struct SealedGraph {
@@ -37,7 +44,8 @@ struct SealedGraph {
 };
 
 // A layer that does not change is linked. Nothing is synced. It takes memory for three times the
-// largest layer. Errors: those of the file system; kDataLoss if the graph is damaged.
+// largest layer. Errors: those of the file system and of `time_of`; kDataLoss if the graph is
+// damaged.
 absl::StatusOr<SealedGraph> SealGraph(storage::FileSystem& fs, const GraphSealing& sealing);
 
 }  // namespace repotxn::objects

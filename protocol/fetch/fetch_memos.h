@@ -27,7 +27,7 @@ class CommitMemo {
   struct Entry {
     ObjectId tree;
     absl::InlinedVector<ObjectId, 2> parents;
-    int64_t time = 0;
+    uint64_t time = 0;
   };
 
   std::optional<Entry> Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -70,7 +70,7 @@ absl::StatusOr<CommitMemo::Entry> FetchObjectReader::ReadCommit(const ObjectId& 
       objects::ParseRawCommit(object.content, oid.format(), &raw,
                               [&](const ObjectId& parent) { entry.parents.push_back(parent); }));
   entry.tree = raw.tree;
-  entry.time = raw.CommitterTime();
+  entry.time = raw.WalkTime();
   commits_->Add(oid, entry);
   return entry;
 }

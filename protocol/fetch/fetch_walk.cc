@@ -120,7 +120,7 @@ int FetchWalk::MarkCommon(Commit* commit) {
 }
 
 absl::StatusOr<size_t> FetchWalk::FindNewCommits() {
-  std::multimap<int64_t, Commit*, std::greater<>> queue;
+  std::multimap<uint64_t, Commit*, std::greater<>> queue;
   int queued_new = 0;
   const auto enqueue = [&](Commit* commit) {
     if (std::exchange(commit->is_queued, true)) return;
@@ -131,7 +131,7 @@ absl::StatusOr<size_t> FetchWalk::FindNewCommits() {
   absl::c_for_each(haves_, enqueue);
 
   std::vector<Commit*> found;
-  int64_t oldest_new = std::numeric_limits<int64_t>::max();
+  uint64_t oldest_new = std::numeric_limits<uint64_t>::max();
   int older = 0;
   int trailing = 0;
   while (!queue.empty()) {

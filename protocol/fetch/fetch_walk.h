@@ -104,7 +104,7 @@ class FetchWalk {
   std::vector<Commit*> wants_;
   std::vector<Commit*> haves_;
   absl::flat_hash_set<ObjectId> cut_, implied_;
-  int64_t oldest_have_ = std::numeric_limits<int64_t>::max();
+  uint64_t oldest_have_ = std::numeric_limits<uint64_t>::max();
   int negotiation_steps_ = 0;         // Of all calls of IsReady().
   std::vector<Commit*> new_commits_;  // From new to old.
   PackPlan plan_;

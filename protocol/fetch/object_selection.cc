@@ -88,7 +88,7 @@ absl::Status ObjectSelection::ReachContents(const ObjectId& oid, const ObjectId&
 
 absl::Status ObjectSelection::ReachHistory(const std::vector<ObjectId>& tips) {
   // The newest commit goes first, so that a bitmap ends the side branches before they are walked.
-  std::priority_queue<std::pair<int64_t, ObjectId>> queue;
+  std::priority_queue<std::pair<uint64_t, ObjectId>> queue;
   absl::flat_hash_map<ObjectId, CommitMemo::Entry> commits;
   const auto enqueue = [&](const ObjectId& oid) -> absl::Status {
     if (commits.contains(oid) || IsReached(oid)) return absl::OkStatus();

@@ -369,12 +369,14 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
                                                                          row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
-  // From the first run on its result tells, because a fork may have to keep a graph that lacks filters.
-  if (indexed_at == absl::InfinitePast()) {
+  // From the first run on its result tells, because a fork may have to keep a graph that lacks filters. In a cluster, a node of an
+  // earlier release may have been the owner since, and left its seal.
+  const bool is_first = indexed_at == absl::InfinitePast();
+  if (is_first || pipeline_->is_replicated()) {
     const storage::StorePath directory = layout::RepositoryDirectory(id);
     const auto graph = objects::CommitGraph::Open(root_->file_system(), directory, row->format);
     sizes.has_foreign_graph = absl::IsFailedPrecondition(graph.status());
-    sizes.lacks_path_filters = graph.ok() ? (*graph)->missing_filters() > 0
+    sizes.lacks_path_filters = graph.ok() ? is_first && (*graph)->missing_filters() > 0
                                           : sizes.has_foreign_graph && objects::LacksPathFilters(*root_->file_system(), directory);
   }
   sizes.borrows = static_cast<int64_t>(alternates.size());

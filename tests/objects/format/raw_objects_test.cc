@@ -43,12 +43,8 @@ class RawObjectsTest : public ::testing::Test {
   static std::string CommitWith(const std::string& rest) {
     return absl::StrCat("tree ", EmptyTree(kFormat).ToHex(), "\nauthor A <a> 1 +0000\n", rest);
   }
-  // The walks and ParseCommit() must agree on the time.
   static std::string OurTime(const std::string& content) {
-    RawCommit raw;
-    EXPECT_OK(ParseRawCommit(content, kFormat, &raw, [](const ObjectId&) {}));
-    EXPECT_EQ(ParseCommit(content, kFormat).value_or(Commit()).committer.time, raw.CommitterTime());
-    return absl::StrCat(raw.CommitterTime());
+    return absl::StrCat(WalkTimeOf(content, kFormat).value());
   }
 
   repotxn::testing::GitSandbox git_;
@@ -60,7 +56,12 @@ TEST_F(RawObjectsTest, TheCommitterTimeIsTheOneByWhichGitOrdersAWalk) {
   for (const char* rest :
        {"committer C <c>7 +0000\n", "committer C <c>   7 +0000\n", "committer C <c> 7+0100\n",
         "committer C <c> 7\t+0100\n", "committer C <c> 7x +0100\n", "committer C c> 7 +0000\n",
-        "committer C <c> x +0000\n", "\ncommitter C <c> 7 +0000\n"}) {
+        "committer C <c> x +0000\n", "\ncommitter C <c> 7 +0000\n", "committer C <c> -7 +0000\n",
+        "committer C <c> - 7 +0000\n", "committer C <c> 1718000002000 +0000\n",
+        "committer C <c> 9223372036854775808 +0000\n",
+        "committer C <c> 99999999999999999999 +0000\n",
+        "committer C <c> -99999999999999999999 +0000\n",
+        "author B <b> 2 +0000\ncommitter C <c> 7 +0000\n"}) {
     const std::string commit = CommitWith(absl::StrCat(rest, "\nmessage\n"));
     const std::string line =
         git_.Line("git -C r.git rev-list --timestamp " + Store("commit", commit).ToHex());
@@ -74,6 +75,7 @@ TEST_F(RawObjectsTest, TheCommitterTimeFollowsTheLastAddress) {
     const std::string commit = CommitWith(absl::StrCat(rest, "\nmessage\n"));
     EXPECT_EQ(OurTime(commit),
               git_.Line("git -C r.git log --format=%ct " + Store("commit", commit).ToHex()));
+    EXPECT_EQ(OurTime(commit), absl::StrCat(ParseCommit(commit, kFormat).value().committer.time));
   }
 }
 

@@ -111,6 +111,30 @@ class CommitGraphTest : public ::testing::Test {
     const auto layout = objects::GraphLayout::Parse(layer, layer.size(), world_.format()).value();
     for (size_t row = 0; row < layout.commits(); ++row)
       layer.replace(layout[GraphChunk::kRows].begin + 48 * row + 32, 8, {"p\0\0\0p\0\0\0", 8});
+    PlaceWithChecksum(std::move(layer));
+  }
+  // Seals the layer as release 0.8.0 did, with times and generations that say nothing.
+  void PlaceOutdatedLayer(std::string layer) {
+    const auto layout = objects::GraphLayout::Parse(layer, layer.size(), world_.format()).value();
+    for (size_t row = 0; row < layout.commits(); ++row) {
+      layer.replace(layout[GraphChunk::kRows].begin + 48 * row + 44, 4, 4, '\1');
+      layer.replace(layout[GraphChunk::kDateOffsets].begin + 4 * row, 4, 4, '\0');
+    }
+    const size_t seal = layout[GraphChunk::kSeal].begin;
+    layer.replace(seal + 8, 4, 4, '\0');
+    using objects::PageTable;
+    for (uint64_t page = 0; page < PageTable::PagesOf(seal); ++page) {
+      const uint64_t hash = objects::GraphPageHash(
+          layer.substr(seal, objects::kGraphSealHeaderBytes), page,
+          layer.substr(0, seal).substr(page * PageTable::kPageBytes,
+                                       PageTable::kPageBytes + PageTable::kRecordBytesMax));
+      for (size_t n = 0; n < 8; ++n)
+        layer[seal + objects::kGraphSealHeaderBytes + 8 * page + n] =
+            static_cast<char>(hash >> (56 - 8 * n));
+    }
+    PlaceWithChecksum(std::move(layer));
+  }
+  void PlaceWithChecksum(std::string layer) {
     layer.resize(layer.size() - 32);
     objects::Checksum checksum(world_.format());
     checksum.Add(layer);
@@ -194,6 +218,32 @@ TEST_F(CommitGraphTest, ASealHoldsNeitherForOtherBytesNorForAnotherRepository) {
   WriteIndexes();
   ExpectRightAnswers();
   EXPECT_EQ(commits_read_, 0);
+}
+
+TEST_F(CommitGraphTest, OneWithAnOutdatedSealIsUsedByNobodyAndIsSealedAgain) {
+  const std::string current = ReadLayer();
+  PlaceOutdatedLayer(current);
+  ExpectRightAnswers();
+  EXPECT_THAT(SettingsOfGit(), ElementsAre("core.commitGraph=false"));
+  EXPECT_TRUE(AreIndexesDue());
+
+  // Without Git, the filters can only be the old ones. A member of a network may keep its graph so.
+  git().Run("git init -q --bare --object-format=sha256 kept");
+  objects::DerivedFilesRequest request;
+  request.format = world_.format();
+  request.snapshot = storage::StorePath() / "kept";
+  request.live = Live();
+  request.has_commit_graph = false;
+  request.keeps_old_indexes = true;
+  request.program = "false";
+  ASSERT_OK_AND_ASSIGN(const auto kept, objects::WriteDerivedFiles(git().fs(), request));
+  EXPECT_TRUE(kept.has_commit_graph);
+  EXPECT_EQ(git().Run("cat kept/objects/info/commit-graphs/*.graph"), current);
+
+  WriteIndexes();
+  EXPECT_EQ(ReadLayer(), current);
+  EXPECT_THAT(SettingsOfGit(), IsEmpty());
+  EXPECT_FALSE(AreIndexesDue());
 }
 
 TEST_F(CommitGraphTest, DamageOrLossChangesNoAnswer) {
