@@ -3,6 +3,7 @@
 #include <git2.h>
 
 #include <cstring>
+#include <optional>
 #include <string>
 
 #include "absl/algorithm/container.h"
@@ -37,24 +38,51 @@ absl::Status RequireIdHeader(absl::string_view name, ObjectFormat format, absl::
   return InvalidInput(name, hex, absl::StrCat("a ", ObjectFormatName(format), " object id"));
 }
 
-bool IsStrictIdentity(absl::string_view line) {
+// A commit-graph has 34 bits for a time. With a later one, `git fsck` fails after `git gc`.
+constexpr int64_t kIdentityTimeMax = (int64_t{1} << 34) - 1;
+
+struct StrictIdentity {
+  absl::string_view name;
+  int64_t time = 0;
+  int zone_seconds = 0;  // East of UTC.
+};
+
+std::optional<StrictIdentity> ParseStrictIdentity(absl::string_view line) {
   const size_t open = line.find(" <");
   const size_t close = line.find("> ");
   if (close == absl::string_view::npos || open > close || absl::c_count(line, '<') != 1 ||
       absl::c_count(line, '>') != 1)
-    return false;
+    return std::nullopt;
+  StrictIdentity who{line.substr(0, open)};
   line.remove_prefix(close + 2);
-  int64_t time = 0;
-  return absl::SimpleAtoi(line.substr(0, line.find(' ')), &time) && time >= 0 &&
-         absl::ConsumePrefix(&line, absl::StrCat(time, " ")) &&
-         (absl::ConsumePrefix(&line, "+") || absl::ConsumePrefix(&line, "-")) && line.size() == 4 &&
-         absl::c_all_of(line, absl::ascii_isdigit);
+  int zone = 0;
+  if (!absl::SimpleAtoi(line.substr(0, line.find(' ')), &who.time) ||
+      !absl::ConsumePrefix(&line, absl::StrCat(who.time, " ")) || line.size() != 5 ||
+      (line[0] != '+' && line[0] != '-') || !absl::c_all_of(line.substr(1), absl::ascii_isdigit) ||
+      !absl::SimpleAtoi(line, &zone))
+    return std::nullopt;
+  who.zone_seconds = (zone / 100 * 60 + zone % 100) * 60;
+  return who;
+}
+
+// Git strips these from both ends of a name, and cannot rebase or amend a commit if none is left.
+bool IsStrippedFromName(unsigned char c) {
+  return c <= ' ' || absl::StrContains(".,:;\"\\'", static_cast<char>(c));
 }
 
 absl::Status RequireIdentityHeader(absl::string_view role, absl::string_view* text) {
   REPOTXN_ASSIGN_OR_RETURN(const absl::string_view line, RequireHeader(role, text));
-  if (IsStrictIdentity(line)) return absl::OkStatus();
-  return InvalidInput(role, line, "a name, <email>, seconds since 1970, and +hhmm or -hhmm");
+  const std::optional<StrictIdentity> who = ParseStrictIdentity(line);
+  if (!who)
+    return InvalidInput(role, line, "a name, <email>, seconds since 1970, and +hhmm or -hhmm");
+  if (absl::c_all_of(who->name, IsStrippedFromName))
+    return InvalidInput(role, line, "a name that has more than blanks and punctuation");
+  if (who->time > kIdentityTimeMax)
+    return InvalidInput(role, line, "a time before 2514-05-30, in seconds and not in milliseconds");
+  // `git log` dies at a date that it would have to show as one before 1970.
+  if (who->time < 0 || who->time + who->zone_seconds < 0)
+    return InvalidInput(role, line, "a time in 1970 or later, both in UTC and in its own zone");
+  return absl::OkStatus();
 }
 
 absl::Status CheckHeaderBlock(absl::string_view content) {

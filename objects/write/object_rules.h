@@ -1,4 +1,5 @@
-// Checks new objects as `git fsck --strict` does. Private to the library. Thread-safe.
+// Checks new objects as `git fsck --strict` does, and refuses the names and dates at which other
+// commands of Git die. Private to the library. Thread-safe.
 #ifndef REPOTXN_OBJECTS_OBJECT_RULES_H_
 #define REPOTXN_OBJECTS_OBJECT_RULES_H_
 

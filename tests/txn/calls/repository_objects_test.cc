@@ -215,7 +215,7 @@ TEST_P(RepositoryObjectsTest, RefusesWhatStrictFsckRejects) {
   offer_file(".gitattributes", std::string(2048, 'a') + "\n");
   offer_file("GITATT~1", std::string(2048, 'b'));
   const std::string head = absl::StrCat("tree ", tree.ToHex(), "\nauthor A <a> 1 +0000\n");
-  for (const char* who : {"A <a> 0 -0000", " <> 1 +9999", "<a> 1 +0000", "A<a> 1 +0000",
+  for (const char* who : {"A <a> 0 -0000", "A <> 1 +9999", "<a> 1 +0000", "A<a> 1 +0000",
                           "A> <a> 1 +0000", "A <a<b> 1 +0000", "A <a>1 +0000", "A <a> 01 +0000",
                           "A <a> -1 +0000", "A <a> 9223372036854775808 +0000", "A <a> 1 0000",
                           "A <a> 1 +000", "A <a> 1 +00000", "A <a> 1", "A"}) {
