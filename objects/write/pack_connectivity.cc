@@ -154,7 +154,7 @@ bool PackConnectivity::IsPlainTree(absl::string_view tree, absl::string_view ref
     if (!checked_files_.emplace(entry.bytes).second) return true;
     const SharedBytes file = ReadStored(TargetOf(entry), ObjectType::kBlob);
     return file != nullptr && checked_files_.size() <= kCheckedFilesMax &&
-           (!is_modules || IsPlainGitmodules(*file)) &&
+           (!is_modules || CheckGitmodules(*file).ok()) &&
            (!is_attributes || CheckGitattributes(*file).ok());
   };
   std::vector<RawTreeEntry> unusual;

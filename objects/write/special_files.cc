@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/config/config_rules.h"
@@ -66,12 +67,49 @@ bool HasEncodedNewline(absl::string_view url) {
   return absl::StrContains(url, '\n') || absl::StrContains(absl::AsciiStrToLower(url), "%0a");
 }
 
-bool HasUrlHost(absl::string_view url) {
+bool HasOnlyWholeEscapes(absl::string_view url) {
+  for (size_t at = url.find('%'); at != url.npos; at = url.find('%', at + 1)) {
+    if (url.size() - at < 3 || !absl::c_all_of(url.substr(at + 1, 2), absl::ascii_isxdigit))
+      return false;
+  }
+  return true;
+}
+
+bool IsHostAndPort(absl::string_view host) {
+  // An IPv6 address has colons too, inside its brackets.
+  if (const size_t colon = host.find_last_of(":]"); colon != host.npos && host[colon] == ':') {
+    const absl::string_view digits = host.substr(colon + 1);
+    int port = 0;
+    if (!digits.empty() && (!absl::c_all_of(digits, absl::ascii_isdigit) ||
+                            !absl::SimpleAtoi(digits, &port) || port == 0 || port > 65535))
+      return false;
+    host = host.substr(0, colon);
+  }
+  return !host.empty() && host[0] != ':' && absl::c_all_of(host, [](unsigned char c) {
+    return absl::ascii_isalnum(c) || absl::StrContains(".-_[:]", static_cast<char>(c));
+  });
+}
+
+bool ClimbsAboveRoot(absl::string_view path) {
+  int depth = 0;
+  for (const absl::string_view part : absl::StrSplit(path, '/', absl::SkipEmpty())) {
+    const std::string name = absl::StrReplaceAll(part, {{"%2e", "."}, {"%2E", "."}});
+    if (name != ".") depth += name == ".." ? -1 : 1;
+    if (depth < 0) return true;
+  }
+  return false;
+}
+
+// Recent versions of Git refuse a URL for curl that they cannot normalize.
+bool IsWellFormedUrl(absl::string_view url) {
   const size_t scheme_end = url.find("://");
-  if (scheme_end == 0 || scheme_end == absl::string_view::npos) return false;
-  url.remove_prefix(scheme_end + 3);
-  const absl::string_view authority = url.substr(0, url.find_first_of("/?#"));
-  return !authority.empty() && authority.find('@') != authority.size() - 1;
+  if (scheme_end == url.npos || !absl::ascii_isalpha(static_cast<unsigned char>(url[0])) ||
+      !absl::c_all_of(url.substr(0, scheme_end), absl::ascii_isalnum) || !HasOnlyWholeEscapes(url))
+    return false;
+  url = url.substr(0, url.find_first_of("?#", scheme_end)).substr(scheme_end + 3);
+  const absl::string_view authority = url.substr(0, url.find('/'));
+  return IsHostAndPort(authority.substr(authority.find('@') + 1)) &&
+         !ClimbsAboveRoot(url.substr(authority.size()));
 }
 
 bool IsSafeSubmoduleUrl(absl::string_view url) {
@@ -79,7 +117,7 @@ bool IsSafeSubmoduleUrl(absl::string_view url) {
   for (const char* scheme : {"http", "https", "ftp", "ftps"}) {
     if (absl::ConsumePrefix(&url, absl::StrCat(scheme, "::")) ||
         absl::StartsWith(url, absl::StrCat(scheme, "://")))
-      return HasUrlHost(url) && !HasEncodedNewline(url);
+      return IsWellFormedUrl(url) && !HasEncodedNewline(url);
   }
   absl::string_view rest = url;
   bool climbs = false;
@@ -96,26 +134,6 @@ bool IsSafeSubmoduleUrl(absl::string_view url) {
   return !HasEncodedNewline(url);
 }
 
-// Recent versions of Git also refuse an HTTP or FTP URL that they cannot normalize.
-bool IsPlainSubmoduleUrl(absl::string_view url) {
-  if (!absl::ConsumePrefix(&url, "https://") && !absl::ConsumePrefix(&url, "http://"))
-    return !absl::StartsWith(url, "http") && !absl::StartsWith(url, "ftp");
-  if (url.find_first_of("%?#") != url.npos || absl::StrContains(url, "/..")) return false;
-  absl::string_view host = url.substr(0, url.find('/'));
-  if (const size_t at = host.find('@'); at != host.npos) host.remove_prefix(at + 1);
-  if (const size_t colon = host.find(':'); colon != host.npos) {
-    const absl::string_view digits = host.substr(colon + 1);
-    int port = 0;
-    if (!absl::c_all_of(digits, absl::ascii_isdigit) || !absl::SimpleAtoi(digits, &port) ||
-        port == 0 || port > 65535)
-      return false;
-    host = host.substr(0, colon);
-  }
-  return !host.empty() && absl::c_all_of(host, [](unsigned char c) {
-    return absl::ascii_isalnum(c) || c == '.' || c == '-';
-  });
-}
-
 absl::Status CheckSubmoduleName(absl::string_view name) {
   if (name.size() > kEntryNameBytesMax)
     return InvalidInput(".gitmodules name", name, "at most 4096 bytes");
@@ -124,13 +142,22 @@ absl::Status CheckSubmoduleName(absl::string_view name) {
   return absl::OkStatus();
 }
 
+// `git fsck` misses an absent or unknown value, but other commands die at it in every clone.
 absl::Status CheckSubmoduleSetting(const ConfigEntry& entry) {
+  static constexpr absl::string_view kTextKeys[] = {"path", "url", "branch", "ignore"};
+  static constexpr absl::string_view kUpdates[] = {"checkout", "rebase", "merge", "none"};
+  if (!entry.has_value && absl::c_linear_search(kTextKeys, entry.key))
+    return InvalidInput(".gitmodules setting", entry.key, "= and a value");
   if (entry.key == "url" && !IsSafeSubmoduleUrl(entry.value))
-    return InvalidInput(".gitmodules url", entry.value, "no leading dash, newline or empty host");
+    return InvalidInput(".gitmodules url", entry.value, "a valid URL without a leading dash");
   if (entry.key == "path" && absl::StartsWith(entry.value, "-"))
     return InvalidInput(".gitmodules path", entry.value, "no leading dash");
-  if (entry.key == "update" && absl::StartsWith(entry.value, "!"))
+  if (entry.key == "update" && !absl::c_linear_search(kUpdates, entry.value))
     return InvalidInput(".gitmodules update", entry.value, "checkout, rebase, merge or none");
+  if (entry.key == "fetchrecursesubmodules" && entry.value != "on-demand" &&
+      !ConfigBool(entry.value))
+    return InvalidInput(".gitmodules fetchRecurseSubmodules", entry.value,
+                        "a boolean or on-demand");
   return absl::OkStatus();
 }
 
@@ -166,6 +193,9 @@ absl::Status CheckGitmodules(absl::string_view content) {
     return absl::InvalidArgumentError(
         "invalid .gitmodules: expected at most 4 MiB of text without the bytes 0x00 and 0xff");
   }
+  // Git skips this mark in a file, but not in a blob.
+  if (absl::StartsWith(content, "\xef\xbb\xbf"))
+    return absl::InvalidArgumentError("invalid .gitmodules: expected no byte order mark");
   absl::Status checked;
   std::optional<std::string> last_name;
   const absl::Status parsed =
@@ -195,15 +225,6 @@ bool IsPlainSymlinkName(const std::string& name) {
   }
   // Every short name of NTFS has a tilde.
   return !absl::StrContains(name, '~') && !IsDotGitmodules(name);
-}
-
-bool IsPlainGitmodules(absl::string_view content) {
-  // Git skips a byte order mark in a file, but not in a blob.
-  bool is_plain = !absl::StartsWith(content, "\xef") && CheckGitmodules(content).ok();
-  const auto check = [&](absl::string_view, const ConfigEntry& entry) {
-    if (entry.key == "url" && !IsPlainSubmoduleUrl(entry.value)) is_plain = false;
-  };
-  return VisitConfigEntries(content, check).ok() && is_plain;
 }
 
 }  // namespace repotxn::objects

@@ -18,13 +18,12 @@ bool IsDotGit(const std::string& name);
 bool IsDotGitmodules(const std::string& name);
 bool IsDotGitattributes(const std::string& name);
 
-// Errors: kInvalidArgument.
+// OK only if no supported version of Git even warns. Errors: kInvalidArgument.
 absl::Status CheckGitmodules(absl::string_view content);
 absl::Status CheckGitattributes(absl::string_view content);
 
-// These are stricter: true only if no supported version of Git even warns, and false in doubt.
+// True only if no supported version of Git even warns, and false in doubt.
 bool IsPlainSymlinkName(const std::string& name);
-bool IsPlainGitmodules(absl::string_view content);
 
 }  // namespace repotxn::objects
 
