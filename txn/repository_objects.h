@@ -10,7 +10,7 @@
 // Errors, in addition to those of every Transaction call
 //   kNotFound            no such revision, object or path.
 //   kInvalidArgument     a malformed revision, path or id, or content that `git fsck --strict`
-//                        rejects.
+//                        rejects or that would make `git log` or a checkout fail.
 //   kFailedPrecondition  an object has the wrong type, or a new object names a missing one.
 //   kOutOfRange          the object exceeds objects::kObjectBytesMax, or 1 MiB for a new commit or
 //                        tag.
@@ -81,13 +81,15 @@ class RepositoryObjects {
   // returns the new tree. Creates missing directories and removes those that become empty.
   //
   // Errors: kNotFound, a path to remove is absent; kFailedPrecondition, a file would replace a
-  // directory or the reverse; kOutOfRange, more than 512 MiB of new content.
+  // directory or the reverse; kOutOfRange, more than 512 MiB of new content, or paths in more
+  // than 500,000 directories.
   virtual absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
                                             absl::Span<const objects::TreeEdit> edits) = 0;
 
   // The ids of the history of `tip`, newest first, as `git rev-list` lists them. Peels tags, and
-  // ends at shallow commits. A path that never existed gives an empty list. For a subclass that
-  // does not override it, it works through Info(), Read() and Resolve().
+  // ends at shallow commits. A path that never existed gives an empty list. kFailedPrecondition if
+  // names with a slash in a tree make the changes of the path ambiguous. For a subclass that does
+  // not override it, it works through Info(), Read() and Resolve().
   virtual absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
                                                     const objects::LogOptions& options);
 };

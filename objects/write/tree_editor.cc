@@ -1,5 +1,6 @@
 #include "objects/write/tree_editor.h"
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <string>
@@ -8,6 +9,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "objects/format/input_errors.h"
+#include "objects/write/checkout_rules.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -15,6 +17,8 @@ namespace {
 
 // Bounds the recursion.
 constexpr size_t kEditDepthMax = 256;
+// Each takes some 600 bytes of memory, so together they take less than kBatchBytesMax.
+constexpr int64_t kEditedDirectoriesMax = 500'000;
 
 struct EditedEntry;
 using EditedEntries = std::map<std::string, EditedEntry>;
@@ -56,11 +60,16 @@ absl::StatusOr<EditedEntry> EntryAfter(const TreeEdit& edit, const EditedEntry* 
     // A later edit may enter it.
     if (entry.mode == kDirectory)
       REPOTXN_RETURN_IF_ERROR(batch->CheckLink(entry.oid, ObjectType::kTree));
-    return entry;
-  }
-  if (entry.mode == kDirectory || entry.mode == kSubmodule)
+  } else if (entry.mode == kDirectory || entry.mode == kSubmodule) {
     return InvalidInput("mode for the content of", edit.path, "a file, an executable or a symlink");
-  REPOTXN_ASSIGN_OR_RETURN(entry.oid, batch->Add(ObjectType::kBlob, edit.content));
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(entry.oid, batch->Add(ObjectType::kBlob, edit.content));
+  }
+  const bool was_same_link = old != nullptr && old->mode == kSymlink && old->oid == entry.oid;
+  if (entry.mode == kSymlink && !was_same_link) {
+    REPOTXN_RETURN_IF_ERROR(batch->CheckLink(entry.oid, ObjectType::kBlob));
+    REPOTXN_RETURN_IF_ERROR(CheckNewLinkTarget(*batch, entry.oid, edit.path));
+  }
   return entry;
 }
 
@@ -78,6 +87,7 @@ absl::Status ApplyBelow(const TreeEdit& edit, absl::Span<const absl::string_view
                                                       QuoteInput(names.front()),
                                                       " is not a directory"));
   }
+  if (is_new) REPOTXN_RETURN_IF_ERROR(CheckNewName(names.front(), edit.path));
   if (names.size() > 1) {
     REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names.subspan(1), &child, batch));
     if (child.children->empty()) directory->children->erase(at);
@@ -119,9 +129,29 @@ absl::Status CheckContentFits(absl::Span<const TreeEdit> edits) {
 
 }  // namespace
 
+int64_t CountEditedDirectories(absl::Span<const TreeEdit> edits) {
+  std::vector<absl::string_view> paths;
+  paths.reserve(edits.size());
+  for (const TreeEdit& edit : edits) paths.emplace_back(edit.path);
+  std::ranges::sort(paths);
+  // The paths below one directory are now neighbors, so only the first of them counts it.
+  int64_t directories = 0;
+  absl::string_view last;
+  for (const absl::string_view path : paths) {
+    directories += std::count(std::ranges::mismatch(path, last).in1, path.end(), '/');
+    last = path;
+  }
+  return directories;
+}
+
 absl::StatusOr<ObjectId> ApplyTreeEdits(const ObjectId& base, absl::Span<const TreeEdit> edits,
                                         ObjectBatch* batch) {
   REPOTXN_RETURN_IF_ERROR(CheckContentFits(edits));
+  if (CountEditedDirectories(edits) > kEditedDirectoriesMax) {
+    return absl::OutOfRangeError(
+        absl::StrCat("the edits touch too many directories: expected at most ",
+                     kEditedDirectoriesMax, " in one call"));
+  }
   EditedEntry root{.oid = base};
   REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, &root));
   for (const TreeEdit& edit : edits) {

@@ -13,6 +13,7 @@
 #include "objects/read/ancestry.h"
 #include "objects/read/commit_log.h"
 #include "objects/read/revision.h"
+#include "objects/write/checkout_rules.h"
 #include "objects/write/object_batch.h"
 #include "objects/write/tree_editor.h"
 #include "refs/ref_reader.h"
@@ -153,7 +154,15 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<ObjectId> Write(ObjectType type, absl::string_view content) override {
-    return WithBatch([&](objects::ObjectBatch& batch) { return batch.Add(type, content); });
+    has_whole_trees_ |= type == ObjectType::kTree;
+    return WithBatch([&](objects::ObjectBatch& batch) -> absl::StatusOr<ObjectId> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, batch.Add(type, content));
+      if (type == ObjectType::kCommit && has_whole_trees_) {
+        REPOTXN_ASSIGN_OR_RETURN(const auto commit, objects::ParseCommit(content, format_));
+        REPOTXN_RETURN_IF_ERROR(objects::CheckNewEntries(batch, commit));
+      }
+      return oid;
+    });
   }
 
   absl::StatusOr<ObjectId> WriteBlob(absl::string_view content) override {
@@ -178,6 +187,8 @@ class TransactionObjects final : public StoredObjects {
 
   absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
                                     absl::Span<const objects::TreeEdit> edits) override {
+    for (const objects::TreeEdit& edit : edits)
+      has_whole_trees_ |= edit.mode == objects::EntryMode::kDirectory;
     return WithBatch([&](objects::ObjectBatch& batch) -> absl::StatusOr<ObjectId> {
       const ObjectId start = base.empty() ? objects::EmptyTree(format_) : base;
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
@@ -271,6 +282,9 @@ class TransactionObjects final : public StoredObjects {
   std::vector<std::unique_ptr<WriteSnapshot>> write_snapshots_;
   objects::ObjectBatch::Watch watch_;
   KeptView kept_;
+  // EditTree() checks each path that it adds. Of a tree that was written or placed whole, only a
+  // commit shows where its entries are and which of them are new.
+  bool has_whole_trees_ = false;
 };
 
 // Reads through the calls that every subclass has.
