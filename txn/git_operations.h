@@ -156,10 +156,12 @@ struct RebaseOptions {
 
 // Merge() and Rebase() use `git merge-tree`, with Git's default settings and the .gitattributes
 // files of the side that is merged into. They stage objects only if they succeed, and move no ref:
-// pass the result to UpdateRef(). They and MergeBase() peel tags and ignore replace refs.
+// pass the result to UpdateRef(). They and MergeBase() peel tags and ignore replace refs. A file
+// that both sides have changed is a conflict if a version of it exceeds objects::kObjectBytesMax.
 //
 // Errors: kOutOfRange if a merged file exceeds objects::kObjectBytesMax, or all new objects 512
-// MiB; kInvalidArgument if a new commit lacks an identity or is otherwise malformed.
+// MiB; kInvalidArgument if a new commit lacks an identity or is otherwise malformed; kInternal if
+// Git crashes, as some versions do on crossing renames.
 
 // Merges `theirs` into `ours`.
 absl::StatusOr<MergeResult> Merge(Transaction& transaction, const RepositoryId& id,

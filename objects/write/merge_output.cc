@@ -23,7 +23,10 @@ absl::StatusOr<MergeOutput> ParseMergeOutput(absl::string_view output, ObjectFor
     size_t named = 0;
     if (!absl::SimpleAtoi(fields[at], &named) || named > count || at + named + 2 >= count)
       return absl::InternalError("git merge-tree printed a malformed message");
-    if (absl::StartsWith(fields[at + named + 1], "CONFLICT")) {
+    // Git also reports a file in the way of a directory if the merge then removes that file. Where
+    // the file stays, it is among the paths above.
+    const absl::string_view type = fields[at + named + 1];
+    if (absl::StartsWith(type, "CONFLICT") && type != "CONFLICT (file/directory)") {
       for (size_t i = 1; i <= named; ++i) paths.insert(fields[at + i]);
     }
     at += named + 3;

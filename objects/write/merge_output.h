@@ -1,5 +1,5 @@
-// Reads what `git merge-tree --write-tree -z --name-only` prints. Private to the library.
-// Thread-safe.
+// Reads what `git merge-tree --write-tree -z --name-only --messages` prints. Private to the
+// library. Thread-safe.
 //
 // Each field ends in NUL: the tree, the paths with conflicts, and an empty field. Then come the
 // messages, each as a number of paths, those paths, a type and a text.
@@ -18,7 +18,9 @@ namespace repotxn::objects {
 struct MergeOutput {
   ObjectId tree;
   // Sorted, each once. A conflict between renamed directories may concern no file. If there are
-  // only such conflicts, these are the paths that Git's messages name.
+  // only such conflicts, these are the paths that Git's messages name. If there are any, `tree` is
+  // unusable whatever the exit code: Git before 2.51.1 can report a conflict, drop the file and
+  // succeed.
   std::vector<std::string> conflicts;
 };
 

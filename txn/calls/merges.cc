@@ -127,7 +127,7 @@ class MergeCall {
       if (tree) return MergedTree{*tree};
     }
     REPOTXN_RETURN_IF_ERROR(PrepareGit());
-    return trees_->MergeCommits(ours, theirs);
+    return trees_->MergeCommits(ours, theirs, bases);
   }
 
   // Puts `pick` on top of `*tip`, or drops it. Returns false after a conflict.

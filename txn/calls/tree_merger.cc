@@ -1,5 +1,7 @@
 #include "txn/calls/tree_merger.h"
 
+#include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
 
@@ -7,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/read/object_links.h"
+#include "objects/read/tree_zip.h"
 #include "objects/write/merge_output.h"
 #include "storage/status_macros.h"
 
@@ -19,12 +22,52 @@ constexpr int64_t kMergedDirectoriesMax = 1'000'000;
 // Git could not open a deeper file, because it needs room for the directory above it.
 constexpr size_t kAttributesPathBytesMax = 3000;
 
+absl::Status CheckDifferingDirectories(int64_t count) {
+  if (count <= kMergedDirectoriesMax) return absl::OkStatus();
+  return absl::OutOfRangeError(absl::StrCat("cannot merge: expected at most ",
+                                            kMergedDirectoriesMax, " directories that differ"));
+}
+
+// Adds the versions above kObjectBytesMax of each file that the sides have changed differently.
+// `trees` are those of a base, of our side and of theirs.
+absl::Status FindContestedLargeBlobs(objects::ObjectSource& source,
+                                     const std::array<ObjectId, 3>& trees,
+                                     std::set<ObjectId>* large) {
+  std::vector<std::array<ObjectId, 3>> open = {trees};
+  int64_t found = 0;
+  const auto visit =
+      [&](const std::array<objects::RawTreeEntry, 3>& entries) -> absl::StatusOr<bool> {
+    const auto& [base, ours, theirs] = entries;
+    if (base.id == ours.id || base.id == theirs.id || ours.id == theirs.id) return true;
+    // At most one of the three is absent.
+    if (ours.is_tree() || theirs.is_tree()) {
+      REPOTXN_RETURN_IF_ERROR(CheckDifferingDirectories(++found));
+      open.push_back({IdOfEntry(base), IdOfEntry(ours), IdOfEntry(theirs)});
+      return true;
+    }
+    for (const objects::RawTreeEntry& entry : entries) {
+      if (entry.id.empty() || entry.is_gitlink()) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
+                               objects::MustExist(source.Info(IdOfEntry(entry))));
+      if (info.size > objects::kObjectBytesMax) large->insert(IdOfEntry(entry));
+    }
+    return true;
+  };
+  while (!open.empty()) {
+    const std::array<ObjectId, 3> directory = open.back();
+    open.pop_back();
+    REPOTXN_RETURN_IF_ERROR(objects::ZipTrees(source, directory, visit).status());
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
-absl::StatusOr<MergedTree> TreeMerger::MergeCommits(const ObjectId& ours, const ObjectId& theirs) {
+absl::StatusOr<MergedTree> TreeMerger::MergeCommits(const ObjectId& ours, const ObjectId& theirs,
+                                                    const std::vector<ObjectId>& bases) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
                            objects::PeelTo(*batch_, ours, objects::ObjectType::kTree));
-  return MergeWithGit(ours, tree, theirs);
+  return MergeWithGit(ours, tree, theirs, bases);
 }
 
 absl::StatusOr<MergedTree> TreeMerger::Pick(const ObjectId& tree, const ObjectId& pick,
@@ -37,17 +80,19 @@ absl::StatusOr<MergedTree> TreeMerger::Pick(const ObjectId& tree, const ObjectId
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, objects::FormatCommit(side, tree.format()));
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId ours,
                            scratch_->Write(objects::ObjectType::kCommit, text));
-  return MergeWithGit(ours, tree, pick);
+  return MergeWithGit(ours, tree, pick, side.parents);
 }
 
 absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const ObjectId& our_tree,
-                                                    const ObjectId& theirs) {
+                                                    const ObjectId& theirs,
+                                                    const std::vector<ObjectId>& bases) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree,
                            objects::PeelTo(*batch_, theirs, objects::ObjectType::kTree));
   REPOTXN_RETURN_IF_ERROR(
       CheckOutAttributes(scratch_->directory() / kAttributesTree, our_tree, their_tree));
+  REPOTXN_RETURN_IF_ERROR(ReplaceLargeBlobs(bases, our_tree, their_tree));
   objects::GitCommand command =
-      scratch_->Command({"merge-tree", "--write-tree", "-z", "--name-only",
+      scratch_->Command({"merge-tree", "--write-tree", "-z", "--name-only", "--messages",
                          "--allow-unrelated-histories", ours.ToHex(), theirs.ToHex()});
   // Git looks for attributes in its working directory, and only if that is a work tree.
   const std::string work_tree = absl::StrCat(command.repository, "/", kAttributesTree);
@@ -59,7 +104,7 @@ absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const 
   if (result.output.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
   REPOTXN_ASSIGN_OR_RETURN(objects::MergeOutput output,
                            objects::ParseMergeOutput(result.output, our_tree.format()));
-  if (result.exit_code != 0) {
+  if (result.exit_code != 0 || !output.conflicts.empty()) {
     // Where the sides have different kinds of entry, Git moves one aside to <path>~<its commit>.
     std::set<std::string> paths;
     for (absl::string_view path : output.conflicts) {
@@ -114,14 +159,36 @@ absl::Status TreeMerger::CheckOutAttributes(const storage::StorePath& root, cons
         REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory.path));
         REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, *path, blob->content));
       } else if (const ObjectId other = their_trees[entry.name]; other != entry.oid) {
-        if (++found > kMergedDirectoriesMax) {
-          return absl::OutOfRangeError(absl::StrCat("cannot merge: expected at most ",
-                                                    kMergedDirectoriesMax,
-                                                    " directories that differ"));
-        }
+        REPOTXN_RETURN_IF_ERROR(CheckDifferingDirectories(++found));
         open.push_back({*path, entry.oid, other});
       }
     }
+  }
+  return absl::OkStatus();
+}
+
+// Git loads all versions of a file before it finds that they are binary, and a merged text of that
+// size could not be staged. So replace refs show it a short binary stand-in for each. It reports a
+// conflict where it would have to merge one, and elsewhere only copies the id of the original.
+absl::Status TreeMerger::ReplaceLargeBlobs(const std::vector<ObjectId>& bases,
+                                           const ObjectId& our_tree, const ObjectId& their_tree) {
+  std::vector<ObjectId> base_trees(std::max<size_t>(bases.size(), 1));
+  for (size_t n = 0; n < bases.size(); ++n) {
+    REPOTXN_ASSIGN_OR_RETURN(base_trees[n],
+                             objects::PeelTo(*batch_, bases[n], objects::ObjectType::kTree));
+  }
+  std::set<ObjectId> large;
+  for (const ObjectId& base : base_trees)
+    REPOTXN_RETURN_IF_ERROR(FindContestedLargeBlobs(*batch_, {base, our_tree, their_tree}, &large));
+  const storage::StorePath refs = scratch_->directory() / "refs" / "replace";
+  // Those of an earlier commit of a rebase could hide a rename.
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, refs));
+  for (const ObjectId& blob : large) {
+    const std::string name = blob.ToHex();
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId stand_in,
+                             scratch_->Write(objects::ObjectType::kBlob, '\0' + name));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, refs));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, refs / name, stand_in.ToHex() + "\n"));
   }
   return absl::OkStatus();
 }

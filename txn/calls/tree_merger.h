@@ -24,8 +24,9 @@ class TreeMerger {
   TreeMerger(storage::FileSystem* fs, const ObjectScratch* scratch, objects::ObjectBatch* batch)
       : fs_(fs), scratch_(scratch), batch_(batch), made_(scratch->Lookup()) {}
 
-  // Merges two stored commits, from the empty tree if they have no common ancestor.
-  absl::StatusOr<MergedTree> MergeCommits(const ObjectId& ours, const ObjectId& theirs);
+  // Merges two stored commits with these merge bases, from the empty tree if they have none.
+  absl::StatusOr<MergedTree> MergeCommits(const ObjectId& ours, const ObjectId& theirs,
+                                          const std::vector<ObjectId>& bases);
   // Applies the change that the stored commit `pick` made to `tree`, which is stored or comes from
   // this merger. `parent` is that of `pick`, or empty for a root.
   absl::StatusOr<MergedTree> Pick(const ObjectId& tree, const ObjectId& pick,
@@ -33,7 +34,10 @@ class TreeMerger {
 
  private:
   absl::StatusOr<MergedTree> MergeWithGit(const ObjectId& ours, const ObjectId& our_tree,
-                                          const ObjectId& theirs);
+                                          const ObjectId& theirs,
+                                          const std::vector<ObjectId>& bases);
+  absl::Status ReplaceLargeBlobs(const std::vector<ObjectId>& bases, const ObjectId& our_tree,
+                                 const ObjectId& their_tree);
   absl::Status CheckOutAttributes(const storage::StorePath& root, const ObjectId& ours,
                                   const ObjectId& theirs);
   absl::Status TakeNewObjects(const ObjectId& tree);

@@ -133,6 +133,63 @@ TEST_P(GitOperationsTest, AFileAgainstADirectoryConflictsAtItsOwnPath) {
               ElementsAre("d"));
 }
 
+// Git before 2.51.1 reports this conflict, drops the guide and exits with 0.
+TEST_P(GitOperationsTest, OppositeMovesConflict) {
+  const std::string guide = "first step\nsecond step\nthird step\nfourth step\n";
+  const ObjectId start =
+      Commit(base_, {Edit::Put("docs/guide", guide), Edit::Put("docs/old/notes", "notes\n")});
+  const ObjectId down =
+      Commit(start, {Edit::Remove("docs/guide"), Edit::Put("docs/old/guide", guide)});
+  const ObjectId up = Commit(start, {Edit::Put("docs/guide", guide + "more\n"),
+                                     Edit::Remove("docs/old"), Edit::Put("docs/notes", "notes\n")});
+  for (const auto& [ours, theirs] : {std::pair(up, down), std::pair(down, up)}) {
+    EXPECT_THAT(Merged(ours, theirs).conflicts, ::testing::Contains("docs/guide"));
+    ASSERT_OK_AND_ASSIGN(const auto rebased,
+                         txn::Rebase(*t_, id_, ours, theirs, {.committer = me_}));
+    EXPECT_EQ(rebased.outcome, MergeOutcome::kConflict);
+    EXPECT_EQ(rebased.stopped_at, theirs);
+  }
+}
+
+// Git prints a conflict here too, although the result is right.
+TEST_P(GitOperationsTest, AFileMayMoveIntoADirectoryOfItsName) {
+  const ObjectId moved = Commit(base_, {Edit::Remove("a"), Edit::Put("a/a", "1\n2\n3\n4\n5\n"),
+                                        Edit::Remove("b"), Edit::Put("c", "b\n")});
+  const txn::MergeResult result = Merged(Commit(base_, {Edit::Put("b", "edited\n")}), moved);
+  ASSERT_EQ(result.outcome, MergeOutcome::kMerged);
+  EXPECT_EQ(Git({"show", result.commit.ToHex() + ":c"}), "edited");
+}
+
+TEST_P(GitOperationsTest, ALargeFileThatBothSidesChangeIsAConflict) {
+  // Git could merge these lines, so the conflicts show that it has not read them.
+  const std::string text = "1\n2\n3\n4\n5\n";
+  const txn::ByteSource source = [&text, left = size_t{objects::kObjectBytesMax} + 1,
+                                  at = size_t{0}](absl::Span<char> out) mutable {
+    size_t count = text.copy(out.data(), out.size(), at);
+    at += count;
+    if (count == 0) {
+      left -= count = std::min(out.size(), left);
+      std::memset(out.data(), 'x', count);
+    }
+    return absl::StatusOr<size_t>(count);
+  };
+  ASSERT_OK_AND_ASSIGN(const ObjectId blob, txn::WriteBlobStream(*t_, id_, source));
+  const ObjectId start = Commit(base_, {Edit::Put("d/f", text + "x")});
+  const ObjectId large =
+      Commit(start, {Edit::Set("d/f", blob, objects::EntryMode::kFile), Edit::Put("b", "ours\n")});
+  const ObjectId edited =
+      Commit(start, {Edit::Put("d/f", "one\n2\n3\n4\n5\nx"), Edit::Put("b", "theirs\n")});
+  EXPECT_THAT(Merged(large, edited).conflicts, ElementsAre("b", "d/f"));
+  EXPECT_THAT(txn::Rebase(*t_, id_, edited, large, {.committer = me_})->conflicts,
+              ElementsAre("b", "d/f"));
+
+  // A rename needs no content, and the result has the real file.
+  const ObjectId renamed = Commit(start, {Edit::Remove("d/f"), Edit::Put("d/g", text + "x")});
+  const txn::MergeResult result = Merged(renamed, large);
+  ASSERT_EQ(result.outcome, MergeOutcome::kMerged);
+  EXPECT_EQ(Objects().FindPath(result.commit, "d/g").value().oid, blob);
+}
+
 TEST_P(GitOperationsTest, MergesFollowTheAttributesOfOurSide) {
   const ObjectId start = Commit(base_, {Edit::Put("objects/.gitattributes", "log merge=union\n"),
                                         Edit::Put("objects/log", "start\n")});
