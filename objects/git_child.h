@@ -146,7 +146,7 @@ absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
 
 // The first `lines_max` lines of a child's standard error for people: control characters other than
 // newline replaced, lines cut at 200 bytes, absolute paths that begin with `private_prefix`
-// shortened to what follows it.
+// shortened to what follows it, and others to what follows the directories that they share with it.
 inline constexpr int kErrorLinesMax = 5;  // what a status carries of them
 std::string SanitisedErrors(absl::string_view errors, int lines_max,
                             absl::string_view private_prefix);

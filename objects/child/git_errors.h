@@ -1,7 +1,7 @@
 // Tells from Git's error output whether it has failed because of this machine. Git has no exit code
 // for that. Its children run in the C locale, so the words are those of its source.
 //
-// Pure and thread-safe.
+// Thread-safe.
 #ifndef REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_
 #define REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_
 
@@ -31,13 +31,24 @@ struct GitErrorCause {
 
 GitErrorCause CauseOfGitErrors(absl::string_view errors);
 
+// Whether an absolute path can follow this character in a message of Git.
+constexpr bool MayPrecedePath(char c) {
+  return c == ' ' || c == '\'' || c == '"' || c == '(' || c == '\n' || c == '\r';
+}
+
+// The status of a child that was_killed(). kUnavailable if the signal came from outside. kInternal
+// if Git has crashed, which it would do again; its words are then logged.
+absl::Status KilledGitStatus(const GitResult& result);
+
 // The status of a child that has failed while it was to `activity`, such as "pack objects".
-// kResourceExhausted for a shortage, kUnavailable for failed I/O or a signal, and else `otherwise`.
+// kResourceExhausted for a shortage, that of KilledGitStatus() for a signal, kUnavailable for
+// failed I/O, and else `otherwise`.
 absl::Status LocalGitFailureOr(const GitResult& result, absl::string_view activity,
                                absl::Status otherwise);
 
 // For a child whose failure would be taken for damage of `subject`, such as "the refs".
 // kResourceExhausted if it met a shortage or a signal, which is how a limit on memory ends it.
+// The words of a crash are logged.
 absl::Status RequireGitVerdict(const GitResult& result, absl::string_view subject);
 
 }  // namespace repotxn::objects

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "objects/child/git_errors.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"
 
@@ -122,8 +123,8 @@ absl::StatusOr<std::string> GitStream::ReadExactly(size_t size) {
 
 absl::Status GitStream::EndsEarly(absl::string_view what) {
   REPOTXN_ASSIGN_OR_RETURN(const GitResult result, Finish());
-  // Somebody killed it; that says nothing about what it read.
-  if (result.was_killed()) return absl::UnavailableError("Git process was killed by a signal");
+  // A signal says nothing about what it read.
+  if (result.was_killed()) return KilledGitStatus(result);
   return absl::DataLossError(what);
 }
 

@@ -1,4 +1,4 @@
-// The part of git_child.h that judges text: a repository's configuration, a child's standard error.
+// The part of git_child.h that judges a repository's configuration.
 #include <algorithm>
 #include <cctype>
 #include <utility>
@@ -15,7 +15,6 @@
 namespace repotxn::objects {
 namespace {
 
-constexpr size_t kErrorLineBytesMax = 200;
 // Each entry copies its section name. Git knows none this long, so a longer one is cut.
 constexpr size_t kSectionBytesMax = 256;
 constexpr int kEnd = -1;
@@ -228,26 +227,6 @@ absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_vi
   std::vector<ConfigSetting> settings;
   for (const ConfigEntry& entry : *entries) settings.push_back({absl::StrCat(entry.section, ".", entry.key), entry.value});
   return settings;
-}
-
-std::string SanitisedErrors(absl::string_view errors, int lines_max,
-                            absl::string_view private_prefix) {
-  std::string result;
-  int lines = 0;
-  for (const absl::string_view line : absl::StrSplit(errors, '\n', absl::SkipEmpty())) {
-    if (lines++ >= lines_max) break;
-    std::string text(line.data(), line.size());
-    for (size_t at = 0; !private_prefix.empty();) {
-      at = text.find(private_prefix.data(), at, private_prefix.size());
-      if (at == std::string::npos) break;
-      text.erase(at, private_prefix.size());
-    }
-    for (char& c : text) {
-      if (absl::ascii_iscntrl(static_cast<unsigned char>(c))) c = '?';
-    }
-    absl::StrAppend(&result, text.substr(0, kErrorLineBytesMax), "\n");
-  }
-  return result;
 }
 
 }  // namespace repotxn::objects

@@ -42,10 +42,9 @@ absl::StatusOr<std::vector<ObjectLink>> TreeLinks(absl::string_view content, Obj
   return links;
 }
 
-absl::Status Unreadable(const GitResult& result, absl::string_view oid) {
-  absl::Status status = LocalGitFailureOr(result, "read objects", absl::DataLossError("an object cannot be read"));
-  if (!oid.empty()) status = WithDetail(status, "oid", oid);
-  return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, ""));
+absl::Status Unreadable(const GitResult& result, absl::string_view repository) {
+  const absl::Status status = LocalGitFailureOr(result, "read objects", absl::DataLossError("an object cannot be read"));
+  return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, repository));
 }
 
 // One header line of cat-file: "<oid> <type> <size>", or "<oid> missing".
@@ -82,8 +81,8 @@ GitCommand CatFile(const LinkScan& scan, const std::string& batch) {
 // Ids of what is no blob, as hex lines, from the child that tells types.
 class LinkingIds {
  public:
-  LinkingIds(std::unique_ptr<GitStream> types, ObjectFormat format)
-      : types_(std::move(types)), format_(format) {}
+  LinkingIds(std::unique_ptr<GitStream> types, const LinkScan& scan)
+      : types_(std::move(types)), format_(scan.format), repository_(scan.repository) {}
 
   absl::StatusOr<size_t> Read(absl::Span<char> out) {
     std::string line;
@@ -103,12 +102,13 @@ class LinkingIds {
  private:
   absl::StatusOr<size_t> AtTheEnd() {
     REPOTXN_ASSIGN_OR_RETURN(const GitResult result, types_->Finish());
-    if (result.exit_code != 0) return Unreadable(result, "");
+    if (result.exit_code != 0) return Unreadable(result, repository_);
     return size_t{0};
   }
 
   const std::unique_ptr<GitStream> types_;
   const ObjectFormat format_;
+  const std::string repository_;
   std::string text_;
   size_t used_ = 0;
 };
@@ -173,7 +173,7 @@ absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor&
   REPOTXN_ASSIGN_OR_RETURN(
       std::unique_ptr<GitStream> types,
       GitStream::Start(CatFile(scan, "--batch-check"), std::move(ids), scan.timeout));
-  LinkingIds linking(std::move(types), scan.format);
+  LinkingIds linking(std::move(types), scan);
   REPOTXN_ASSIGN_OR_RETURN(
       const std::unique_ptr<GitStream> contents,
       GitStream::Start(
@@ -198,7 +198,7 @@ absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor&
         VisitOne(scan, *header, absl::string_view(*content).substr(0, content->size() - 1), visit));
   }
   REPOTXN_ASSIGN_OR_RETURN(const GitResult result, contents->Finish());
-  if (result.exit_code != 0) return Unreadable(result, "");
+  if (result.exit_code != 0) return Unreadable(result, scan.repository);
   return absl::OkStatus();
 }
 

@@ -50,7 +50,7 @@ absl::StatusOr<objects::GitResult> StreamGit(const TransactionParts& parts,
   }
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result, stream->Finish());
   if (result.was_killed() && result.exit_code != kGitUsageExitCode)
-    return absl::UnavailableError("Git process was killed by a signal");
+    return objects::KilledGitStatus(result);
   return result;
 }
 

@@ -1,5 +1,6 @@
 #include "objects/child/git_errors.h"
 
+#include <csignal>
 #include <string>
 
 #include "gtest/gtest.h"
@@ -37,6 +38,29 @@ TEST(GitErrorsTest, TellsAShortageFromDamage) {
     EXPECT_EQ(CauseOfGitErrors(row.errors).io_error, row.io_error) << row.errors;
     EXPECT_EQ(CodeOfGitErrors(row.errors), row.code) << row.errors;
   }
+}
+
+TEST(GitErrorsTest, OnlyASignalFromOutsideIsWorthARetry) {
+  const auto status_of = [](int signal) {
+    return LocalGitFailureOr({128 + signal, "", "git: /src/a.c:1: Assertion failed\n"}, "pack",
+                             absl::OkStatus());
+  };
+  for (const int signal : {SIGKILL, SIGTERM, SIGBUS})
+    EXPECT_TRUE(absl::IsUnavailable(status_of(signal))) << signal;
+  for (const int signal : {SIGABRT, SIGSEGV}) {
+    EXPECT_TRUE(absl::IsInternal(status_of(signal))) << signal;
+    EXPECT_EQ(status_of(signal).message().find("/src"), absl::string_view::npos);
+  }
+}
+
+TEST(GitErrorsTest, ShownErrorsLackTheDirectoriesAboveTheRepository) {
+  const auto shown = [](absl::string_view errors) {
+    return SanitisedErrors(errors, 1, "/srv/my store/staging/1");
+  };
+  EXPECT_EQ(shown("object 1 (stored in /srv/my store/repositories/a.pack) is corrupt"),
+            "object 1 (stored in repositories/a.pack) is corrupt\n");
+  EXPECT_EQ(shown("cannot open '/srv/my store/snapshots/2'"), "cannot open 'snapshots/2'\n");
+  EXPECT_EQ(shown("bad paths a/srv/b and /server/c"), "bad paths a/srv/b and /server/c\n");
 }
 
 TEST(GitErrorsTest, ABadCrcShowsDamageUnlessItIsQuoted) {
