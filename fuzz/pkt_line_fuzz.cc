@@ -1,10 +1,11 @@
 // Any bytes, cut at any place: the decoder gives the same frames as in one piece, and what it gives
-// encodes back to what it took.
+// encodes back to what it took. A PathMask gives the same bytes however they are cut, too.
 #include <cstdint>
 #include <cstdlib>
 #include <string>
 #include <vector>
 
+#include "protocol/fetch/path_mask.h"
 #include "protocol/wire/pkt_line.h"
 #include "tests/support/require.h"
 
@@ -59,6 +60,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     is_cut_sound = Drain(cut, &found);
   }
   Require(found == expected && is_cut_sound == is_sound);
+
+  std::string masked = bytes, masked_in_pieces = bytes;
+  repotxn::protocol::PathMask("/a/b").Apply(absl::MakeSpan(masked));
+  repotxn::protocol::PathMask mask("/a/b");
+  for (size_t at = 0; at < bytes.size(); at += step) mask.Apply(absl::MakeSpan(masked_in_pieces).subspan(at, step));
+  Require(masked == masked_in_pieces);
 
   size_t taken = 0;
   for (const Pkt& pkt : expected) taken += EncodedBytes(pkt);

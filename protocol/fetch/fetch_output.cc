@@ -59,6 +59,7 @@ absl::StatusOr<size_t> ChildFetchOutput::Read(absl::Span<char> buffer, absl::Tim
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child_->stdout_descriptor(), deadline));
   REPOTXN_ASSIGN_OR_RETURN(const size_t size,
                            storage::ReadDescriptor(child_->stdout_descriptor(), buffer));
+  mask_.Apply(buffer.first(size));
   bytes_read_ += size;
   is_drained_ = size < buffer.size();
   if (size > 0) return size;

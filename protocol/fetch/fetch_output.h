@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "protocol/fetch/path_mask.h"
 #include "storage/child_process.h"
 
 namespace repotxn::protocol {
@@ -39,8 +40,9 @@ class ChildFetchOutput final : public FetchOutput {
   using Starter = std::function<absl::StatusOr<std::unique_ptr<storage::ChildProcess>>()>;
 
   // `start` is kept until the child is gone, so it can own what the child reads.
-  ChildFetchOutput(Starter start, std::string input)
-      : start_(std::move(start)), input_(std::move(input)) {}
+  // `directory` is where it runs.
+  ChildFetchOutput(Starter start, std::string input, std::string directory)
+      : start_(std::move(start)), input_(std::move(input)), mask_(std::move(directory)) {}
   ~ChildFetchOutput() override;
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override;
@@ -50,6 +52,7 @@ class ChildFetchOutput final : public FetchOutput {
 
   const Starter start_;
   const std::string input_;
+  PathMask mask_;
   std::unique_ptr<storage::ChildProcess> child_;
   std::thread feeder_;
   size_t bytes_read_ = 0;

@@ -21,12 +21,14 @@ bool IsPlainAck(absl::string_view line) {
 }
 
 // Returns the next piece of the child's output; empty at its end.
-absl::StatusOr<std::string> ReadPiece(storage::ChildProcess& child, absl::Time deadline) {
+absl::StatusOr<std::string> ReadPiece(storage::ChildProcess& child, PathMask& mask,
+                                      absl::Time deadline) {
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child.stdout_descriptor(), deadline));
   std::string piece(kChildPieceBytes, '\0');
   REPOTXN_ASSIGN_OR_RETURN(
       const size_t size, storage::ReadDescriptor(child.stdout_descriptor(), absl::MakeSpan(piece)));
   piece.resize(size);
+  mask.Apply(absl::MakeSpan(piece));
   return piece;
 }
 
@@ -90,7 +92,7 @@ absl::Status FetchRelay::RelayPack() {
   has_child_finished_ = true;
   child_->CloseStdin();
   while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string piece, ReadPiece(*child_, deadline_));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string piece, ReadPiece(*child_, mask_, deadline_));
     if (piece.empty()) return CheckExit(*child_);
     REPOTXN_RETURN_IF_ERROR(client_->Write(piece));
   }
@@ -125,7 +127,7 @@ absl::Status FetchRelay::SendToChild(const std::optional<Pkt>& pkt) {
 }
 
 absl::Status FetchRelay::ForwardPiece() {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string piece, ReadPiece(*child_, deadline_));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string piece, ReadPiece(*child_, mask_, deadline_));
   if (piece.empty()) {
     has_child_finished_ = true;
     REPOTXN_RETURN_IF_ERROR(CheckExit(*child_));

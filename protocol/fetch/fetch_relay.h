@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "protocol/fetch/path_mask.h"
 #include "protocol/stream.h"
 #include "protocol/wire/pkt_reader.h"
 #include "storage/child_process.h"
@@ -42,9 +44,12 @@ absl::Status FetchRequestTooLarge(size_t bytes_max);
 // Not thread-safe.
 class FetchRelay {
  public:
-  // `child` and `client` must outlive the relay. The client may send `bytes_max` bytes.
-  FetchRelay(storage::ChildProcess* child, Stream* client, absl::Time deadline, size_t bytes_max)
+  // `child` and `client` must outlive the relay. The child runs in `directory`. The client may send
+  // `bytes_max` bytes.
+  FetchRelay(storage::ChildProcess* child, std::string directory, Stream* client,
+             absl::Time deadline, size_t bytes_max)
       : child_(child),
+        mask_(std::move(directory)),
         client_(client),
         reader_(client),
         deadline_(deadline),
@@ -69,6 +74,7 @@ class FetchRelay {
   absl::Status ForwardUntil(absl::FunctionRef<bool()> condition);
 
   storage::ChildProcess* const child_;
+  PathMask mask_;
   Stream* const client_;
   PktReader reader_;
   const absl::Time deadline_;

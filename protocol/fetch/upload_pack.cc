@@ -218,6 +218,7 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
                                                      const std::string* command) {
   const FetchStep mode = command == nullptr ? FetchStep::kAdvertise : FetchStep::kOneRequest;
   const bool has_wants = command != nullptr && absl::StrContains(*command, "want");
+  std::string directory = snapshot->absolute_path();
   // By value: through the cache, the child can outlive this request.
   return std::make_unique<ChildFetchOutput>(
       [this, place = std::move(snapshot), policy, mode, wants = has_wants ? *command : std::string(), path = request.path,
@@ -226,7 +227,7 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
             wants.empty() ? PackerOptions() : shortcuts_.PackerFor(path, version, wants).value_or(PackerOptions());
         return StartChild(*place, policy, mode, version, packer, store_->lock_descriptor());
       },
-      command == nullptr ? "" : *command);
+      command == nullptr ? "" : *command, std::move(directory));
 }
 
 UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& output,
@@ -310,7 +311,7 @@ absl::Status UploadPack::Negotiate(const Request& request, const Source& source,
   const auto child = StartChild(**snapshot, source.policy, FetchStep::kSession,
                                 request.version, packer, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
-  FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
+  FetchRelay relay(child->get(), (*snapshot)->absolute_path(), &stream, request.deadline, options_.request_bytes_max);
   const std::stop_callback on_cancel(request.cancellation, [&child] { (*child)->KillGroup(); });
   absl::Status status = relay.Run();
   if (!status.ok() && request.cancellation.stop_requested()) return FetchCancelled();
