@@ -292,6 +292,7 @@ absl::StatusOr<Reply> ServeContent(const Matched& matched) {
   const Call& call = matched.call;
   txn::BeginOptions begin = txn::LocalReading();
   begin.deadline = call.deadline;
+  begin.cancellation = call.cancellation;
   if (kIsTimed) begin.deadline = std::min(begin.deadline, absl::Now() + kContentGitTimeout);
   // A download may wait for its client for long, and an abort has to reach it there.
   std::shared_ptr<txn::TrackedTransaction> download;

@@ -279,11 +279,15 @@ bool HttpConnection::AwaitResponse() {
   } else if (IsQueued() || storage::MonotonicNow() < request_->deadline) {
     socket_->WakeAt(limit);
     // A push must not commit minutes after its client has given up.
-    const bool watches = IsQueued() || request_->admission.watches_client;
+    const absl::Duration long_hold_at = request_->queued_at + kLongHold;
+    const bool may_end = request_->admission.ends_with_client;
+    const bool ends = IsQueued() || (may_end && storage::MonotonicNow() >= long_hold_at);
+    if (may_end && !ends) socket_->WakeAt(long_hold_at);
+    const bool watches = ends || request_->admission.watches_client;
     if (!watches || !parser_->is_complete() || parser_->buffered_bytes() > 0) return false;
     if (Receive(absl::InfiniteDuration()) != Input::kEnded) return false;
     request_->exchange->NoteClientClosed();
-    if (IsQueued()) Close();
+    if (ends) Close();
     return false;
   } else {
     const auto [type, text] =
@@ -381,7 +385,7 @@ void HttpConnection::CompleteResponse() {
 void HttpConnection::EndRequest() {
   if (!request_) return;
   if (request_->ticket) dispatcher_.Withdraw(request_->admission.lane, *request_->ticket);
-  request_->exchange->Break(absl::UnavailableError("the client disconnected"));
+  request_->exchange->Abandon();
   request_.reset();
   std::string().swap(input_body_);
   std::string().swap(output_);

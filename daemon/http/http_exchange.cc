@@ -26,7 +26,9 @@ HttpExchange::HttpExchange(HttpRequest request, Spool* spool, const std::functio
       wake_(wake),
       spool_(spool),
       body_(kPipeBytes, spool, wake),
-      response_(kPipeBytes, spool, wake) {}
+      response_(kPipeBytes, spool, wake) {
+  request_.cancellation = abandoned_.get_token();
+}
 
 HttpExchange::~HttpExchange() {
   if (is_bulk_) spool_->AddMemory(-int64_t{kBulkTransferBytes});
@@ -124,6 +126,11 @@ void HttpExchange::Break(const absl::Status& reason) {
   is_broken_.store(true);
   body_.Break(reason);
   response_.Break(reason);
+}
+
+void HttpExchange::Abandon() {
+  Break(absl::UnavailableError("the client disconnected"));
+  abandoned_.request_stop();
 }
 
 }  // namespace repotxn::daemon

@@ -1,7 +1,7 @@
 // One HTTP request while it is served: where the event loop, which never blocks, meets the handler,
 // which runs on a thread of its own and may.
 //
-// The loop writes to body() and reads from response(). If the client goes away it calls Break(),
+// The loop writes to body() and reads from response(). If the client goes away it calls Abandon(),
 // and the handler's next call fails. Thread-safe for those two threads.
 #ifndef REPOTXN_DAEMON_HTTP_EXCHANGE_H_
 #define REPOTXN_DAEMON_HTTP_EXCHANGE_H_
@@ -65,6 +65,8 @@ class HttpExchange final : public ResponseWriter {
   size_t ResponsePieceBytes();
   // Makes the handler's next call on the body or the response fail with `reason`.
   void Break(const absl::Status& reason);
+  // Breaks it, and triggers HttpRequest::cancellation. That runs callbacks, so hold no mutex.
+  void Abandon();
   // Makes `transaction` that of the request, so that its abort breaks the body. Null does nothing.
   // Call it before the handler starts.
   void Track(std::shared_ptr<txn::TrackedTransaction> transaction);
@@ -90,6 +92,7 @@ class HttpExchange final : public ResponseWriter {
   bool IsHeldLong() const;
 
  private:
+  storage::CancellationSource abandoned_;
   HttpRequest request_;
   const std::function<void()> wake_;
   Spool* const spool_;

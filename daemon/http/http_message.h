@@ -19,6 +19,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "storage/wait_limit.h"
 #include "txn/object_staging.h"
 
 namespace repotxn::txn {
@@ -49,6 +50,8 @@ struct HttpRequest {
   std::shared_ptr<const Route> route = {};
   // Null unless it has arrived at the HTTP server of a host of the C interface.
   const HostedRequest* hosted = nullptr;
+  // Triggered once nobody waits for the response. Its callbacks run on the event loop, and must not block.
+  storage::CancellationToken cancellation = {};
 
   // Empty when absent. `name` in lower case.
   absl::string_view Header(absl::string_view name) const;

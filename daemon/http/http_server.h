@@ -36,6 +36,8 @@ struct Admission {
   bool runs_while_stopping = false;
   // ResponseWriter::client_state() tells the running handler when the client closes its connection.
   bool watches_client = false;
+  // Once it has waited for kLongHold, the request ends when the client closes its connection.
+  bool ends_with_client = false;
   // HttpServerOptions::request_timeout does not apply. The idle and queue timeouts do.
   bool is_long = false;
   // The handler limits the body. HttpServerOptions::body_bytes_max then only limits decompression.

@@ -57,7 +57,7 @@ InjectedRequest::~InjectedRequest() {
   post_([dispatcher = &dispatcher_, exchange = std::move(exchange_), lane = admission_.lane,
          ticket = ticket_] {
     if (ticket) dispatcher->Withdraw(lane, *ticket);
-    exchange->Break(absl::UnavailableError("the client disconnected"));
+    exchange->Abandon();
   });
 }
 

@@ -135,6 +135,7 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
     }
   } else if (route.is_content) {
     admission.lane = route.is_read ? kFetchLane : kPushLane;
+    admission.ends_with_client = true;
   } else if (route.is_long) {
     admission = {.lane = kLongLane,
                  .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,

@@ -124,9 +124,12 @@ void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const
     if (!text.ok()) return ReplyJsonError(text.status(), out);
     call.body = *std::move(text);
   }
+  // A merge or a diff can keep Git busy for minutes, and its client's retry would start another.
+  const bool is_content = match.rule != nullptr && match.rule->traits.is_content;
+  if (is_content && request.hosted == nullptr) call.cancellation = request.cancellation;
   if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(match, call, backup_host_), out);
   // Like a fetch, a download of content may finish while the server stops.
-  LongCall running(kind, request, &body, &out, match.rule->traits.is_content ? storage::CancellationToken() : stop_.get_token());
+  LongCall running(kind, request, &body, &out, is_content ? call.cancellation : stop_.get_token());
   running.Attach(&call);
   admin::BackupHost host = backup_host_;
   if (cluster_ != nullptr) {
