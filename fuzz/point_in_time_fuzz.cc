@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include "absl/time/time.h"
+#include "admin/base/calendar_time.h"
 #include "admin/base/point_in_time.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -17,6 +18,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (std::count(times.begin(), times.end(), now) != 1) std::abort();
   }
   const auto point = ParsePointInTime(text, now, LocalZone::FromRule("CET-1CEST,M3.5.0,M10.5.0/3"));
+  const auto zoned = repotxn::admin::ParseZonedTime(text);
+  if (zoned && std::abs(zoned->offset) >= 24 * 3600) std::abort();
   if (!point.ok()) return 0;
   if (point->lsn.has_value() == point->time.has_value()) std::abort();
   const auto again = ParsePointInTime(point->ToString(), absl::UnixEpoch());

@@ -175,12 +175,28 @@ absl::StatusOr<absl::CivilSecond> ClockOfFields(const CalendarFields& fields,
   return absl::CivilSecond(day.year(), day.month(), day.day(), hour, fields.minute, fields.second);
 }
 
+std::optional<CalendarFields> ReadCalendarFields(absl::string_view text) {
+  const std::string lower = absl::AsciiStrToLower(storage::NormalizeSpaces(text));
+  return CalendarReader(lower).Read();
+}
+
 }  // namespace
+
+std::optional<ZonedTime> ParseZonedTime(absl::string_view text) {
+  std::optional<CalendarFields> fields = ReadCalendarFields(text);
+  if (!fields || !fields->year || !fields->hour || !fields->offset) return std::nullopt;
+  // RFC 3339 allows a leap second, which Unix time counts as the following one.
+  const int leap = fields->second == 60 ? 1 : 0;
+  fields->second -= leap;
+  const absl::StatusOr<absl::CivilSecond> clock = ClockOfFields(*fields, absl::CivilDay());
+  if (!clock.ok()) return std::nullopt;
+  const absl::Time time = absl::FromCivil(*clock + leap, absl::FixedTimeZone(*fields->offset));
+  return ZonedTime{time + fields->fraction, *fields->offset};
+}
 
 absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(
     absl::string_view text, absl::Time now, const absl::StatusOr<LocalZone>& local) {
-  const std::string lower = absl::AsciiStrToLower(storage::NormalizeSpaces(text));
-  const std::optional<CalendarFields> fields = CalendarReader(lower).Read();
+  const std::optional<CalendarFields> fields = ReadCalendarFields(text);
   if (!fields) return std::nullopt;
   if (!fields->offset) REPOTXN_RETURN_IF_ERROR(local.status());
   const LocalZone zone = fields->offset ? LocalZone(absl::FixedTimeZone(*fields->offset)) : *local;

@@ -30,6 +30,16 @@ namespace repotxn::admin {
 absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(absl::string_view text, absl::Time now,
                                                             const absl::StatusOr<LocalZone>& local);
 
+struct ZonedTime {
+  absl::Time time;
+  int offset = 0;  // Seconds east of UTC.
+};
+
+// Accepts only the forms that state a date, a time of day and an offset, and so depend on neither
+// the clock nor the zone of this machine. Returns nothing for all else, or if there is no such
+// time.
+std::optional<ZonedTime> ParseZonedTime(absl::string_view text);
+
 }  // namespace repotxn::admin
 
 #endif  // REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_

@@ -1,5 +1,7 @@
 #include "admin/base/call.h"
 
+#include <algorithm>
+
 #include "absl/strings/escaping.h"
 #include "storage/base/clean_text.h"
 #include "storage/text/text_file.h"
@@ -24,6 +26,13 @@ void SetBytes(Json& object, absl::string_view field, const std::string& bytes) {
   if (!storage::IsUtf8(bytes)) {
     object[key + "_hex"] = absl::BytesToHexString(absl::string_view(bytes.data(), bytes.size()));
   }
+}
+
+void SetBytesList(Json& object, const std::string& field, const std::vector<std::string>& items) {
+  object[field] = items;
+  if (std::ranges::all_of(items, [](const std::string& item) { return storage::IsUtf8(item); })) return;
+  Json& twin = object[field + "_hex"] = Json::array();
+  for (const std::string& item : items) twin.push_back(absl::BytesToHexString(item));
 }
 
 std::string JsonText(const Json& document, int indent) {

@@ -66,6 +66,8 @@ inline constexpr size_t kBodyBytesMax = 4 << 20;
 // Sets object[field] to `bytes`; when they are not UTF-8 to their printable form, and
 // object[field + "_hex"] to all of them.
 void SetBytes(Json& object, absl::string_view field, const std::string& bytes);
+// The same for a list. If any item needs it, the twin has them all, in the same order.
+void SetBytesList(Json& object, const std::string& field, const std::vector<std::string>& items);
 
 // `document` as text on one line or (`indent` > 0) on several, newline at the end. Never fails: what
 // is not UTF-8 is written as \xNN.

@@ -27,11 +27,13 @@ class ShapeReader {
       if (Take(" ")) continue;
       const std::string name = Word();
       if (Take("!")) schema["required"].push_back(name);
-      const bool is_bytes = Take(":bytes");
-      schema["properties"][name] = Take(":") ? Type() : Json{{"type", "string"}};
+      const bool is_bytes =
+          absl::StartsWith(rest_, ":bytes") || absl::StartsWith(rest_, ":[bytes]");
+      Json type = Take(":") ? Type() : Json{{"type", "string"}};
+      schema["properties"][name] = type;
       if (!is_bytes) continue;
-      schema["properties"][name + "_hex"] = {
-          {"type", "string"}, {"description", "For bytes that are not UTF-8: " + name + " in hex"}};
+      type["description"] = absl::StrCat("For bytes that are not UTF-8: ", name, " in hex");
+      schema["properties"][name + "_hex"] = std::move(type);
     }
     return schema;
   }
@@ -56,6 +58,8 @@ class ShapeReader {
       Take("]");
     } else if (const std::string word = Word(); word == "int") {
       schema = {{"type", "integer"}, {"format", "int64"}};
+    } else if (word == "bytes") {
+      schema["type"] = "string";
     } else if (word != "any") {
       REPOTXN_DCHECK(word == "bool" || word == "string" || word == "number");
       schema["type"] = word == "bool" ? "boolean" : word;

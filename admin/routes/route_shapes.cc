@@ -230,7 +230,7 @@ std::map<std::string, RouteShape> RouteShapes() {
 
 std::string ErrorShape() {
   return "error!:{code! message! detail!:{}} outcome transaction_id ask operation:int "
-         "precondition:int conflicts:[string] messages:bytes";
+         "precondition:int conflicts:[bytes] messages:bytes";
 }
 
 }  // namespace repotxn::admin

@@ -2,8 +2,8 @@
 //
 // A shape lists the fields of an object, such as "path! lsn:int refs:[{name value}]". A field with
 // `!` is always there. Without a type it is a string. The types are `string`, `int`, `number`,
-// `bool`, `any`, `[TYPE]`, `{SHAPE}`, and `bytes`: a string with a twin NAME_hex. `{}` is any
-// object, and `?` after a type admits null.
+// `bool`, `any`, `[TYPE]`, `{SHAPE}`, and `bytes`: a string with a twin NAME_hex, which for
+// `[bytes]` is a list too. `{}` is any object, and `?` after a type admits null.
 #ifndef REPOTXN_ADMIN_ROUTES_ROUTE_SHAPES_H_
 #define REPOTXN_ADMIN_ROUTES_ROUTE_SHAPES_H_
 
