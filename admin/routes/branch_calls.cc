@@ -9,13 +9,14 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
+#include "admin/base/calendar_time.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
 #include "admin/routes/shown_content.h"
 #include "objects/format/input_errors.h"
 #include "objects/read/object_graph.h"
+#include "objects/write/tree_editor.h"
 #include "protocol/session/staged_pushes.h"
 #include "refs/ref_error.h"
 #include "storage/base/check.h"
@@ -27,6 +28,8 @@ namespace repotxn::admin {
 namespace {
 
 constexpr size_t kCommitChangesMax = 10'000;
+// A short request can name millions of directories, and each costs far more than a file.
+constexpr int64_t kRequestDirectoriesMax = 100'000;
 
 // An author or committer. Without a time it gets that of the request.
 struct Person {
@@ -56,17 +59,16 @@ absl::Status ReadPerson(JsonFields& parent, const std::string& name, Person* per
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> text, fields.OptionalString("time"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   if (!text) return absl::OkStatus();
-  absl::Time time;
-  const bool is_utc = absl::EndsWithIgnoreCase(*text, "Z");
-  if (!absl::ParseTime(absl::RFC3339_full, *text, &time, nullptr) || time < absl::UnixEpoch() ||
-      !(is_utc || (*text)[text->size() - 3] == ':')) {
-    return FieldError("invalid time: expected one since 1970, such as 2026-01-31T12:00:00+01:00",
-                      "time");
+  const std::optional<ZonedTime> zoned = ParseZonedTime(*text);
+  if (!zoned || zoned->time < absl::UnixEpoch()) {
+    return FieldError(
+        "invalid time: expected one since 1970 with an offset, such as 2026-01-31T12:00:00+01:00",
+        "time");
   }
   person->has_time = true;
-  person->identity.time = absl::ToUnixSeconds(time);
-  if (!is_utc)
-    person->identity.timezone = absl::StrReplaceAll(text->substr(text->size() - 6), {{":", ""}});
+  person->identity.time = absl::ToUnixSeconds(zoned->time);
+  person->identity.timezone =
+      absl::FormatTime("%z", zoned->time, absl::FixedTimeZone(zoned->offset));
   return absl::OkStatus();
 }
 
@@ -164,8 +166,6 @@ absl::StatusOr<objects::TreeEdit> ReadTreeEdit(JsonFields& fields) {
       {"120000", objects::EntryMode::kSymlink}};
   if (!modes.contains(mode))
     return FieldError("invalid mode: expected 100644, 100755 or 120000", "mode");
-  if (mode == "120000" && (content.empty() || absl::StrContains(content, '\0')))
-    return FieldError("invalid target of a symbolic link: expected a path", "content");
   return objects::TreeEdit::Put(std::move(path), std::move(content), modes.at(mode));
 }
 
@@ -209,6 +209,16 @@ absl::StatusOr<ObjectId> StartOfBranch(const ShownContent& shown, const BranchWr
       " does not exist: give a `start` to create it, or expect 'absent' to begin a new history"));
 }
 
+// The commits of a batch share the limit.
+absl::Status AdmitDirectories(const Matched& matched, const std::vector<objects::TreeEdit>& edits) {
+  int64_t directories = objects::CountEditedDirectories(edits);
+  if (matched.joint != nullptr) directories = matched.joint->edited_directories += directories;
+  if (directories <= kRequestDirectoriesMax) return absl::OkStatus();
+  return absl::ResourceExhaustedError(
+      absl::StrCat("the changes touch too many directories: expected at most ",
+                   kRequestDirectoriesMax, " in one request; split it, or push with Git"));
+}
+
 absl::StatusOr<Reply> CommitFiles(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefName branch, ReadBranchName(fields, "branch"));
@@ -228,6 +238,7 @@ absl::StatusOr<Reply> CommitFiles(const Matched& matched) {
     REPOTXN_RETURN_IF_ERROR(change.Finish());
     bytes += std::ssize(edits.back().path) + std::ssize(edits.back().content);
   }
+  REPOTXN_RETURN_IF_ERROR(AdmitDirectories(matched, edits));
   const auto make = [&](const ShownContent& shown, const ObjectId& tip, absl::Time now,
                         Json&) -> absl::StatusOr<ObjectId> {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId parent,
@@ -250,7 +261,7 @@ absl::Status CheckMerged(const txn::MergeResult& merge, Json& details) {
   if (merge.outcome == txn::MergeOutcome::kNotFastForward)
     return absl::FailedPreconditionError("cannot fast-forward: the branch has commits of its own");
   REPOTXN_DCHECK(merge.outcome == txn::MergeOutcome::kConflict);
-  details["conflicts"] = merge.conflicts;
+  SetBytesList(details, "conflicts", merge.conflicts);
   return absl::FailedPreconditionError("cannot merge: the content conflicts");
 }
 

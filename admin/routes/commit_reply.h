@@ -39,6 +39,7 @@ struct JointWrite {
   absl::Status status = {};  // Of the write that has joined last.
   // The repositories in which a write has changed refs.
   std::set<RepositoryId> with_changed_refs = {};
+  int64_t edited_directories = 0;  // Of all its commits.
 };
 
 // In a batch it only stages: the reply has the status and no fields.

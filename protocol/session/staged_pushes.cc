@@ -36,7 +36,7 @@ absl::Status NameQuotaOf(absl::string_view path, const absl::Status& status) {
 }
 
 // Stops the making of objects that cannot fit, as a push is stopped in the middle of its pack. A
-// short request can describe a million trees, whereas the size of its files is bounded.
+// short request can describe 100,000 trees, whereas the size of its files is bounded.
 absl::Status WatchQuota(txn::Store* store, txn::Transaction& txn, const RepositoryId& id,
                         const PushTerms& terms) {
   constexpr int64_t kTreesPerCheck = 1024;
