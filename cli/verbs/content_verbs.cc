@@ -1,9 +1,11 @@
 // The `content` verbs, and `batch`.
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -12,6 +14,7 @@
 #include "cli/verbs/show_reply.h"
 #include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
+#include "storage/os/host_paths.h"
 #include "storage/os/standard_streams.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
@@ -100,9 +103,32 @@ absl::Status AddLocalFile(const std::string& path, Json& change) {
   return absl::OkStatus();
 }
 
+// Where FILE=LOCAL-FILE is split. FILE may have equals signs too if LOCAL-FILE starts with / or ./.
+size_t SignOfCopy(absl::string_view operand) {
+  const size_t marked = std::min(operand.find("=./"), operand.find("=/"));
+  return marked != absl::string_view::npos ? marked : operand.find('=');
+}
+
+// Whether the whole operand names a local file, whose name may look like another kind of change.
+absl::StatusOr<bool> NamesLocalFile(const std::string& operand) {
+  if (!storage::HostPathExists(operand)) return false;
+  std::string other;
+  if (absl::string_view path = operand; absl::ConsumePrefix(&path, "delete:")) {
+    other = absl::StrCat("delete:./", path);
+  } else if (const size_t sign = SignOfCopy(operand);
+             sign != operand.npos && !operand.starts_with("./") &&
+             storage::HostPathExists(operand.substr(sign + 1))) {
+    other = absl::StrCat(operand.substr(0, sign), "=./", operand.substr(sign + 1));
+  }
+  if (other.empty()) return true;
+  return absl::InvalidArgumentError(absl::StrCat("ambiguous change ", operand, ": expected ./",
+                                                 operand, " to add that file, or else ", other));
+}
+
 absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_file, NamesLocalFile(std::string(operand)));
   const bool is_deletion = absl::ConsumePrefix(&operand, "delete:");
-  const size_t sign = is_deletion ? absl::string_view::npos : operand.find('=');
+  const size_t sign = is_file || is_deletion ? absl::string_view::npos : SignOfCopy(operand);
   const std::string path(absl::StripPrefix(operand.substr(0, sign), "./"));
   Json change = BytesField("path", path);
   if (is_deletion) {
@@ -159,8 +185,11 @@ void WritePushDetails(Json& body, std::ostream& err) {
     err << "remote: " << Printable(std::string(line)) << "\n";
   body.erase("messages");
   body.erase("messages_hex");
-  for (const Json& path : body.value("conflicts", Json::array()))
-    err << "conflict: " << PrintableValue(path) << "\n";
+  const bool is_hex = body.contains("conflicts_hex");
+  for (const Json& item : body.value(is_hex ? "conflicts_hex" : "conflicts", Json::array())) {
+    const std::string path = item.get<std::string>();
+    err << "conflict: " << Printable(is_hex ? absl::HexStringToBytes(path) : path) << "\n";
+  }
   for (const char* const kind : {"operation", "precondition"}) {
     if (body.contains(kind)) body["error"]["detail"][kind] = body[kind];
   }

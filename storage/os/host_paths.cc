@@ -64,6 +64,11 @@ absl::StatusOr<std::string> AbsoluteHostPath(const std::string& path) {
   return absl::StrCat(directory.substr(0, directory.find('\0')), "/", path);
 }
 
+bool HostPathExists(const std::string& path) {
+  struct stat info = {};
+  return lstat(path.c_str(), &info) == 0;
+}
+
 bool IsSameHostFile(const std::string& a, const std::string& b) {
   struct stat first = {};
   struct stat second = {};

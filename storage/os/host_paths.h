@@ -27,6 +27,9 @@ std::optional<std::string> FindExecutable(const std::string& name, absl::string_
 // operator may change while a server runs. kUnavailable if the working directory cannot be read.
 absl::StatusOr<std::string> AbsoluteHostPath(const std::string& path);
 
+// Whether there is a file, a directory or a symbolic link at `path`, even a dangling one.
+bool HostPathExists(const std::string& path);
+
 // Whether both paths exist and lead to the same file.
 bool IsSameHostFile(const std::string& a, const std::string& b);
 
