@@ -563,6 +563,7 @@ class Store {
 
  private:
   class Impl;
+  friend absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store, const RepositoryPath& path);
   explicit Store(std::unique_ptr<Impl> impl);
   std::shared_ptr<Impl> impl_;  // shared with the handles that were given out
 };

@@ -16,6 +16,8 @@
 
 namespace repotxn::txn {
 
+class Store;
+
 class StoredObjects : public RepositoryObjects {
  public:
   static absl::StatusOr<StoredObjects*> Of(Transaction& transaction, const RepositoryId& id);
@@ -38,6 +40,11 @@ class StoredObjects : public RepositoryObjects {
   virtual absl::StatusOr<bool> IsReached(const ObjectId& commit,
                                          absl::Span<const ObjectId> tips) = 0;
 };
+
+// Store::KeepFilesOf() on this node's state, for a reader that starts no Git. Packs that wait in
+// memory stay there, so it also works on a volume that takes no writes. Thread-safe.
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store,
+                                                                   const RepositoryPath& path);
 
 // The ref that the name of a revision stands for, with its resolved value; none if there is no such
 // ref. Refs that the patterns `hidden` hide count as absent. kInvalidArgument if it stands for

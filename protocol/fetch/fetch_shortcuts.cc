@@ -164,8 +164,7 @@ std::string FetchShortcuts::DamageVersion() {
 
 absl::Status FetchShortcuts::Search(const Request& request, absl::string_view input,
                                     const std::string* session_version, FetchShortcut* shortcut) {
-  REPOTXN_ASSIGN_OR_RETURN(shortcut->files,
-                           store_->KeepFilesOf(request.path, {.allows_stale_reads = true}));
+  REPOTXN_ASSIGN_OR_RETURN(shortcut->files, txn::KeepFilesInProcess(*store_, request.path));
   REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request.path));
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(*view.transaction, view.id));

@@ -18,6 +18,7 @@
 #include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/stored_objects.h"
 #include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
@@ -228,6 +229,12 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const Reposit
   REPOTXN_RETURN_IF_ERROR(CatchUpAsAsked(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->Hold(path, HoldStrength::kOnDisk));
   return KeepingStore(impl_, std::move(hold).Share());
+}
+
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store, const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(store.impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, store.impl_->Hold(path, HoldStrength::kOnDisk, /*is_in_process=*/true));
+  return KeepingStore(store.impl_, std::move(hold).Share());
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesById(const RepositoryId& id) {

@@ -81,7 +81,8 @@ class Store::Impl {
   // Lists the repository and its borrowers as damaged until Git has checked them, and returns them.
   // An inventory cannot show which refs have lost their history with a pack.
   absl::StatusOr<std::set<RepositoryId>> DoubtObjects(const RepositoryId& id);
-  absl::StatusOr<FileHold> Hold(const RepositoryPath& path, HoldStrength strength);
+  absl::StatusOr<FileHold> Hold(const RepositoryPath& path, HoldStrength strength,
+                                bool is_in_process = false);
   StoreMetrics Metrics();
   absl::Status Close();
   // kFailedPrecondition in a process that was forked from the one that opened the store.
