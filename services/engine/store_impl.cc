@@ -401,7 +401,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
-  note(&deferred, root_.waiting()->WriteOutWhatIsDue());
+  note(&deferred, root_.waiting()->WriteOutWhatIsDue(root_.clock()->Monotonic()));
   note(&failure, checkpointer_->EnsureSpareSegment());
   note(&failure, pipeline_->SealIfIdle());
   note(&failure, checkpointer_
@@ -417,7 +417,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   cache_->StartIfInUse();
   note(&failure, outcomes_->empty_commits()->Flush(*state_->metadata(), kEmptyCommitsBufferedMax,
                                                    root_.clock()->Now()));
-  note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));
+  note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->rows_lsn()));
   note(&cleanup_failure, maintenance_->purger.PurgeRemoved());
   note(&cleanup_failure, backups_->RunBackgroundWork());
   if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->MaintainHistory());
@@ -457,7 +457,7 @@ absl::StatusOr<FileHold> Store::Impl::DownloadAhead(const RepositoryPath& path,
                                                     HoldStrength strength) {
   if (strength != HoldStrength::kOnDisk || state_->gate() == nullptr) return FileHold();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, state_->IdOf(path));
-  return state_->Hold({id}, {.since = kCurrentFiles});
+  return state_->Hold({id}, {.since = kCurrentFiles, .is_in_process = true});
 }
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
@@ -487,12 +487,15 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   return std::shared_ptr<const SnapshotDirectory>(both, both->second.get());
 }
 
-absl::StatusOr<FileHold> Store::Impl::Hold(const RepositoryPath& path, HoldStrength strength) {
+absl::StatusOr<FileHold> Store::Impl::Hold(const RepositoryPath& path, HoldStrength strength,
+                                           bool is_in_process) {
   REPOTXN_ASSIGN_OR_RETURN(const FileHold downloaded, DownloadAhead(path, strength));
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return RepositoryNotFound(path);
-  return state_->Hold({*row->repository}, {.strength = strength, .since = newest.lsn()});
+  return state_->Hold(
+      {*row->repository},
+      {.strength = strength, .since = newest.lsn(), .is_in_process = is_in_process});
 }
 
 absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const RepositoryId& id) {

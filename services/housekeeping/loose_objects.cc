@@ -13,6 +13,7 @@
 #include "objects/read/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
+#include "txn/waiting/waiting_packs.h"
 
 namespace repotxn::txn {
 
@@ -24,6 +25,8 @@ absl::Status DropPackedLooseObjects(CommittedState& committed, const RepositoryS
   // Packs that are listed stay until they are read.
   REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, committed.Hold({repository.id()}, {HoldOwner::kUpkeep, {PackUse::kUpkeep}}));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacks(committed, repository.id()));
+  // A pack that has come since the hold may wait in memory, where Git does not find its objects.
+  REPOTXN_RETURN_IF_ERROR(committed.root().waiting()->WriteOut({repository.id()}));
   PacksOf packs(committed.file_system(), repository, std::move(names));
   std::set<std::string> changed;
   for (const ObjectId& oid : loose) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,6 +27,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
+#include "txn/state/file_hold.h"
 #include "txn/waiting/waiting_packs.h"
 #include "wal/format/note_fields.h"
 
@@ -72,9 +74,9 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       on_pack_added_(std::move(on_pack_added)),
       checksums_(std::make_unique<FileChecksums>(root->file_system(), state->metadata(),
                                                  /*are_hints=*/!role->is_only_copy())),
-      materializer_(std::make_unique<Materializer>(root->file_system(), state->repositories(),
-                                                   state->rows(), state->registry(),
-                                                   checksums_.get(), root->leftovers())),
+      materializer_(std::make_unique<Materializer>(
+          root->file_system(), state->repositories(), state->rows(), state->registry(),
+          checksums_.get(), root->leftovers(), root->waiting())),
       alternates_(std::make_unique<AlternatesWriter>(state, materializer_.get())),
       placer_(std::make_unique<PackPlacer>(root, state, payloads, materializer_.get(),
                                            role->is_replica())),
@@ -115,7 +117,13 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, state_->OpenStatesOf(effects, entry.lsn));
   REPOTXN_RETURN_IF_ERROR(NoteLostPacks(effects, entry.lsn));
   if (left_out != nullptr) {
-    for (wal::AddPack& pack : effects.packs) left_out->LeaveOut(&pack, entry.lsn);
+    for (wal::AddPack& pack : effects.packs) {
+      if (!left_out->Contains(pack, entry.lsn)) continue;
+      // One that the store still had takes no more room, and the refs on the disk may reach it.
+      const auto index = root_->file_system()->Stat(
+          layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex));
+      if (!index.ok() || index->size != pack.index.size) left_out->LeaveOut(&pack, entry.lsn);
+    }
   }
   // A release needs the repository's state, which publication drops.
   const bool releases = !effects.released.empty();
@@ -214,6 +222,7 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
         Located(AddPackFiles(pack, id, effects.created_at, lsn, &effects), pack.id));
   }
   if (lsn > state_->committed_lsn()) REPOTXN_RETURN_IF_ERROR(placer_->Finish(effects));
+  REPOTXN_RETURN_IF_ERROR(WriteOutBeforeChanges(effects));
   // After the packs that a multi-pack-index names.
   for (const wal::ReplaceDerived& derived : effects.derived) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
@@ -277,8 +286,29 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
   return absl::OkStatus();
 }
 
+// Git sees a derived file or a changed link at once, and then looks for the packs on the disk.
+absl::Status EntryApplier::WriteOutBeforeChanges(const EntryEffects& effects) {
+  WaitingPacks* const waiting = root_->waiting();
+  if (waiting->empty() || REPOTXN_PLANT("waiting.change_before_packs")) return absl::OkStatus();
+  std::set<RepositoryId> ids;
+  for (const wal::ReplaceDerived& derived : effects.derived) ids.insert(derived.id);
+  for (const ChangedAlternates& changed : effects.alternates) {
+    ids.insert(changed.id);
+    ids.insert(changed.alternates.begin(), changed.alternates.end());
+  }
+  for (const RepositoryId& id : ids) REPOTXN_RETURN_IF_ERROR(waiting->WriteOutWithPools(id));
+  return absl::OkStatus();
+}
+
 absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn) {
   for (const ChangedAlternates& changed : effects.alternates) {
+    // An unlink copies nothing for a ref that has moved on, but not yet on the disk. The entry is
+    // durable, so a borrower that cannot be written must not hold it up.
+    if (effects.has_unlink && lsn > state_->committed_lsn()) {
+      if (const absl::Status written = MaterializeUsersOf(changed.id); !written.ok())
+        storage::LogWarning(
+            absl::StrCat("cannot write refs before an unlink: ", written.message()));
+    }
     REPOTXN_RETURN_IF_ERROR(Located(alternates_->Apply(changed, lsn), changed.id));
   }
   // A lookup finds a new pool at its next miss, but would go on answering from one that is
@@ -375,8 +405,10 @@ absl::StatusOr<std::vector<FileDamage>> EntryApplier::CompareFilesOf(RepositoryS
 
 Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer::Try which) {
   // Batches are postponed only while there is plenty of memory for their changes.
+  const StoreOptions& options = root_->options();
   if (which == Materializer::Try::kWhatIsWorthIt &&
-      state_->OverlayBytes() < root_->options().overlay_bytes_high / 4) {
+      state_->OverlayBytes() <
+          std::min(options.overlay_bytes_high, options.old_versions_bytes_max) / 4) {
     which = Materializer::Try::kWhatIsDue;
   }
   Materializer::Round round =
@@ -388,8 +420,28 @@ Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer:
     }
   };
   raise(rows_lsn_, target);
-  raise(materialized_lsn_, std::min(target, round.postponed_at));
+  raise(materialized_lsn_, std::min({target, round.postponed_at, root_->waiting()->WrittenUpTo()}));
   return round;
+}
+
+absl::Status EntryApplier::MaterializeUsersOf(const RepositoryId& id) {
+  if (REPOTXN_PLANT("waiting.objects_before_refs")) return absl::OkStatus();
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users, state_->BorrowersOf(id, snapshot.lsn()));
+  users.insert(id);
+  absl::Status status;
+  for (const RepositoryId& user : users) {
+    const auto state = state_->FindState(user);
+    if (state != nullptr && !state->fault().ok()) continue;
+    // A borrower's own copy of an object may be among them.
+    if (root_->waiting()->HasPacksOf(user))
+      status.Update(root_->waiting()->WriteOutWithPools(user));
+    if (state == nullptr || !state->has_dirty()) continue;
+    const storage::MutexLock latch(state->latch());
+    const absl::Status written = materializer_->MaterializeRepository(state.get(), snapshot.lsn());
+    if (state->CheckNotPurged().ok()) status.Update(written);
+  }
+  return status;
 }
 
 absl::Status EntryApplier::RemovePurgedDirectories() {

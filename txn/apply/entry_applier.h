@@ -58,8 +58,12 @@ class EntryApplier {
   // Writes refs, files and rows up to `target`. They are not durable before a checkpoint.
   Materializer::Round MaterializeUpTo(wal::Lsn target, Materializer::Try which);
   wal::Lsn materialized_lsn() const { return wal::Lsn(materialized_lsn_.load()); }
-  // A repository whose batch is postponed holds materialized_lsn() back, but not the rows.
+  // A postponed batch or a waiting pack holds materialized_lsn() back, but not the rows.
   wal::Lsn rows_lsn() const { return wal::Lsn(rows_lsn_.load()); }
+  // Writes the committed refs and packs of a repository and its borrowers. Call it before objects
+  // leave that directory, which older refs may still reach. It leaves out those that are set aside,
+  // and returns the first error. The caller holds no latch.
+  absl::Status MaterializeUsersOf(const RepositoryId& id);
   // Removes the directories of repositories that were purged since the last successful call.
   absl::Status RemovePurgedDirectories();
   // See Store::CheckFiles().
@@ -89,6 +93,7 @@ class EntryApplier {
                             absl::Time created_at, wal::Lsn lsn,
                             const EntryEffects* effects = nullptr);
   absl::Status NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn);
+  absl::Status WriteOutBeforeChanges(const EntryEffects& effects);
   absl::Status DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoPurgeWork(const EntryEffects& effects);
 

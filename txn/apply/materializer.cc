@@ -13,6 +13,7 @@
 #include "objects/read/alternates.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
+#include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -20,6 +21,7 @@
 #include "txn/apply/replayed_packs.h"
 #include "txn/format/layout.h"
 #include "txn/repository_path.h"
+#include "txn/waiting/waiting_packs.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
@@ -29,6 +31,8 @@ constexpr uint32_t kSkeletonPermissions = 0644;
 // Reconciliation finds the failed paths beyond this number.
 constexpr size_t kOwedPathsMax = 1000;
 constexpr absl::Duration kPathRetryDelay = absl::Seconds(1);
+// Some thousands of changed refs may wait with a repository's packs. Each round walks over them.
+constexpr int64_t kBytesBehindPacksMax = 1 << 20;
 // No repository path begins like this.
 constexpr absl::string_view kOwedDirectory = "@id/";
 
@@ -69,9 +73,10 @@ absl::StatusOr<ObjectId> PeelIfTag(RepositoryState* repository, const ObjectId& 
 }  // namespace
 
 Materializer::Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
-                           const SnapshotRegistry* registry, FileChecksums* checksums, Leftovers* leftovers)
+                           const SnapshotRegistry* registry, FileChecksums* checksums, Leftovers* leftovers,
+                           WaitingPacks* waiting)
     : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums), leftovers_(leftovers),
-      replayed_packs_(std::make_unique<ReplayedPacks>(fs, &writer_)) {}
+      waiting_(waiting), replayed_packs_(std::make_unique<ReplayedPacks>(fs, &writer_)) {}
 
 Materializer::~Materializer() = default;
 
@@ -118,6 +123,9 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
 
 absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wal::Lsn target) {
   if (HasStaleImage(repository->id())) REPOTXN_RETURN_IF_ERROR(ReloadRefs(repository));
+  // `target` is committed, so the packs of its entries have been placed by now.
+  if (waiting_ != nullptr && !waiting_->empty() && repository->has_dirty() && !REPOTXN_PLANT("waiting.refs_before_packs"))
+    REPOTXN_RETURN_IF_ERROR(waiting_->WriteOutWithPools(repository->id()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryState::Batch batch, repository->CollectBatch(target));
   REPOTXN_RETURN_IF_ERROR(copy_views_.BeforeBatch(repository->id(), batch));
   std::shared_ptr<const refs::RefImage> disk = batch.disk;
@@ -210,6 +218,7 @@ absl::Status Materializer::RepairPath(absl::string_view path, const std::optiona
 Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration now, Try which) {
   const storage::MutexLock lock(&mutex_);
   Round round;
+  std::map<RepositoryId, wal::Lsn> postponed;
   for (const std::shared_ptr<RepositoryState>& repository : repositories_->TakeDirty()) {
     const storage::MutexLock latch(repository->latch());
     if (!repository->CheckNotPurged().ok()) continue;
@@ -218,9 +227,15 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
       round.behind.push_back(repository);
       continue;
     }
-    if (which == Try::kWhatIsDue && repository->ShouldPostponeBatch(now)) {
+    const bool waits_for_packs =
+        waiting_ != nullptr && waiting_->HasPacksOf(repository->id()) && repository->dirty_bytes() <= kBytesBehindPacksMax;
+    if (which == Try::kWhatIsDue && repository->ShouldPostponeBatch(now, waits_for_packs)) {
       repositories_->MarkDirty(repository->id());
-      round.postponed_at = std::min(round.postponed_at, repository->materialized_lsn());
+      // Its own LSN may be days old, and one repository after another would then keep the store's from rising.
+      const auto earlier = postponed_.find(repository->id());
+      const wal::Lsn shown = std::max(repository->materialized_lsn(), earlier != postponed_.end() ? earlier->second : reached_);
+      postponed.emplace(repository->id(), shown);
+      round.postponed_at = std::min(round.postponed_at, shown);
       continue;
     }
     const std::shared_ptr<const refs::RefImage> before = repository->disk_refs();
@@ -241,6 +256,9 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
     }
   }
   if (round.status.ok()) round.status = MaterializeRows(target, now, which);
+  if (!round.status.ok()) return round;
+  reached_ = std::max(reached_, target);
+  postponed_ = std::move(postponed);
   return round;
 }
 

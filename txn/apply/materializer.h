@@ -4,6 +4,8 @@
 // released the disk equals exactly that LSN. The repository's ref backend (refs/ref_backend.h) writes the refs. Other
 // files are not synced: a crash loses the disk's state, never an entry, and recovery writes the final state again.
 //
+// A batch first writes the packs that wait in memory, so no ref on the disk names an object that is not there.
+//
 // What stands in the way of a committed entry is moved to lost-found/ and reported, never deleted, and never makes a
 // batch fail [hard case B6].
 //
@@ -38,12 +40,14 @@
 namespace repotxn::txn {
 
 class ReplayedPacks;
+class WaitingPacks;
 
 class Materializer {
  public:
   // All must outlive the materializer.
   Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
-               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr);
+               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr,
+               WaitingPacks* waiting = nullptr);
   ~Materializer();
 
   // What came of a round.
@@ -52,7 +56,7 @@ class Materializer {
     absl::Status status;
     // Repositories whose own directories could not be written. They stay marked as dirty.
     std::vector<std::shared_ptr<RepositoryState>> behind;
-    // The oldest LSN that a repository shows whose batch was postponed.
+    // The repositories whose batches were postponed lack nothing up to this LSN.
     wal::Lsn postponed_at = wal::Lsn::Max();
   };
   // Brings every repository, symlink and row to `target`, a committed LSN. Afterwards all of them show at least it, but for
@@ -157,9 +161,14 @@ class Materializer {
   const SnapshotRegistry* const registry_;
   FileChecksums* const checksums_;  // may be null
   Leftovers* const leftovers_;      // may be null
+  WaitingPacks* const waiting_;     // may be null
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  // The highest target of a round that has succeeded.
+  wal::Lsn reached_ ABSL_GUARDED_BY(mutex_);
+  // The repositories that such a round has last postponed, each with what had been reached before it was first postponed.
+  std::map<RepositoryId, wal::Lsn> postponed_ ABSL_GUARDED_BY(mutex_);
   // A path whose symlink or directory is not on disk yet.
   struct OwedPath {
     std::optional<std::string> row;  // none: it is given up

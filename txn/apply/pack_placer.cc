@@ -130,6 +130,7 @@ std::shared_ptr<WaitingPack> PackPlacer::AsWaiting(const wal::AddPack& pack,
   waiting->name = pack.name;
   std::tie(waiting->first, waiting->last) = AgeOf(pack, entry);
   waiting->modified = entry.created_at;
+  waiting->added_at = root_->clock()->Monotonic();
   for (size_t file = 0; file < kWaitingFiles.size(); ++file)
     waiting->contents[file] = layout::PayloadFileOf(pack, kWaitingFiles[file]).inline_bytes;
   return waiting;

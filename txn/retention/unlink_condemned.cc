@@ -78,6 +78,12 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
     return absl::OkStatus();
   }
   const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
+  // The rows are written, but the refs of a postponed batch may still reach what a prune has removed.
+  if (std::ranges::any_of(packs, [&](const auto& pack) { return pack.lsn <= state->objects_removed(); })) {
+    const absl::Status written = applier.MaterializeUsersOf(id);
+    // This deletion may be the only way to get the space.
+    if (!storage::IsOutOfSpace(written)) REPOTXN_RETURN_IF_ERROR(written);
+  }
   // Until the rows are gone: whoever adds one of them again waits, and his row, when it is removed again, comes after.
   const storage::MutexLock latch(state->latch());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> unlinked, UnlinkFilesOf(committed, *state, packs));

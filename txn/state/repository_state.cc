@@ -781,10 +781,10 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   return refs;
 }
 
-bool RepositoryState::ShouldPostponeBatch(absl::Duration now) const {
+bool RepositoryState::ShouldPostponeBatch(absl::Duration now, bool has_waiting_packs) const {
   const storage::MutexLock lock(&mutex_);
-  return pacing_.IsDelayed(now) && set_aside_.fault().ok() && !versions_.has_unfinished_batch() &&
-         versions_.has_only_dirty_refs() && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size());
+  return set_aside_.fault().ok() && !versions_.has_unfinished_batch() && versions_.has_only_dirty_refs() &&
+         (has_waiting_packs || (pacing_.IsDelayed(now) && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size())));
 }
 
 void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {

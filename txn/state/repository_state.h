@@ -250,7 +250,8 @@ class RepositoryState : public PackCounts {
 
   // Whether a background round should leave the changes in memory for now. A batch may rewrite the bulk of the refs, so a
   // large one is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
-  bool ShouldPostponeBatch(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Refs also stay with packs that wait in memory, which a batch would have to write before they can be merged.
+  bool ShouldPostponeBatch(absl::Duration now, bool has_waiting_packs) const ABSL_LOCKS_EXCLUDED(mutex_);
   // A background round has written `bytes` of the bulk.
   void NoteBulkWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // The refs on disk; null until they are read.

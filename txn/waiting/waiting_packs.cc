@@ -96,6 +96,8 @@ bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
   Repository& repository = repositories_[pack->id];
   if (!repository.packs.emplace(pack->name, pack).second) return false;
   pack->number = added_++;
+  // A merge brings nothing new, and must not put off the writing.
+  if (pack->first > repository.newest) repository.idle_since = pack->added_at;
   repository.newest = std::max(repository.newest, pack->last);
   claimed_->bytes.fetch_add(BytesOnDisk(*pack));
   claimed_->files.fetch_add(kFilesOfPack);
@@ -159,15 +161,17 @@ absl::Status WaitingPacks::WriteOutBeforeDeletion(const RepositoryId& id, wal::L
   return WriteOutWithPools(id);
 }
 
-absl::Status WaitingPacks::WriteOutWhatIsDue() {
+absl::Status WaitingPacks::WriteOutWhatIsDue(absl::Duration now) {
   if (!surroundings_.has_plenty()) {
     REPOTXN_RETURN_IF_ERROR(WriteOutAll());
     if (bytes() == 0) room_.Clear();
   }
   if (has_failure()) return WriteOutAll();
-  if (bytes() <= bytes_max_ / 4 * 3) return absl::OkStatus();
-  // The packs of a busy repository are the most likely to be merged soon.
   absl::Status status;
+  for (const RepositoryId& id : ListByIdleness(now - kIdleBeforeWriting))
+    status.Update(WriteOutWithPools(id));
+  if (bytes() <= bytes_max_ / 4 * 3) return status;
+  // The packs of a busy repository are the most likely to be merged soon.
   for (const RepositoryId& id : ListByIdleness()) {
     if (bytes() <= bytes_max_ / 2) break;
     status.Update(WriteOutWithPools(id));
@@ -175,11 +179,13 @@ absl::Status WaitingPacks::WriteOutWhatIsDue() {
   return status;
 }
 
-std::vector<RepositoryId> WaitingPacks::ListByIdleness() const {
+std::vector<RepositoryId> WaitingPacks::ListByIdleness(absl::Duration until) const {
   std::vector<std::pair<wal::Lsn, RepositoryId>> sorted;
   {
     const storage::MutexLock lock(&mutex_);
-    for (const auto& [id, repository] : repositories_) sorted.emplace_back(repository.newest, id);
+    for (const auto& [id, repository] : repositories_) {
+      if (repository.idle_since <= until) sorted.emplace_back(repository.newest, id);
+    }
   }
   std::ranges::sort(sorted);
   std::vector<RepositoryId> ids(sorted.size());
@@ -342,6 +348,23 @@ std::shared_ptr<WaitingPack> WaitingPacks::Find(const RepositoryId& id,
   if (repository == repositories_.end()) return nullptr;
   const auto pack = repository->second.packs.find(name);
   return pack == repository->second.packs.end() ? nullptr : pack->second;
+}
+
+bool WaitingPacks::HasPacksOf(const RepositoryId& id) const {
+  if (empty()) return false;
+  const storage::MutexLock lock(&mutex_);
+  return repositories_.contains(id);
+}
+
+wal::Lsn WaitingPacks::WrittenUpTo() const {
+  wal::Lsn written = wal::Lsn::Max();
+  if (empty()) return written;
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [id, repository] : repositories_) {
+    for (const auto& [name, pack] : repository.packs)
+      written = std::min(written, wal::Lsn(pack->first.value() - 1));
+  }
+  return written;
 }
 
 std::map<RepositoryId, absl::Status> WaitingPacks::Failures() const {

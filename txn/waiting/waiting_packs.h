@@ -5,8 +5,9 @@
 // it through txn/waiting/waiting_file_system.h. Whatever else reads the disk calls WriteOut()
 // first.
 //
-// Git processes that are running can rely on the disk as they could without this: a pack comes to
-// it after those that it refers to, and an object that is there stays there when its pack is
+// The directory is a sound repository all the while, for a running Git and for whoever finds it
+// after a kill. A pack comes to the disk after those that it refers to, and before a ref, a derived
+// file or a changed link can depend on it. An object that is there stays there when its pack is
 // replaced.
 //
 // Sizes are those that the files will have on the disk, where room is held back for them.
@@ -42,6 +43,10 @@ namespace repotxn::txn {
 inline constexpr std::array kWaitingFiles = {
     objects::PathKind::kPack, objects::PathKind::kReverseIndex, objects::PathKind::kPackIndex};
 
+// A repository's packs are written once it has got none for so long. With the pause between two
+// background rounds, and the writing, that stays within the five seconds that the manual promises.
+inline constexpr absl::Duration kIdleBeforeWriting = absl::Seconds(3);
+
 struct WaitingPack {
   // These are constant once it has been added.
   RepositoryId id;
@@ -50,6 +55,7 @@ struct WaitingPack {
   // pack can refer to another only if its `last` is not before the other's `first`.
   wal::Lsn first, last;
   absl::Time modified;
+  absl::Duration added_at;  // Monotonic.
   std::array<std::string, kWaitingFiles.size()> contents;
   // The same files in payload/, if they are there. A link to one needs no space.
   std::vector<storage::StorePath> sources;
@@ -114,9 +120,9 @@ class WaitingPacks {
   void NoteRepack(wal::Lsn lsn) { repacked_at_.store(lsn.value()); }
   // Call it before deleting the files of a pack that the entry at `removed` has removed.
   absl::Status WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed);
-  // For the background: writes what has to go for lack of memory or disk space, and tries again
-  // what has failed.
-  absl::Status WriteOutWhatIsDue();
+  // For the background: writes the packs of idle repositories and what has to go for lack of memory
+  // or disk space, and tries again what has failed. `now` is monotonic.
+  absl::Status WriteOutWhatIsDue(absl::Duration now);
   // WriteOut() for a caller that may hold a leaf mutex. It makes no room and clears no way.
   absl::Status Settle(const RepositoryId& id);
 
@@ -131,6 +137,9 @@ class WaitingPacks {
   // Null unless it waits.
   std::shared_ptr<WaitingPack> Find(const RepositoryId& id, absl::string_view name) const;
   Packs PacksOf(const RepositoryId& id) const;
+  bool HasPacksOf(const RepositoryId& id) const;
+  // No entry up to this one has objects that are only in memory.
+  wal::Lsn WrittenUpTo() const;
   bool empty() const { return count_.load() == 0; }
   int64_t count() const { return count_.load(); }
   // Includes the claims.
@@ -148,10 +157,12 @@ class WaitingPacks {
   struct Repository {
     absl::flat_hash_map<std::string, std::shared_ptr<WaitingPack>> packs;
     wal::Lsn newest;
+    absl::Duration idle_since;
   };
 
-  // The repositories that have waiting packs, the one that has been idle longest first.
-  std::vector<RepositoryId> ListByIdleness() const;
+  // The repositories that have waiting packs and have got none after the time `until`, the one that
+  // has been idle longest first.
+  std::vector<RepositoryId> ListByIdleness(absl::Duration until = absl::InfiniteDuration()) const;
   absl::Status WriteWanted(absl::Span<const RepositoryId> ids, bool persists);
   // After a failure, this makes room or clears the way, and tries once more.
   absl::Status WritePersistently(const std::shared_ptr<WaitingPack>& pack);

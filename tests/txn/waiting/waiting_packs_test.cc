@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/base/check.h"
@@ -20,12 +21,14 @@
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/intact_store.h"
+#include "tests/support/scripted_clock.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "txn/activity.h"
 #include "txn/fork_network.h"
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"
+#include "txn/stored_objects.h"
 #include "txn/waiting/pack_room.h"
 
 REPOTXN_LABEL("*ReadersBesideMerges*", kThreads);
@@ -74,7 +77,7 @@ std::string Incompressible(size_t bytes) {
 
 class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
  protected:
-  WaitingPacksTest() : world_(GetParam()), id_(world_.Create("r")) {}
+  WaitingPacksTest() : world_(GetParam()), id_(world_.Create("r")) { Reopen(); }
   // The store must go before the file systems.
   void TearDown() override { world_.Close(); }
 
@@ -103,6 +106,11 @@ class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
                                &output) == 0;
   }
   bool IsOnDisk(const ObjectId& tip) { return GitFinds(GitStore::Directory(id_), tip); }
+  std::string MainOnDisk(const RepositoryId& id) {
+    std::string hex;
+    std::ifstream(PackDirectory(id) + "/../../refs/heads/main") >> hex;
+    return hex;
+  }
   void Merge() {
     ASSERT_OK(world_.Do([&](Txn& t) { return t.MergePacks(id_, {.all = true}).status(); }));
     ASSERT_OK(store().RunBackgroundWork());
@@ -120,7 +128,7 @@ class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
     world_.Close();
     disk_ = storage::OpenPosixFileSystem(world_.git().path() + "/store").value();
     faulty_ = std::make_unique<FaultFileSystem>(disk_.get());
-    world_.OpenOn(faulty_.get(), nullptr, options);
+    world_.OpenOn(faulty_.get(), &clock_, options);
   }
   txn::PackRoom::Size Room() {
     txn::PackRoom::Size size;
@@ -142,6 +150,7 @@ class WaitingPacksTest : public ::testing::TestWithParam<ObjectFormat> {
                       .is_sticky = true});
   }
 
+  ScriptedClock clock_{absl::Now()};  // Otherwise packs would not wait on a slow machine.
   std::unique_ptr<storage::FileSystem> disk_;
   std::unique_ptr<FaultFileSystem> faulty_;
   GitStore world_;
@@ -161,6 +170,80 @@ TEST_P(WaitingPacksTest, CommitsReadsAndMergesWriteNoPack) {
   EXPECT_EQ(PacksOnDisk(id_), 1);
   EXPECT_EQ(world_.Fsck(id_), "");
   EXPECT_EQ(ReadFileOf(store(), id_).value_or(""), "4");
+}
+
+TEST_P(WaitingPacksTest, RefsWaitWithTheirPacksUntilTheRepositoryIsIdle) {
+  const auto round_after = [&](absl::Duration time) {
+    clock_.Advance(time);
+    EXPECT_OK(store().RunBackgroundWork());
+    EXPECT_EQ(world_.Fsck(id_), "");
+  };
+  const ObjectId first = Commit("first");
+  ASSERT_OK(store().Materialize());
+  const uint64_t written = store().Metrics().committed_lsn;
+  ObjectId tip;
+  for (int n = 0; n < 3; ++n) {
+    tip = Commit(absl::StrCat(n));
+    round_after(absl::Seconds(2));
+    EXPECT_EQ(MainOnDisk(id_), first.ToHex());
+    EXPECT_EQ(store().Metrics().materialized_lsn, written);
+  }
+  EXPECT_EQ(PacksOnDisk(id_), 1);
+  round_after(absl::Seconds(2));
+  EXPECT_EQ(MainOnDisk(id_), tip.ToHex());
+  EXPECT_EQ(Waiting(), 0);
+  EXPECT_EQ(store().Metrics().materialized_lsn, store().Metrics().committed_lsn);
+}
+
+TEST_P(WaitingPacksTest, AMergeDoesNotPutOffTheWriting) {
+  Commit("one");
+  const ObjectId tip = Commit("two");
+  clock_.Advance(absl::Seconds(2));
+  Merge();
+  EXPECT_EQ(PacksOnDisk(id_), 0);
+  clock_.Advance(absl::Seconds(2));
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(PacksOnDisk(id_), 1);
+  EXPECT_EQ(MainOnDisk(id_), tip.ToHex());
+}
+
+TEST_P(WaitingPacksTest, TheMaterializedLsnFollowsRepositoriesThatTakeTurns) {
+  const RepositoryId ids[] = {id_, world_.Create("second"), world_.Create("third")};
+  ASSERT_OK(store().Materialize());
+  for (const RepositoryId& id : ids) {
+    const uint64_t before = store().Metrics().committed_lsn;
+    CommitTo(id, "new");
+    clock_.Advance(absl::Seconds(2));
+    ASSERT_OK(store().RunBackgroundWork());
+    EXPECT_EQ(store().Metrics().materialized_lsn, before);
+  }
+}
+
+TEST_P(WaitingPacksTest, AnEntryWithOnlyAWaitingPackIsNotMaterialized) {
+  ASSERT_OK(world_.Do([&](Txn& t) { return t.Objects(id_).value()->WriteBlob("b").status(); }));
+  ASSERT_OK(store().RunBackgroundWork());
+  ASSERT_EQ(Waiting(), 1);
+  EXPECT_EQ(store().Metrics().materialized_lsn, store().Metrics().committed_lsn - 1);
+}
+
+TEST_P(WaitingPacksTest, ARefOfAForkComesAfterThePacksOfItsPool) {
+  Commit("first");
+  const RepositoryId fork = Fork();
+  const ObjectId tip = Commit("borrowed");
+  ASSERT_OK(world_.Do([&](Txn& t) {
+    return t.UpdateRef(fork, {.name = Branch("main"), .value = refs::RefValue::Object(tip)});
+  }));
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_EQ(MainOnDisk(fork), tip.ToHex());
+  EXPECT_TRUE(GitFinds(GitStore::Directory(fork), tip));
+}
+
+TEST_P(WaitingPacksTest, AReaderInThisProcessWritesNothing) {
+  Commit("kept");
+  FailWritesOfPacks(EROFS, id_);
+  EXPECT_OK(txn::KeepFilesInProcess(store(), Path("r")).status());
+  EXPECT_EQ(faulty_->fault_count(), 0);
+  faulty_->ClearRules();
 }
 
 TEST_P(WaitingPacksTest, ASmallPushWaitsAndCanBuildOnOneThatWaits) {
@@ -315,7 +398,6 @@ TEST_P(WaitingPacksTest, AnAbortGivesItsClaimBack) {
 }
 
 TEST_P(WaitingPacksTest, APackThatCannotBeWrittenStaysReadableAndHoldsUpNoOtherRepository) {
-  Reopen();
   const RepositoryId other = world_.Create("other");
   const ObjectId tip = Commit("kept");
   FailWritesOfPacks(EIO, id_);
@@ -336,7 +418,6 @@ TEST_P(WaitingPacksTest, APackThatCannotBeWrittenStaysReadableAndHoldsUpNoOtherR
 }
 
 TEST_P(WaitingPacksTest, RecoveryOnAFullDiskKeepsThePacksInMemory) {
-  Reopen();
   const ObjectId tip = Commit("kept");
   FailWritesOfPacks(ENOSPC, id_);
   EXPECT_THAT(store().Close(), StatusIs(StatusCode::kResourceExhausted));
@@ -384,8 +465,7 @@ TEST_P(WaitingPacksTest, RoomIsHeldForThePacksAndGivenUpOneByOne) {
   EXPECT_EQ(PacksOnDisk(other), 1);
 }
 
-TEST_P(WaitingPacksTest, RefsThatAreAheadOfAnOwedPackAreNoDamage) {
-  Reopen();
+TEST_P(WaitingPacksTest, AnOwedPackIsNoDamage) {
   Commit("kept");
   FailWritesOfPacks(EIO, id_);
   EXPECT_FALSE(store().Materialize().ok());

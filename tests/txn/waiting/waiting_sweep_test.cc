@@ -324,6 +324,9 @@ TEST(WaitingCrashSweep, LosesNothingAtTheBoundAndWithAReserve) {
 TEST(WaitingCrashSweep, NoticesPlantedBugs) {
   const std::vector<std::string> states = ExpectedStates(Workload());
   EXPECT_OK(SweepCrashes({}, states, /*has_each_call=*/false));
+  // Each pack of the workload has a ref, whose batch would write it.
+  const PlantedBug early_refs("waiting.refs_before_packs");
+  EXPECT_OK(SweepCrashes({}, states, /*has_each_call=*/false));
   for (const char* name : {"waiting.left_by_checkpoint", "waiting.unlisted"}) {
     const PlantedBug bug(name);
     EXPECT_FALSE(SweepCrashes({}, states, /*has_each_call=*/false).ok()) << name;
