@@ -86,7 +86,7 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRepackKind:
       return word == "expire" || word == "history" || word == "recent";
     case kOptionName:
-      return word == "bucket" || word == "small-cache" || word == "no-rest";
+      return word == "bucket" || word == "small-cache" || word == "follower" || word == "no-rest";
     case kRefPrefix:
     case kAfter:
       return absl::StartsWith(word, "refs/");
@@ -220,7 +220,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
       {"OPTION",
        "grace, tight-memory, few-packs, no-waiting, reserve, escalate, sha256, shallow, hooks, "
-       "bucket, small-cache or no-rest",
+       "bucket, small-cache, follower or no-rest",
        {"grace", "tight-memory", "few-packs", "no-waiting", "reserve", "escalate", "sha256",
         "shallow", "hooks"}},
       {"CALLS",

@@ -165,6 +165,25 @@ absl::Status ReadObjectDirectory(storage::FileSystem& fs, const BucketObjects& b
   return absl::OkStatus();
 }
 
+absl::Status CheckDirectoryIsSound(storage::FileSystem& fs, const BucketObjects& bucket,
+                                   const StorePath& directory) {
+  // A paused or failed batch may have left refs that cannot be read. Other checks judge those.
+  const Rows rows = ReadBareRepository(fs, directory).value_or(Rows());
+  std::set<std::string> tips;
+  for (const auto& [name, value] : RowsUnder(rows, "ref:")) tips.insert(value);
+  REPOTXN_RETURN_IF_ERROR(CheckSamplesAreStored(fs, bucket, {directory / "objects"}, tips));
+  const StorePath packs = directory / "objects/pack";
+  const std::string index = storage::ReadFile(fs, packs / "multi-pack-index").value_or("");
+  const size_t length = 5 + 2 * ObjectIdBytes(CurrentSettings().format);
+  for (size_t at = index.find("pack-"); at != std::string::npos; at = index.find("pack-", at + 1)) {
+    const std::string name = index.substr(at, length);
+    const auto has = [&](const char* end) { return fs.Stat(packs / absl::StrCat(name, end)).ok(); };
+    if (!has(".idx") && !has(".evicted"))
+      return absl::DataLossError(absl::StrCat("the multi-pack index names the absent ", name));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ExpectQuietGit(const std::string& repository,
                             const std::vector<std::string>& arguments) {
   objects::GitCommand command;
@@ -298,6 +317,19 @@ absl::Status CheckSamplesAreStored(storage::FileSystem& fs, const BucketObjects&
     for (const auto* each = FindSample(tip); each != nullptr; each = FindSample(each->parent)) {
       if (!absl::c_all_of(each->parts, is_stored))
         return absl::DataLossError(each->name + " is in no pack on the disk");
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckDirectoriesAreSound(storage::FileSystem& fs, const BucketObjects& bucket) {
+  const StorePath top = StorePath::Literal("repositories/@id");
+  REPOTXN_ASSIGN_OR_RETURN(const auto shards, fs.List(top));
+  for (const storage::DirectoryEntry& shard : shards) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(top / shard.name));
+    for (const storage::DirectoryEntry& entry : entries) {
+      const absl::Status sound = CheckDirectoryIsSound(fs, bucket, top / shard.name / entry.name);
+      if (!sound.ok()) return absl::DataLossError(absl::StrCat(entry.name, ": ", sound.message()));
     }
   }
   return absl::OkStatus();

@@ -30,6 +30,10 @@ absl::Status CheckSamplesAreStored(storage::FileSystem& fs, const BucketObjects&
                                    const std::vector<storage::StorePath>& directories,
                                    const std::set<std::string>& tips);
 
+// The same for the refs that the files of each repository hold now, without the log and the memory
+// of the store. A multi-pack index may name only packs that are there.
+absl::Status CheckDirectoriesAreSound(storage::FileSystem& fs, const BucketObjects& bucket);
+
 // Has stock Git walk from the "ref:" and "object:" rows of the repository at an absolute path.
 absl::Status WalkWithGit(const std::string& repository, const Rows& rows);
 // Has stock Git walk all objects of each live repository in `disk` and verify its indexes.

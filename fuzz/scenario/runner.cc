@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "fuzz/scenario/bucket/pack_check.h"
 #include "fuzz/scenario/checker.h"
+#include "fuzz/scenario/follower_run.h"
 #include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/rest_check.h"
@@ -98,6 +99,7 @@ class Runner {
       } else {
         Start(step);
       }
+      CheckDirectories();
     }
     line_ = 0;
     if (store_ != nullptr) Finish();
@@ -155,7 +157,7 @@ class Runner {
   Faults& faults() { return recorder_.faults(); }
 
   // The store has gone down before it got over a fault.
-  void NoteUncleanEnd() { has_ended_in_fault_ = true; }
+  void NoteUncleanEnd() { has_ended_in_fault_ = may_lack_objects_ = true; }
 
   bool HasUnknownOutcomes() {
     return absl::c_any_of(recorder_.history().transactions, IsUnresolved);
@@ -207,6 +209,14 @@ class Runner {
     session_->readers().CheckPacks(line_);
   }
 
+  void CheckDirectories() {
+    // On a full disk, a removed pack goes before the refs and packs that replace it are written.
+    may_lack_objects_ |= faults().count() > 0 && faults().is_disturbed();
+    if (may_lack_objects_ || store_ == nullptr) return;
+    recorder_.Require(CheckDirectoriesAreSound(disk_.files(), disk_.bucket().objects()),
+                      "the directory check", line_);
+  }
+
   // Whether no step and no commit is under way, and no fault explains anything.
   bool IsQuiet() {
     return scheduler_.is_idle() && !faults().is_disturbed() &&
@@ -217,6 +227,8 @@ class Runner {
     if (step.verb == Verb::kCheckpoint) ObserveDisk(store_->committed_lsn().value());
     const bool writes_all = step.verb == Verb::kMaterialize || step.verb == Verb::kCheckpoint ||
                             step.verb == Verb::kHoldAll;
+    if (step.verb == Verb::kMaterialize || step.verb == Verb::kCheckpoint)
+      may_lack_objects_ = false;
     // The metrics look at files, which would use up the calls before a fault.
     if (faults().can_fail() || (!writes_all && !CurrentSettings().has_few_packs)) return;
     const txn::StoreMetrics metrics = store_->Metrics();
@@ -348,6 +360,8 @@ class Runner {
       absl::StatusOr<Disk> crashed = disk_.AfterCrash(step.arguments[0]);
       restart.crash_tick = recorder_.Tick().tick;
       has_crashed_ = true;
+      // A power cut keeps any part of what was not synced, and only the log mends that.
+      may_lack_objects_ |= step.arguments[0] != "keep" && !disk_.has_git();
       const Consumer at_crash = consumer_;
       Close();
       consumer_ = at_crash;
@@ -506,6 +520,7 @@ class Runner {
   bool has_faults_ = false;
   bool has_ended_in_fault_ = false;
   bool is_undecidable_ = false;
+  bool may_lack_objects_ = false;  // The directories may, until all changes are written again.
 };
 
 }  // namespace
@@ -513,7 +528,10 @@ class Runner {
 RunResult RunScenario(const Scenario& scenario, std::ostream* trace) {
   const ScenarioGit git(scenario);
   const ScopedSettings settings(scenario);
-  return Runner(trace).Run(scenario);
+  RunResult result = Runner(trace).Run(scenario);
+  if (!result.finding && HasOption(scenario, "follower") && !CurrentSettings().has_bucket)
+    result.finding = RunWithFollower(scenario, ScenarioOptions(), trace);
+  return result;
 }
 
 std::string Format(const Finding& finding) {

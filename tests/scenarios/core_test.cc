@@ -216,7 +216,8 @@ TEST_F(CoreRacesTest, FailsWithEachPlantedBugOfWaitingPacks) {
   const std::vector<ListedRace> races = ListWaitingRaces(Extent::kCore);
   for (const char* name :
        {"waiting.left_by_checkpoint", "waiting.unlisted", "waiting.link_without_file",
-        "waiting.path_without_packs", "waiting.replacement_stays"}) {
+        "waiting.path_without_packs", "waiting.replacement_stays", "waiting.refs_before_packs",
+        "waiting.change_before_packs", "waiting.objects_before_refs"}) {
     const PlantedBug bug(name);
     const auto finds = [](const ListedRace& each) {
       bool has_found = false;

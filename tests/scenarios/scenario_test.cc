@@ -290,7 +290,6 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
   const std::set<std::string> exempt = {
       // They act only in a cluster.
       "CheckNotOutsideCluster", "ClaimConsumer", "JoinConsumer", "ReadBarrier", "ReleaseConsumer",
-      "replica",
       // They need directories outside of the store, and have crash sweeps of their own.
       "Adopt", "AdoptTree", "Unadopt", "imports",
       // They steer background threads or end waits, and a scenario has neither.

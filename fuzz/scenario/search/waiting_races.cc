@@ -52,6 +52,15 @@ constexpr const char* kPausesAmongWaitingPacks[] = {
     "push A c2 thin; checkpoint @disk:1; crash SEED",
 };
 
+// The objects directory changes while packs, or the refs that go with them, are only in memory.
+constexpr const char* kChangesOfObjects[] = {
+    "pin B; unlink B A; crash keep",
+    "materialize; push A c2 thin; set-ref A refs/tags/w c2; write-indexes A; crash keep",
+    "materialize; set-ref B refs/tags/v -; clock 2h; unlink B A; crash keep",
+    ("push A c2 thin; set-ref B refs/tags/w c2; materialize; set-ref B refs/tags/w -; "
+     "repack A prune; push B c4 full; background; crash keep"),
+};
+
 class WaitingRaceLister {
  public:
   explicit WaitingRaceLister(Extent extent) : races_(extent) {}
@@ -77,6 +86,7 @@ class WaitingRaceLister {
       Add(any, "waiting packs in use", absl::StrCat(kWithFork, "; ", story), needs_git);
     };
     for (const char* story : kPausesAmongWaitingPacks) add(story);
+    for (const char* story : kChangesOfObjects) add(absl::StrCat("option follower; ", story), true);
     // A pack that is committed between the hold and the listing is linked while it waits.
     Add(any, "waiting packs in use",
         absl::StrCat(kWithFork, "; T1 pool A P p @any:1; push A c4 full; resume; T1 commit"),

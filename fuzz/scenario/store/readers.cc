@@ -29,6 +29,7 @@ std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn see
   }
   const Scheduler::NoPause no_pause;
   reader.verb = call.verb;
+  reader.begun = recorder_.Monotonic();
   std::set<RepositoryId>& chain = reader.chain;
   if (status.ok()) status = NoteInUse(reader.id, &chain);
   if (status.ok()) status = NoteTips(&reader);
@@ -90,6 +91,9 @@ absl::Status Readers::CheckObjects(const Reader& reader) {
     if (purged_.contains(id)) return absl::OkStatus();
     directories.push_back(txn::layout::RepositoryDirectory(id) / "objects");
   }
+  // Git finds only the pools that are linked now. An unlink copies what the refs reached lately.
+  if (recorder_.Monotonic() < reader.begun + kHistoryObjectsKept)
+    directories = {txn::layout::RepositoryDirectory(reader.id) / "objects"};
   return CheckSamplesAreStored(disk_.files(), disk_.bucket().objects(), directories, reader.tips);
 }
 

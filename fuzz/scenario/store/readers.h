@@ -46,6 +46,7 @@ class Readers {
     std::vector<NamedPacks> packs = {};
     std::set<RepositoryId> chain = {};
     std::set<std::string> tips = {};  // The samples that its refs name.
+    absl::Duration begun = {};
   };
 
   absl::Status NoteInUse(const RepositoryId& id, std::set<RepositoryId>* chain);

@@ -317,6 +317,7 @@ class StepInserter {
     if (OneIn(3)) story.push_back(Crash());
     Interleave(at, std::move(story));
     if (OneIn(4) && !HasOption(steps_, "few-packs")) Insert(0, {0, kOption, {"few-packs"}});
+    if (OneIn(2) && !HasOption(steps_, "follower")) Insert(0, {0, kOption, {"follower"}});
     if (with_git && OneIn(4) && !HasOption(steps_, "hooks")) Insert(0, {0, kOption, {"hooks"}});
   }
 
