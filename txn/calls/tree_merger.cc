@@ -11,6 +11,8 @@
 #include "objects/read/object_links.h"
 #include "objects/read/tree_zip.h"
 #include "objects/write/merge_output.h"
+#include "objects/write/special_files.h"
+#include "storage/base/client_message.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -59,6 +61,26 @@ absl::Status FindContestedLargeBlobs(objects::ObjectSource& source,
     REPOTXN_RETURN_IF_ERROR(objects::ZipTrees(source, directory, visit).status());
   }
   return absl::OkStatus();
+}
+
+absl::Status CheckGitmodulesOf(objects::ObjectSource& source, const ObjectId& tree) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entry, objects::LoadEntryOf(source, tree, ".gitmodules"));
+  using enum objects::EntryMode;
+  if (!entry || (entry->mode != kFile && entry->mode != kExecutable)) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           objects::LoadContent(source, entry->oid, objects::ObjectType::kBlob));
+  return objects::CheckGitmodules(content);
+}
+
+// Git follows renames, so it can make a `.gitmodules` of content that was never judged as one. A
+// side that has a faulty one already can still be merged.
+absl::Status CheckMergedGitmodules(objects::ObjectSource& source, const ObjectId& merged,
+                                   const ObjectId& ours, const ObjectId& theirs) {
+  const absl::Status status = CheckGitmodulesOf(source, merged);
+  if (status.ok() || !CheckGitmodulesOf(source, ours).ok() ||
+      !CheckGitmodulesOf(source, theirs).ok())
+    return absl::OkStatus();
+  return storage::Rewrapped(status.code(), "cannot merge: ", status);
 }
 
 }  // namespace
@@ -115,6 +137,7 @@ absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const 
     return MergedTree{ObjectId(), {paths.begin(), paths.end()}};
   }
   REPOTXN_RETURN_IF_ERROR(TakeNewObjects(output.tree));
+  REPOTXN_RETURN_IF_ERROR(CheckMergedGitmodules(*batch_, output.tree, our_tree, their_tree));
   return MergedTree{output.tree};
 }
 

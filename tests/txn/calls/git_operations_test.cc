@@ -160,6 +160,20 @@ TEST_P(GitOperationsTest, AFileMayMoveIntoADirectoryOfItsName) {
   EXPECT_EQ(Git({"show", result.commit.ToHex() + ":c"}), "edited");
 }
 
+TEST_P(GitOperationsTest, ARenameCannotMakeAFaultyGitmodules) {
+  const std::string modules = "[submodule \"a\"]\n\tpath = a\n\turl = ../a.git\n";
+  const ObjectId start = Commit(base_, {Edit::Put("list", modules)});
+  const ObjectId renamed = Commit(start, {Edit::Remove("list"), Edit::Put(".gitmodules", modules)});
+  const ObjectId broken = Commit(start, {Edit::Put("list", modules + "[broken\n")});
+  for (const auto& result : {txn::Merge(*t_, id_, broken, renamed, {.author = me_}),
+                             txn::Rebase(*t_, id_, broken, renamed, {.committer = me_})}) {
+    EXPECT_EQ(result.status().code(), absl::StatusCode::kInvalidArgument);
+    EXPECT_THAT(std::string(result.status().message()), ::testing::HasSubstr(".gitmodules"));
+  }
+  const ObjectId sound = Commit(start, {Edit::Put("list", modules + "\tbranch = main\n")});
+  EXPECT_EQ(Merged(sound, renamed).outcome, MergeOutcome::kMerged);
+}
+
 TEST_P(GitOperationsTest, ALargeFileThatBothSidesChangeIsAConflict) {
   // Git could merge these lines, so the conflicts show that it has not read them.
   const std::string text = "1\n2\n3\n4\n5\n";
