@@ -48,6 +48,12 @@ bool ExtendsFile(const std::optional<FileValue>& file, const FileValue& start) {
   return file && file->mode == start.mode && absl::StartsWith(file->content, start.content);
 }
 
+absl::StatusOr<bool> HasStagedFile(Transaction& txn, const RepositoryId& id,
+                                   const std::string& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(txn, id));
+  return parts.changes->repositories.at(id).files.contains(path);
+}
+
 // A migration may have reserved a path that was an ordinary one in the hook's copy.
 absl::Status CheckHookPathIsFree(Transaction& txn, const RepositoryId& id,
                                  const std::string& path) {
@@ -89,10 +95,13 @@ absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookW
   }
   // Appended settings would end up in whichever section the other writer left open.
   const bool is_config = file.path == "config" || file.path == "config.worktree";
-  if (!is_config && file.before && ExtendsFile(file.after, *file.before) &&
-      ExtendsFile(current, *file.before)) {
-    current->content.append(file.after->content, file.before->content.size());
-    return txn.PutFile(id, file.path, *std::move(current));
+  if (!is_config && current && file.before && ExtendsFile(file.after, *file.before)) {
+    // What an earlier hook of this push appended may have been staged behind a rival's addition.
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_staged, HasStagedFile(txn, id, file.path));
+    if (is_staged || ExtendsFile(current, *file.before)) {
+      current->content.append(file.after->content, file.before->content.size());
+      return txn.PutFile(id, file.path, *std::move(current));
+    }
   }
   if (current == file.after) return absl::OkStatus();
   if (file.path == "config" && current) return StageConfigAcrossMigration(txn, id, file, *current);

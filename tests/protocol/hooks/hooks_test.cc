@@ -108,6 +108,20 @@ TEST_F(HooksTest, AConflictOnAWriteOfPreparedRefusesThePush) {
   EXPECT_EQ(File("state"), "hook\n");
 }
 
+TEST_F(HooksTest, PreparedAppendsToTheFileOfAnEarlierHookAndARival) {
+  Install("update", "echo update >>log");
+  Install("reference-transaction", "[ $1 != prepared ] || echo prepared >>log");
+  Put("log", "first\n");
+  int attempts = 0;
+  options_.push.policy = [&](PendingPush&) {
+    if (++attempts == 1) Put("log", "first\nrival\n");
+    return absl::OkStatus();
+  };
+  Restart();
+  EXPECT_EQ(Push({advance_}).report, "ok refs/heads/main\n");
+  EXPECT_EQ(File("log"), "first\nrival\nupdate\nprepared\n");
+}
+
 TEST_F(HooksTest, PreparedMayWriteObjectsThatNeedThoseOfThePushAndOfEarlierHooks) {
   const std::string git =
       "git -c core.hooksPath=/dev/null -c user.name=A -c user.email=a@example.org ";
