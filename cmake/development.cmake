@@ -41,8 +41,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   endif()
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  # Both compilers have __COUNTER__, which no published standard has yet.
-  target_compile_options(repotxn_flags INTERFACE -Wthread-safety -Wno-c2y-extensions)
+  # Both compilers have __COUNTER__, which no published standard has yet. libstdc++ asks to unroll loops
+  # that Clang cannot unroll once they are instrumented.
+  target_compile_options(repotxn_flags INTERFACE -Wthread-safety -Wno-c2y-extensions -Wno-pass-failed)
 endif()
 if(REPOTXN_TESTING)
   target_compile_definitions(repotxn_flags INTERFACE REPOTXN_TESTING=1)
