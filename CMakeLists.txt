@@ -52,7 +52,7 @@ include(cmake/unity.cmake)
 include(cmake/headers.cmake)
 include(cmake/repotxn.cmake)
 
-repotxn_library(storage ALSO compat WITHOUT storage/s3
+repotxn_library(storage WITHOUT storage/s3
   LINK absl::status absl::statusor absl::strings absl::str_format absl::time
   absl::synchronization absl::flat_hash_map absl::flat_hash_set absl::btree absl::span absl::cleanup
   absl::random_random Boost::filesystem RocksDB::rocksdb-shared spdlog::spdlog xxhash::xxhash OpenSSL::Crypto)

@@ -55,7 +55,7 @@ endmacro()
 
 # Copies the header `source` to `path` and sets `includes` to the sources that it includes.
 function(repotxn_copy_header source path)
-  set(directive "\n#include \"((storage|wal|locks|refs|objects|txn|services|protocol|cluster|compat)/[^\"]+)\"")
+  set(directive "\n#include \"((storage|wal|locks|refs|objects|txn|services|protocol|cluster)/[^\"]+)\"")
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${source})
   file(READ ${PROJECT_SOURCE_DIR}/${source} text)
   string(REGEX MATCHALL "${directive}" includes "${text}")

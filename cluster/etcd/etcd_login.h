@@ -16,7 +16,6 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/etcd/etcd_options.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::cluster {
@@ -46,7 +45,7 @@ class EtcdLogin {
   const std::string password_file_;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar finished_;
+  storage::CondVar finished_;
   bool is_authenticating_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<std::string> token_ ABSL_GUARDED_BY(mutex_);
   absl::Status refusal_ ABSL_GUARDED_BY(mutex_);

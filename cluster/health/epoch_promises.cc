@@ -9,7 +9,7 @@
 #include "cluster/promise.pb.h"
 #include "services/replica/promised_epoch.h"
 #include "storage/base/check.h"
-#include "storage/base/steady_cond_var.h"
+#include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -61,7 +61,7 @@ class PromiseTally {
  private:
   const size_t wanted_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar changed_;
+  storage::CondVar changed_;
   size_t open_ ABSL_GUARDED_BY(mutex_);
   size_t promised_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_defeated_ ABSL_GUARDED_BY(mutex_) = false;

@@ -15,7 +15,6 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 
@@ -66,7 +65,7 @@ class NodeSignal {
 
  private:
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar changed_;
+  storage::CondVar changed_;
   std::vector<storage::Worker*> workers_ ABSL_GUARDED_BY(mutex_);
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::atomic<bool> begins_again_{false};

@@ -13,7 +13,6 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
@@ -43,7 +42,7 @@ class PeerProbe {
 
   wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar ended_;
+  storage::CondVar ended_;
   std::map<wal::NodeName, Peer> peers_ ABSL_GUARDED_BY(mutex_);
 };
 

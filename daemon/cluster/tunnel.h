@@ -17,7 +17,6 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "daemon/http/http_message.h"
 #include "daemon/http/http_server.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 #include "wal/node_name.h"
@@ -47,7 +46,7 @@ class TunnelServer {
   const int calls_max_;
   const absl::Duration probe_timeout_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar ended_;
+  storage::CondVar ended_;
   HttpServer* server_ ABSL_GUARDED_BY(mutex_) = nullptr;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "daemon/http/given_up.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -39,7 +38,7 @@ class InjectedRequest::Wakeup {
  private:
   // Pipes notify while they hold their own mutex.
   storage::Mutex mutex_{storage::MutexRank::kInnermost};
-  storage::SteadyCondVar notified_;
+  storage::CondVar notified_;
   bool is_notified_ ABSL_GUARDED_BY(mutex_) = false;
 };
 

@@ -22,7 +22,6 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::storage {
@@ -65,7 +64,7 @@ class Worker {
   bool Block(absl::Duration timeout, bool takes_wake) ABSL_LOCKS_EXCLUDED(mutex_);
 
   mutable Mutex mutex_{MutexRank::kInnermost};
-  SteadyCondVar changed_;
+  CondVar changed_;
   bool is_woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool stop_requested_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread::id thread_id_ ABSL_GUARDED_BY(mutex_);  // Unlike thread_, it outlasts the join.

@@ -8,7 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "storage/base/steady_cond_var.h"
+#include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "wal/log/payload_journal.h"
@@ -150,7 +150,7 @@ class PayloadCopies::Staging {
 
   const Progress progress_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar changed_;
+  storage::CondVar changed_;
   std::vector<NodeName> acknowledged_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeName, Step> unanswered_ ABSL_GUARDED_BY(mutex_);
 };

@@ -1,19 +1,15 @@
-// Lock ranks, scheduling points, executors, clocks, the log's lines.
+// Lock ranks, scheduling points, clocks, the log's lines.
 #include <atomic>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "compat/executor.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "tests/runner/labels.h"
-#include "tests/support/manual_executor.h"
-#include "tests/support/notification.h"
 #include "tests/support/scripted_clock.h"
 
 REPOTXN_LABEL("*", kThreads);
@@ -21,11 +17,10 @@ REPOTXN_LABEL("*", kThreads);
 namespace repotxn::storage {
 namespace {
 
-using ::repotxn::testing::ManualExecutor;
 using ::repotxn::testing::ScriptedClock;
 using ::testing::ElementsAre;
 
-TEST(MutexRanks, AscendingRanksAndSeveralPartitionsAreFine) {
+TEST(MutexRanksDeathTest, AscendingRanksAndSeveralPartitionsAreFine) {
   Mutex latch_a(MutexRank::kMaterializer);
   Mutex latch_b(MutexRank::kMaterializer);
   Mutex partition_a(MutexRank::kPartition);
@@ -43,9 +38,12 @@ TEST(MutexRanks, AscendingRanksAndSeveralPartitionsAreFine) {
   log.Lock();
   partition_a.Unlock();
   log.Unlock();
-  const bool is_free = latch_a.TryLock();
-  EXPECT_TRUE(is_free);
-  if (is_free) latch_a.Unlock();
+  // This would be an inversion if either still counted as held.
+  const auto take_lowest = [&latch_a] {
+    const MutexLock lock(&latch_a);
+    std::_Exit(0);
+  };
+  EXPECT_EXIT(take_lowest(), ::testing::ExitedWithCode(0), "");
 }
 
 TEST(MutexRanksDeathTest, AnInversionAborts) {
@@ -100,9 +98,9 @@ TEST(SchedulingPoint, LocksUnlocksAndWaitsPassOne) {
   EXPECT_EQ(hook.count, 3);
 }
 
-TEST(SteadyCondVar, SignalEndsEveryWaitAndTimeOneWithoutIt) {
+TEST(CondVar, SignalEndsEveryWaitAndTimeOneWithoutIt) {
   Mutex mutex(MutexRank::kLeaf);
-  SteadyCondVar changed;
+  CondVar changed;
   int waiting = 0;
   bool is_over = false;
   std::vector<std::thread> threads;
@@ -122,82 +120,6 @@ TEST(SteadyCondVar, SignalEndsEveryWaitAndTimeOneWithoutIt) {
 
   const MutexLock lock(&mutex);
   EXPECT_TRUE(changed.WaitFor(&mutex, absl::Milliseconds(1)));
-}
-
-TEST(ThreadPoolExecutor, RunsEveryTaskOnce) {
-  std::atomic<int> ran{0};
-  repotxn::testing::Notification all;
-  ThreadPoolExecutor executor(3);
-  for (int i = 0; i < 500; ++i) {
-    executor.Schedule([&] {
-      if (++ran == 1000) all.Notify();
-    });
-    executor.ScheduleAfter(absl::ZeroDuration(), [&] {
-      if (++ran == 1000) all.Notify();
-    });
-  }
-  all.WaitForNotification();
-  executor.Shutdown();
-  EXPECT_EQ(ran, 1000);
-}
-
-TEST(ThreadPoolExecutor, ADelayedTaskRunsAfterItsTimeAndInOrder) {
-  repotxn::testing::ScriptedClock clock;
-  std::vector<int> order;
-  repotxn::testing::Notification undelayed, done;
-  ThreadPoolExecutor executor(1, &clock);
-  executor.ScheduleAfter(absl::Milliseconds(2), [&] {
-    order.push_back(2);
-    done.Notify();
-  });
-  executor.ScheduleAfter(absl::Milliseconds(1), [&] { order.push_back(1); });
-  executor.Schedule([&] {
-    order.push_back(0);
-    undelayed.Notify();
-  });
-  undelayed.WaitForNotification();
-  clock.Advance(absl::Milliseconds(2));
-  done.WaitForNotification();
-  EXPECT_THAT(order, ElementsAre(0, 1, 2));
-}
-
-TEST(ThreadPoolExecutor, ShutdownFinishesWhatRunsAndDropsTheRest) {
-  std::atomic<bool> finished{false};
-  std::atomic<bool> dropped_ran{false};
-  repotxn::testing::Notification begun;
-  repotxn::testing::Notification go_on;
-  ThreadPoolExecutor executor(1);
-  executor.Schedule([&] {
-    begun.Notify();
-    go_on.WaitForNotification();
-    finished = true;
-  });
-  begun.WaitForNotification();
-  executor.ScheduleAfter(absl::Hours(1), [&] { dropped_ran = true; });
-  std::thread shutdown([&] { executor.Shutdown(); });
-  go_on.Notify();
-  shutdown.join();
-  EXPECT_TRUE(finished);
-  executor.Schedule([&] { dropped_ran = true; });
-  executor.Shutdown();
-  EXPECT_FALSE(dropped_ran);
-}
-
-TEST(ManualExecutor, RunsWhenToldAndByItsOwnTime) {
-  ManualExecutor executor;
-  std::vector<int> order;
-  executor.ScheduleAfter(absl::Seconds(2), [&] { order.push_back(3); });
-  executor.Schedule([&] {
-    order.push_back(1);
-    executor.Schedule([&] { order.push_back(2); });
-  });
-  EXPECT_EQ(executor.pending_count(), 2);
-  EXPECT_TRUE(order.empty());
-  EXPECT_EQ(executor.RunDue(), 2);
-  EXPECT_FALSE(executor.RunOne());
-  EXPECT_EQ(executor.Advance(absl::Seconds(1)), 0);
-  EXPECT_EQ(executor.Advance(absl::Seconds(1)), 1);
-  EXPECT_THAT(order, ElementsAre(1, 2, 3));
 }
 
 TEST(ScriptedClock, MovesOnlyWhenTold) {
