@@ -98,7 +98,7 @@ TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
   EXPECT_TRUE(absl::IsNotFound(owner.HandOver(c_).status()));
   // In its own configuration, but never a member.
   EXPECT_TRUE(absl::IsNotFound(c->members()->Replace(c_, a_)));
-  ASSERT_OK_AND_ASSIGN(const Survey survey, a->recovery()->Look());
+  const Survey survey = a->TakeSurvey();
   EXPECT_TRUE(survey.views.contains(b->members()->self()));
   const auto hand_over_during_write = [&] {
     EXPECT_TRUE(absl::IsUnavailable(owner.HandOver(b_, absl::ZeroDuration()).status()));
