@@ -42,8 +42,7 @@ class ReadIndex {
  public:
   // Use Node::reads(). `store` must be a replica. `nodes` are asked while the members are unknown.
   // The pointers must outlive this object.
-  ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
-            std::vector<wal::NodeName> nodes, absl::Duration lease);
+  //
   // Confirms no position below `known`, which returns an entry that another node has committed. It
   // is called on this object's threads, before each read of the head.
   ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,

@@ -166,11 +166,11 @@ class Backups {
   // Names the store's usual backup directory, by its absolute path, and the age at which a backup
   // is overdue; zero means never. Without this call, or with an empty path, that directory is the
   // one of the archive. The store looks at it in the background, for Status() and CheckHealth().
-  virtual void Watch(const std::string& /*directory*/, absl::Duration /*age_max*/) {}
+  virtual void Watch(const std::string& directory, absl::Duration age_max) = 0;
 
   // Looks for what another copy of this store has written to `directory`, and notes it there,
   // durably, for verifying, pruning and restoring. Create() and the background look do that too.
-  virtual absl::Status CompareHistory(const std::string& /*directory*/) { return absl::OkStatus(); }
+  virtual absl::Status CompareHistory(const std::string& directory) = 0;
 };
 
 // Every LSN from `first` to `last` can be restored.
@@ -201,9 +201,8 @@ struct BackupListing {
 
 // Reads the descriptions of backups and archive files, and checks that the files they need exist
 // with the right sizes.
-absl::StatusOr<BackupListing> ListBackups(const std::string& directory);
 absl::StatusOr<BackupListing> ListBackups(const std::string& directory,
-                                          const BackupControl& control);
+                                          const BackupControl& control = {});
 absl::StatusOr<BackupListing> ListBackups(storage::FileSystem* directory);
 
 struct BackupFinding {

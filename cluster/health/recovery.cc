@@ -21,8 +21,6 @@ namespace {
 constexpr absl::string_view kCopyMethod = "node.copy";
 constexpr absl::string_view kCopyWithLossMethod = "node.copy_with_loss";
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
-// Newest entries whose payload is looked for.
-constexpr uint64_t kShownEntries = 20;
 
 absl::Status AskToRepair(wal::PeerLink* link, const wal::NodeName& node, absl::string_view method, const wal::NodeName& from) {
   // The link reports a lost answer like a node that is down, and only the second has surely done nothing.
@@ -70,10 +68,6 @@ std::set<std::string> RecoveryMethods() {
   for (const absl::string_view method : {kCopyMethod, kCopyWithLossMethod, kEtcdBindingMethod, kLinkHelloMethod}) methods.emplace(method);
   return methods;
 }
-
-Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system,
-                   std::vector<wal::NodeName> configured, std::function<void()> begin_again)
-    : Recovery(replica, members, link, file_system, std::move(configured), std::move(begin_again), nullptr) {}
 
 Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system,
                    std::vector<wal::NodeName> configured, std::function<void()> begin_again, EtcdBinding* binding)
@@ -160,28 +154,6 @@ absl::Status Recovery::CheckStillOwns() {
   if (!wal::IsAheadOf(rows, known)) return absl::OkStatus();
   replica_->Hold();
   return wal::CheckMayOwn(rows, {{replica_->log()->self(), known}});
-}
-
-absl::StatusOr<Survey> Recovery::Look() {
-  Survey survey;
-  const std::vector<wal::NodeName> nodes = NodesAndOthers();
-  survey.views = Views(nodes, nodes.size() + 1, wal::NodeName());
-  REPOTXN_ASSIGN_OR_RETURN(survey.rows, replica_->log()->ReadRows());
-  if (!survey.rows.record) return survey;
-  const uint64_t newest = replica_->View().committed.lsn.value();
-  std::vector<PayloadRow> rows;
-  // The rest of the log may be long if this node lags.
-  for (wal::Lsn last(newest - std::min(newest, kShownEntries)); last.value() < newest + kShownEntries;) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> entries, replica_->log()->ReadEntries(last.Next(), 2 * kShownEntries));
-    if (entries.empty()) break;
-    for (const wal::LogRow& entry : entries) {
-      REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(entry));
-      if (!entry.holders.empty()) rows.push_back({header.lsn, entry.holders});
-      last = std::max(last.Next(), header.lsn);
-    }
-  }
-  survey.payload_copies_min = LeastPayloadCopies(*survey.rows.record, survey.views, rows);
-  return survey;
 }
 
 std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> Recovery::FindMembers() {

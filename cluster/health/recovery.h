@@ -49,27 +49,20 @@ class Recovery {
  public:
   // Answers other nodes from now on. `configured`: the nodes of the store when nobody remembers any others. `begin_again`: the node is
   // to be stopped and opened again, with a copy of another one's store.
-  Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
-           std::function<void()> begin_again);
-  // With `binding`, Restore() also moves the nodes to another etcd.
+  // Unless `binding` is null, Restore() also moves the nodes to another etcd.
   Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
            std::function<void()> begin_again, EtcdBinding* binding);
   ~Recovery();
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
   // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
-  absl::Status CheckMayOwn(const wal::ReplicaRecord& record) { return CheckMayOwn(record, {}); }
-  // The same. The replicas in `responsive` are asked first.
+  // The replicas in `responsive` are asked first.
   absl::Status CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive);
   // The same for founding a store that the sequencer does not know: wal::CheckMayFound().
   absl::Status CheckMayFound();
   // Of the owner, now and then: it need not wait for its next group to hear that the sequencer was restored. kFailedPrecondition: it
   // was, and this node owns the log no more.
   absl::Status CheckStillOwns();
-
-  // The views, rows and payload copies of a survey. Asks the nodes in turn. kUnavailable. Node::TakeSurvey() fills in the other
-  // fields too, and works without the sequencer.
-  absl::StatusOr<Survey> Look();
 
   // What an operator does; the contracts are those of txn/.
   absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without);

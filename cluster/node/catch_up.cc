@@ -239,9 +239,8 @@ absl::Status CatchUp::CopyFrom(const wal::NodeName& source, std::vector<wal::Nod
   const txn::Replication replication{options_.store, members_->self(), sequencer_, &link_};
   REPOTXN_ASSIGN_OR_RETURN(
       const txn::CopiedStore copied,
-      txn::CopyStoreWithOptions(
-          file_system_, storage::SystemRandom(), replication, source,
-          {std::move(witnesses), kCopyStreams, options_.cancellation, report}));
+      txn::CopyStore(file_system_, storage::SystemRandom(), replication, source,
+                     {std::move(witnesses), kCopyStreams, options_.cancellation, report}));
   storage::LogInfo(absl::StrCat("copied the store of node ", source.text(), " at LSN ",
                                 copied.position.lsn.value(), ": ", copied.files_sent,
                                 " files transferred, ", copied.files_kept, " reused"));

@@ -17,7 +17,6 @@
 #include "cluster/base/timeouts.h"
 #include "cluster/health/recovery.h"
 #include "services/replica.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "storage/clock.h"
@@ -466,7 +465,7 @@ class ReadIndex::Impl {
 
   // Also guards the sources, whose threads start only while is_stopped_ is false.
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar finished_;
+  storage::CondVar finished_;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   IndexSource etcd_;
   // Reads the log for a waiting reader. Fetching a payload can outlast that reader's timeout.
@@ -474,9 +473,6 @@ class ReadIndex::Impl {
   std::map<wal::NodeName, IndexSource> peers_;
 };
 
-ReadIndex::ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
-                     std::vector<wal::NodeName> nodes, absl::Duration lease)
-    : ReadIndex(store, sequencer, link, std::move(nodes), lease, [] { return wal::Lsn(); }) {}
 ReadIndex::ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
                      std::vector<wal::NodeName> nodes, absl::Duration lease,
                      std::function<wal::Lsn()> known)

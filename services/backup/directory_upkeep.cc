@@ -542,10 +542,6 @@ absl::StatusOr<BackupListing> ListBackups(storage::FileSystem* directory) {
   return backup::ListDirectory(backup::DirectoryOnDisk(directory).get());
 }
 
-absl::StatusOr<BackupListing> ListBackups(const std::string& directory) {
-  return ListBackups(directory, {});
-}
-
 absl::StatusOr<BackupListing> ListBackups(const std::string& directory,
                                           const BackupControl& control) {
   REPOTXN_ASSIGN_OR_RETURN(const auto opened,

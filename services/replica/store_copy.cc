@@ -285,24 +285,12 @@ class Receiver {
 }  // namespace
 
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
-                                      const Replication& replication, const wal::NodeName& from) {
-  return CopyStoreWithOptions(file_system, random, replication, from, {});
-}
-
-absl::StatusOr<CopiedStore> CopyStoreWithOptions(storage::FileSystem* file_system, storage::Random* random,
-                                                 const Replication& replication, const wal::NodeName& from,
-                                                 const CopyOptions& options) {
+                                      const Replication& replication, const wal::NodeName& from, const CopyOptions& options) {
   Receiver receiver(file_system, random, replication, from, options);
   absl::StatusOr<CopiedStore> copied = receiver.Run();
   // The source has restarted, or has not heard of this node for too long.
   if (absl::IsFailedPrecondition(copied.status()) && receiver.has_lost_session()) return absl::UnavailableError(copied.status().message());
   return copied;
-}
-
-absl::StatusOr<CopiedStore> CopyStoreWithWitnesses(storage::FileSystem* file_system, storage::Random* random,
-                                                   const Replication& replication, const wal::NodeName& from,
-                                                   const std::vector<wal::NodeName>& witnesses) {
-  return CopyStoreWithOptions(file_system, random, replication, from, {.witnesses = witnesses});
 }
 
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system) {

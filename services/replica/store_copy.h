@@ -133,14 +133,7 @@ struct CopyOptions {
 // Errors: kUnavailable the node cannot be reached, or has gone away: call again, of any node; kFailedPrecondition another process
 // holds the root; those of the disk.
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
-                                      const Replication& replication, const wal::NodeName& from);
-absl::StatusOr<CopiedStore> CopyStoreWithOptions(storage::FileSystem* file_system, storage::Random* random,
-                                                 const Replication& replication, const wal::NodeName& from,
-                                                 const CopyOptions& options);
-// The same with only CopyOptions::witnesses.
-absl::StatusOr<CopiedStore> CopyStoreWithWitnesses(storage::FileSystem* file_system, storage::Random* random,
-                                                   const Replication& replication, const wal::NodeName& from,
-                                                   const std::vector<wal::NodeName>& witnesses);
+                                      const Replication& replication, const wal::NodeName& from, const CopyOptions& options);
 
 // Whether a copy is unfinished, or wanted, here.
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system);

@@ -58,7 +58,7 @@ class Replicas {
   absl::StatusOr<txn::CopiedStore> Copy(size_t node, size_t from, const std::vector<wal::NodeName>& witnesses = {}) {
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
-    return txn::CopyStoreWithWitnesses(&member.world.fs(), &member.world.random(), member.replication, names_[from], witnesses);
+    return txn::CopyStore(&member.world.fs(), &member.world.random(), member.replication, names_[from], {.witnesses = witnesses});
   }
   // The node ends as by a power failure; Open() brings it back with what was durable.
   void Crash(size_t node, const CrashOptions& options = {CrashSurvival::kNothing}) {

@@ -17,9 +17,9 @@ class RepairTest : public ::testing::Test {
     ASSERT_OK(nodes_.Found());
     ASSERT_OK(nodes_.FollowAll());
     for (size_t i = 0; i < 2; ++i) {
-      recoveries_.push_back(
-          std::make_unique<cluster::Recovery>(&nodes_.replica(i), nullptr, nodes_.link(i), &disk_,
-                                              nodes_.names(), [this] { ++repairs_; }));
+      recoveries_.push_back(std::make_unique<cluster::Recovery>(
+          &nodes_.replica(i), nullptr, nodes_.link(i), &disk_, nodes_.names(),
+          [this] { ++repairs_; }, /*binding=*/nullptr));
     }
   }
 

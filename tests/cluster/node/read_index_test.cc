@@ -44,9 +44,9 @@ class ReadIndexTest : public ::testing::Test {
   }
 
   std::unique_ptr<ReadIndex> Index(size_t node, wal::Sequencer* etcd = nullptr) {
-    return std::make_unique<ReadIndex>(&replicas_.world(node).store(),
-                                       etcd != nullptr ? etcd : etcd_[node].get(),
-                                       replicas_.link(node), replicas_.names(), absl::Seconds(3));
+    return std::make_unique<ReadIndex>(
+        &replicas_.world(node).store(), etcd != nullptr ? etcd : etcd_[node].get(),
+        replicas_.link(node), replicas_.names(), absl::Seconds(3), [] { return wal::Lsn(); });
   }
   // Only the owner, node 0, applies it.
   wal::Lsn Write() {
