@@ -2,10 +2,8 @@
 
 #include <vector>
 
-#include "absl/strings/cord.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 
@@ -113,15 +111,8 @@ absl::Status ToStatus(const ConflictDetail& detail) {
 }
 
 std::optional<ConflictDetail> ConflictDetailOf(const absl::Status& status) {
-  const absl::optional<absl::Cord> payload = status.GetPayload(kConflictPayloadUrl);
-  if (!payload.has_value()) return std::nullopt;
   std::vector<std::string> values;
-  if (payload->StartsWith("rule=")) {
-    for (const auto& field : storage::FieldsOf(status, kConflictPayloadUrl)) values.push_back(field.value);
-  } else {
-    // The URL is public, so the payload may come from an older version: bare values, separated by spaces.
-    values = absl::StrSplit(std::string(*payload), absl::MaxSplits(' ', kPayloadFields - 1));
-  }
+  for (const auto& field : storage::FieldsOf(status, kConflictPayloadUrl)) values.push_back(field.value);
   return Decode(values);
 }
 

@@ -49,10 +49,13 @@ TEST_F(VerdictTest, TooOldHasNoKey) {
 }
 
 TEST_F(VerdictTest, MalformedPayloadsGiveNothing) {
-  for (const char* payload :
-       {"", "6", "6 7 8", "0 7 8 00112233445566778899aabbccddeeff k",
-        "99 7 8 00112233445566778899aabbccddeeff k", "6 x 8 00112233445566778899aabbccddeeff k",
-        "6 7 -8 00112233445566778899aabbccddeeff k", "6 7 8 0011 k"}) {
+  const auto fields = [](const std::string& rule, const std::string& snapshot, const std::string& conflicting, const std::string& id) {
+    return "rule=" + rule + "; snapshot_lsn=" + snapshot + "; conflicting_lsn=" + conflicting + "; conflicting_transaction=" + id + "; key=k";
+  };
+  const std::string id = "00112233445566778899aabbccddeeff";
+  const std::string payloads[] = {"", "6", "rule=6; snapshot_lsn=7; conflicting_lsn=8", fields("0", "7", "8", id), fields("99", "7", "8", id),
+                                  fields("6", "x", "8", id), fields("6", "7", "-8", id), fields("6", "7", "8", "0011")};
+  for (const std::string& payload : payloads) {
     absl::Status status = absl::AbortedError("x");
     status.SetPayload(kConflictPayloadUrl, absl::Cord(payload));
     EXPECT_FALSE(ConflictDetailOf(status).has_value()) << payload;

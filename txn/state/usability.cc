@@ -16,8 +16,6 @@
 namespace repotxn::txn {
 namespace {
 
-// Releases have shown this reason in a payload of its own.
-constexpr absl::string_view kEvictedPayload = "repotxn/evicted";
 constexpr absl::string_view kUnusableNames[] = {"purged",        "set aside",      "deferred",
                                                 "reads blocked", "writes blocked", "read-only",
                                                 "evicted",       "Git too old"};
@@ -100,7 +98,6 @@ absl::Status CheckUsable(CommittedState& committed, RepositoryState& repository,
 }
 
 std::optional<Unusable> WhyUnusable(const absl::Status& status) {
-  if (status.GetPayload(kEvictedPayload)) return Unusable::kEvicted;
   const auto fields = storage::FieldsOf(status, kUnusablePayload);
   if (fields.empty()) return std::nullopt;
   const auto* const name = absl::c_find(kUnusableNames, fields.front().value);
@@ -109,8 +106,8 @@ std::optional<Unusable> WhyUnusable(const absl::Status& status) {
 }
 
 absl::Status MarkUnusable(Unusable reason, absl::Status status) {
-  if (reason == Unusable::kEvicted)
-    return storage::WithFields(std::move(status), kEvictedPayload, {{"place", "bucket"}});
+  // An eviction stays the reason, because callers wait for the packs or skip the repository.
+  if (IsEvicted(status)) return status;
   return storage::WithFields(
       std::move(status), kUnusablePayload,
       {{"reason", std::string(kUnusableNames[static_cast<size_t>(reason)])}});

@@ -252,9 +252,10 @@ TEST(StatusPayloadTest, KeepsSeparatorsInValues) {
   EXPECT_EQ(objects::ErrorDetail(objects::Damaged("bad", "a;\nb", 1), "file"), "a;\\nb");
 }
 
-TEST(StatusPayloadTest, ReadsAConflictWithoutFieldNames) {
+TEST(StatusPayloadTest, KeepsTheFieldsOfAConflict) {
   absl::Status status = absl::AbortedError("");
-  status.SetPayload(locks::kConflictPayloadUrl, absl::Cord("6 7 8 00112233445566778899aabbccddeeff a=b c"));
+  status.SetPayload(locks::kConflictPayloadUrl, absl::Cord("rule=6; snapshot_lsn=7; conflicting_lsn=8; "
+                                                           "conflicting_transaction=00112233445566778899aabbccddeeff; key=a=b c"));
   EXPECT_THAT(locks::ToStatus(locks::ConflictDetailOf(status).value()).ToString(),
               ::testing::HasSubstr("'rule=6; snapshot_lsn=7; conflicting_lsn=8; "
                                    "conflicting_transaction=00112233445566778899aabbccddeeff; key=a=b c'"));
