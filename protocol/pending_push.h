@@ -45,7 +45,7 @@ class PendingPush {
 
   // The size of the pushed pack as it will be stored, which is what it adds to the repository's
   // quota. It includes the delta bases that the client left out. Zero if no object was pushed.
-  virtual int64_t pack_bytes() const { return 0; }
+  virtual int64_t pack_bytes() const = 0;
 
   // The commits that the new values of `updates` reach and no ref of the repository does, as with
   // `git rev-list NEW... --not --all`. Each comes once, after its parents. `updates` are among
@@ -55,10 +55,7 @@ class PendingPush {
   // commit times may add old commits to the list, but never remove a new one. The refs that are
   // compared with are not declared reads. kFailedPrecondition if a new value is missing;
   // kOutOfRange beyond 10 million parent links; kDeadlineExceeded after 2 minutes.
-  virtual absl::StatusOr<std::vector<ObjectId>> NewCommits(
-      absl::Span<const PushedRef> /*updates*/) {
-    return absl::UnimplementedError("this push cannot list its commits");
-  }
+  virtual absl::StatusOr<std::vector<ObjectId>> NewCommits(absl::Span<const PushedRef> updates) = 0;
 };
 
 }  // namespace repotxn::protocol

@@ -184,22 +184,20 @@ class Activity {
   virtual std::vector<std::string> RepositoriesSetAside() = 0;
   // Costs nothing while Git is new enough or the store has never used such a format. Otherwise it
   // runs Git and may look at every repository, but keeps the result for a hundred times that long.
-  virtual UnreadableRepositories RepositoriesGitCannotRead() { return {}; }
+  virtual UnreadableRepositories RepositoriesGitCannotRead() = 0;
   // Who keeps files on this node: at most 20, those with the most replaced packs first, and then
   // the oldest.
-  virtual std::vector<HeldFiles> Holds() { return {}; }
+  virtual std::vector<HeldFiles> Holds() = 0;
   // Like Abort(), for work that its own caller has called off. It logs nothing, and does not
   // keep the id of a read-only transaction from being used again.
-  virtual absl::Status Cancel(const TransactionId& id) { return Abort(id, ""); }
-  // Track() for an unused id that the caller has drawn. A store never returns null.
-  virtual std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& /*id*/,
-                                                      absl::string_view /*actor*/,
-                                                      absl::string_view /*origin*/) {
-    return nullptr;
-  }
+  virtual absl::Status Cancel(const TransactionId& id) = 0;
+  // Track() for an unused id that the caller has drawn. It never returns null.
+  virtual std::shared_ptr<TrackedTransaction> TrackAs(const TransactionId& id,
+                                                      absl::string_view actor,
+                                                      absl::string_view origin) = 0;
   // A sentence that names an old transaction which keeps many packs or much memory. Empty if none
   // does.
-  virtual std::string DescribeOldTransaction() { return ""; }
+  virtual std::string DescribeOldTransaction() = 0;
 };
 
 struct HealthReason {

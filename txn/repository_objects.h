@@ -88,10 +88,9 @@ class RepositoryObjects {
 
   // The ids of the history of `tip`, newest first, as `git rev-list` lists them. Peels tags, and
   // ends at shallow commits. A path that never existed gives an empty list. kFailedPrecondition if
-  // names with a slash in a tree make the changes of the path ambiguous. For a subclass that does
-  // not override it, it works through Info(), Read() and Resolve().
+  // names with a slash in a tree make the changes of the path ambiguous.
   virtual absl::StatusOr<std::vector<ObjectId>> Log(const ObjectId& tip,
-                                                    const objects::LogOptions& options);
+                                                    const objects::LogOptions& options) = 0;
 };
 
 }  // namespace repotxn::txn

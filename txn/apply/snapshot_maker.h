@@ -40,10 +40,6 @@ class SnapshotMaker {
   // stands in the names of the directories, so that none is used twice: neither a hook that outlived the process before
   // nor a snapshot that its owner keeps for too long can touch another's [hard case B16].
   SnapshotMaker(storage::FileSystem* fs, Materializer* materializer, const Publisher* publisher, uint64_t opening);
-  // The registry is not used. This form is kept for programs that name it.
-  SnapshotMaker(storage::FileSystem* fs, Materializer* materializer, const Publisher* publisher,
-                SnapshotRegistry* /*registry*/, uint64_t opening)
-      : SnapshotMaker(fs, materializer, publisher, opening) {}
   ~SnapshotMaker();
 
   // A shared snapshot at the newest committed LSN or later. Only one is built at a time for a repository; other callers

@@ -287,27 +287,6 @@ class TransactionObjects final : public StoredObjects {
   bool has_whole_trees_ = false;
 };
 
-// Reads through the calls that every subclass has.
-class CalledObjects final : public objects::ObjectSource {
- public:
-  explicit CalledObjects(RepositoryObjects* git) : git_(*git) {}
-
-  ObjectFormat format() const override { return git_.format(); }
-  absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override { return git_.Info(oid); }
-  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override {
-    return git_.Read(oid);
-  }
-  // A commit without parents counts too, which makes no difference.
-  absl::StatusOr<bool> IsShallow(const ObjectId& commit) override {
-    const absl::Status parent = git_.Resolve(commit.ToHex() + "^").status();
-    if (!absl::IsNotFound(parent)) REPOTXN_RETURN_IF_ERROR(parent);
-    return !parent.ok();
-  }
-
- private:
-  RepositoryObjects& git_;
-};
-
 }  // namespace
 
 absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(Transaction& transaction,
@@ -328,14 +307,6 @@ absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(Transaction& transact
                                                    candidate));
   }
   return found;
-}
-
-absl::StatusOr<std::vector<ObjectId>> RepositoryObjects::Log(const ObjectId& tip,
-                                                             const objects::LogOptions& options) {
-  CalledObjects source(this);
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit,
-                           objects::PeelTo(source, tip, ObjectType::kCommit));
-  return objects::ListHistory(source, commit, options);
 }
 
 absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) {

@@ -25,9 +25,6 @@ namespace repotxn::txn {
 
 class LiveTransactions {
  public:
-  // Not a limit any more; kept for programs that name it.
-  static constexpr size_t kFencedMax = 1 << 20;
-
   using Record = std::shared_ptr<TransactionRecord>;
 
   // Until it is entered, the id counts as live for as long as `record` exists and is open.

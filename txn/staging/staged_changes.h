@@ -87,12 +87,8 @@ struct StagedRepository {
   std::optional<std::vector<RepositoryId>> alternates;
   // Its packs are removed by a merge, so all their objects stay.
   bool merges_packs = false;
-  // Unused. They stay for programs that name them.
-  std::vector<std::string> left_packs;
-  int64_t ref_updates = 0;
   // Objects that lookups have found. No other transaction may take them away, but this one's prune or unlink may.
   std::vector<ObjectId> found_objects;
-  std::shared_ptr<StagedObjects> unlink_copy, spare_objects;  // Unused too.
   // Its repack has removed or given up objects after other changes. See ReadsDroppedObjects().
   bool drops_after_changes = false;
   StagedUnlink unlink = {};

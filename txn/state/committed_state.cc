@@ -387,22 +387,6 @@ absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListDeleted(wal::Lsn
   }
 }
 
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(const RepositoryId& id,
-                                                                            wal::Lsn at,
-                                                                            Held held) {
-  absl::Status failure;
-  std::vector<RepositoryId> chain = ChainOf(id, at, &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
-  return registry_->HoldFiles(std::move(chain), at, held);
-}
-
-absl::StatusOr<PackHold> CommittedState::HoldPacks(absl::Span<const RepositoryId> ids,
-                                                   const PackRequest& request) {
-  REPOTXN_ASSIGN_OR_RETURN(FileHold hold, Hold(ids, {.download = request, .since = kCurrentFiles}));
-  if (gate() == nullptr) return nullptr;
-  return PackHold(std::move(hold).Share());
-}
-
 absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids,
                                               const HoldRequest& request) {
   FileHold hold;

@@ -125,11 +125,6 @@ class CommittedState {
   // Null unless the store uses a bucket.
   PackGate* gate() const { return gate_.load(std::memory_order_acquire); }
   void set_gate(PackGate* gate) { gate_.store(gate); }
-  // Two released calls, which Hold() has replaced.
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
-                                                              Held held = Held::kFiles);
-  absl::StatusOr<PackHold> HoldPacks(absl::Span<const RepositoryId> ids,
-                                     const PackRequest& request);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
 
   wal::Lsn committed_lsn() const { return publisher_->committed_lsn(); }

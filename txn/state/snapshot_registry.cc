@@ -91,11 +91,6 @@ void SnapshotRegistry::DropHold(const HoldKey& key, wal::Lsn since) {
   if (held->second.empty()) holds_.erase(held);
 }
 
-std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held) {
-  const HoldStrength strength = held == Held::kFiles ? HoldStrength::kFiles : HoldStrength::kObjects;
-  return FileHold(this, std::move(repositories), {HoldOwner::kProgram, strength, lsn}).Share();
-}
-
 wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(!life->is_registered_);
@@ -138,7 +133,6 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   spare_.splice(spare_.begin(), open_, life->place_);
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
-  if (life->files_lsn_) DropHold({std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}, *life->files_lsn_);
   if (bound_holds_.empty()) return;
   // The retry will rely on what a step finds in a write snapshot, so RemoveGitWait() ends these holds.
   if (life->is_attempt() && !life->is_aborted_ && HasWait(git_waits_, life)) return;
@@ -153,14 +147,8 @@ bool SnapshotRegistry::Close(TransactionLife* life) {
   return true;
 }
 
-void SnapshotRegistry::Move(TransactionLife* life, const ScopedSnapshot& snapshot) { MoveTo(life, snapshot.lsn()); }
-
-void SnapshotRegistry::Move(TransactionLife* life, wal::Lsn entered) {
-  MoveTo(life, entered);
-  Leave(entered);
-}
-
-void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
+void SnapshotRegistry::Move(TransactionLife* life, const ScopedSnapshot& snapshot) {
+  const wal::Lsn entered = snapshot.lsn();
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(life->is_registered_ && life->registered_lsn_ <= entered);
   life->registered_lsn_ = entered;
@@ -168,14 +156,6 @@ void SnapshotRegistry::MoveTo(TransactionLife* life, wal::Lsn entered) {
   auto place = open_.end();
   while (place != open_.begin() && (*std::prev(place))->registered_lsn_ > entered) --place;
   open_.splice(place, open_, life->place_);  // I1
-}
-
-void SnapshotRegistry::KeepFiles(TransactionLife* life) {
-  const storage::MutexLock lock(&mutex_);
-  REPOTXN_DCHECK(life->is_registered_);
-  if (life->files_lsn_) return;
-  life->files_lsn_ = life->registered_lsn_;
-  Add(life->registered_lsn_, &holds_[{std::nullopt, HoldOwner::kTransaction, HoldStrength::kFiles}]);
 }
 
 void SnapshotRegistry::AddMovable(std::shared_ptr<MovableSnapshot> snapshot) {
@@ -362,11 +342,6 @@ wal::Lsn SnapshotRegistry::OldestInUse() const {
     if (!hold.repository || hold.since != wal::Lsn::Zero()) oldest = std::min(oldest, hold.since);
   }
   return oldest;
-}
-
-wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed) const {
-  const auto holder = HolderOf({.repository = id, .lsn = wal::Lsn::Max(), .objects_removed = objects_removed});
-  return holder ? holder->since : wal::Lsn::Max();
 }
 
 }  // namespace repotxn::txn

@@ -1,6 +1,6 @@
 // Snapshots and holds in use (txn/state/file_hold.h): what the oldest reader still needs, and which open transaction that is.
 //
-// Enter() and Open() take S and publish the slot under one mutex with OldestReader(), so that nobody can compute an oldest
+// HoldStore() and Open() take S and publish the slot under one mutex with OldestReader(), so that nobody can compute an oldest
 // snapshot between the two [hard case A14]. A transaction can be ended from outside (TransactionLife): one that lies
 // idle longer than its lease, or the oldest ones when they keep too much. Then its snapshot is let go at once, or at the
 // end of the call that is under way.
@@ -44,9 +44,6 @@ class TransactionRecord;
 class MovableSnapshot;
 class ScopedSnapshot;
 
-// For the released calls; see HoldStrength.
-enum class Held : bool { kFiles, kObjects };
-
 // When a hold that is bound to a transaction ends at the latest.
 enum class HoldEnd : uint8_t {
   kSnapshotEnd,  // In an attempt of Run, not before its last GitWait is over.
@@ -74,7 +71,7 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   // Lets the transaction's snapshot go. False: somebody did before.
   bool Close(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives the transaction the LSN of `snapshot` in place of its own.
-  void Move(TransactionLife* life, const ScopedSnapshot& snapshot);
+  void Move(TransactionLife* life, const ScopedSnapshot& snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // A transaction holds only objects. This adds the files of `ids` until its call under way ends, apart from those that
   // TransactionLife::merged_lsn() then gives up. It takes no shared mutex, because nearly every call needs it.
   void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids, wal::Lsn snapshot) const { life->Hold(ids, snapshot, merged_lsn_); }
@@ -129,22 +126,10 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   absl::flat_hash_map<TransactionId, Use> Uses() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Smallest snapshot that reads versions and history, or the committed LSN when there is none: what every later
-  // Enter() and Open() is at or above.
+  // snapshot is at or above.
   wal::Lsn OldestReader() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The same with all holds.
   wal::Lsn OldestInUse() const ABSL_LOCKS_EXCLUDED(mutex_);
-
-  // Released calls, which FileHold and HolderOf() have replaced.
-  wal::Lsn Enter() { return HoldStore(HoldOwner::kSnapshot); }
-  void Leave(wal::Lsn lsn) { Release({}, {HoldOwner::kSnapshot, HoldStrength::kFiles, lsn}); }
-  wal::Lsn EnterDirectory() { return HoldStore(HoldOwner::kProgram); }
-  void LeaveDirectory(wal::Lsn lsn) { Release({}, {HoldOwner::kProgram, HoldStrength::kFiles, lsn}); }
-  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held = Held::kFiles);
-  void Move(TransactionLife* life, wal::Lsn entered);
-  void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
-  bool Narrow(TransactionLife* /*life*/, const std::vector<RepositoryId>& /*ids*/ = {}) { return true; }
-  wal::Lsn ReleaseMergedPacks(wal::Lsn newest) { return RaiseMergedLsn(newest); }
-  wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const;
 
  private:
   friend class FileHold;
@@ -166,7 +151,6 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   void EndBoundHolds(const TransactionId& id, HoldEnd reached) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropHolds(absl::Span<const RepositoryId> ids, const HoldTerms& terms) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropHold(const HoldKey& key, wal::Lsn since) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void MoveTo(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Sorted by LSN. Snapshots are taken at the end, so a vector allocates and moves little.
   using Counts = std::vector<std::pair<wal::Lsn, int64_t>>;

@@ -130,7 +130,6 @@ class TransactionLife {
   bool is_registered_ = false;
   bool is_aborted_ = false;
   wal::Lsn registered_lsn_;
-  std::optional<wal::Lsn> files_lsn_;
   std::list<TransactionLife*>::iterator place_;
 };
 

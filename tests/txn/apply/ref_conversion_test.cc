@@ -22,6 +22,7 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/ref_layout.h"
 #include "txn/apply/materializer.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::testing {
 namespace {
@@ -441,7 +442,8 @@ TEST(RefConversionTest, OldReaderSeesAFileThatMadeWayForTheTables) {
   sweep.log().Next().AddOrdinary("reftable/tables.list");
   sweep.Checkpoint();
   txn::RepositoryState& state = sweep.process().state();
-  const wal::Lsn old = sweep.process().registry().Enter();
+  const txn::ScopedSnapshot reader(&sweep.process().registry());
+  const wal::Lsn old = reader.lsn();
   sweep.log().Next().Migrate();
   ASSERT_OK(sweep.process().Publish(sweep.log().size()));
   // Every attempt gets further than the one before.

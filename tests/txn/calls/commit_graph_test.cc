@@ -347,11 +347,11 @@ TEST_F(CommitGraphTest, TheCacheKeepsOnlyTheGraphInUseOnceItIsFull) {
   }
 }
 
-TEST_F(CommitGraphTest, LogChecksItsOptionsAndWorksForAnOlderSubclass) {
+TEST_F(CommitGraphTest, LogChecksItsOptions) {
   const auto t = world_.store().Begin({}).value();
   txn::RepositoryObjects& git = *t->Objects(id_).value();
   const ObjectId tip = history_.front();
-  EXPECT_THAT(git.RepositoryObjects::Log(tip, {.path = "d/h"}), IsOkAndHolds(changes_));
+  EXPECT_THAT(git.Log(tip, {.path = "d/h"}), IsOkAndHolds(changes_));
   EXPECT_THAT(git.Log(tip, {.visits_max = 2}), IsOkAndHolds(ElementsAre(tip, history_[1])));
   for (const objects::LogOptions& bad : std::vector<objects::LogOptions>{
            {.path = "a//b"}, {.path = "/"}, {.limit = -1}, {.skip = -1}, {.visits_max = -1}})

@@ -81,16 +81,5 @@ TEST_F(HoldRulesTest, TheOldestHolderIsNamedUntilItsHoldEnds) {
   EXPECT_EQ(holder(own_), "nobody");
 }
 
-TEST_F(HoldRulesTest, TheReleasedCallsStillHold) {
-  const Lsn entered = registry_->EnterDirectory();
-  const auto objects = registry_->HoldFiles({own_}, entered, Held::kObjects);
-  committed_ = 9;
-  EXPECT_EQ(registry_->OldestUseOf(other_), Lsn(3));
-  registry_->LeaveDirectory(entered);
-  EXPECT_EQ(registry_->OldestUseOf(other_), Lsn(9));
-  EXPECT_EQ(registry_->OldestUseOf(own_), Lsn(3));
-  EXPECT_EQ(registry_->OldestUseOf(own_, /*objects_removed=*/Lsn(2)), Lsn(9));
-}
-
 }  // namespace
 }  // namespace repotxn::txn
