@@ -145,12 +145,11 @@ void WriteStoreStatus(const Json& body, std::ostream& out) {
                           : absl::StrCat("at LSN ", ActivityCell(archive, "lsn"), ", ",
                                          ActivityCell(archive, "lag_entries"), " entries behind")},
       {"last scrub", scrubbed.is_null() ? "never" : PrintableValue(scrubbed)}};
-  // An older server sends neither of these fields.
-  if (const Json recovery = body.value("crash_recovery", Json()); !recovery.is_null()) {
+  if (const Json& recovery = body.at("crash_recovery"); !recovery.is_null()) {
     rows.push_back({"last start", absl::StrCat("recovered from a crash; log entries redone: ",
                                                ActivityCell(recovery, "entries_redone"))});
   }
-  if (const Json bucket = body.value("bucket", Json()); !bucket.is_null()) {
+  if (const Json& bucket = body.at("bucket"); !bucket.is_null()) {
     for (auto& row : BucketSummaryRows(bucket)) rows.push_back(std::move(row));
   }
   if (!cluster.is_null()) rows.insert(rows.begin(), {"this node", ActivityCell(cluster, "node")});
@@ -208,9 +207,7 @@ void WriteRecentConflicts(const Json& body, std::ostream& out) {
                       "committed at LSN " + ActivityCell(winner, "lsn")});
     }
     WriteRows(rows, out);
-    // An older server sends no message.
-    if (!key.is_null() && conflict.contains("message"))
-      out << "  " << ActivityCell(conflict, "message") << "\n";
+    if (!key.is_null()) out << "  " << ActivityCell(conflict, "message") << "\n";
   }
   if (body.at("contended_keys").empty()) return;
   TextRows rows = {{"CONFLICTS", "MOST CONTENDED KEYS OF THE LAST HOUR"}};

@@ -58,7 +58,6 @@ absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
 }
 
 absl::StatusOr<admin::Call> BackupVerifyCall(const AdminArguments& arguments) {
-  // An older server refuses fields that it does not know, so only those in use are sent.
   Json body = Json::object();
   if (arguments.options.contains("restore")) body["restore"] = true;
   if (arguments.options.contains("scratch")) {
@@ -252,7 +251,6 @@ void WriteBackupWarnings(const Json& body, std::ostream& out) {
   }
 }
 
-// An older server sends no list of repositories.
 void WriteRestoreSource(const Json& source, std::ostream& out) {
   out << " as of LSN " << BackupField(source, "lsn") << ", " << BackupField(source, "time") << "\n"
       << "from backup " << BackupField(source, "backup")

@@ -48,8 +48,7 @@ void WriteBucketStatus(const Json& body, std::ostream& out) {
   if (body.contains("node")) rows.insert(rows.begin(), {"this node", BucketField(body, "node")});
   if (!body.value("prefix", "").empty()) {
     rows.push_back({"objects", BucketPlace(body)});
-    // A server of an earlier release does not report it.
-    if (body.contains("is_claimed")) rows.push_back({"claim", ClaimText(body)});
+    rows.push_back({"claim", ClaimText(body)});
     rows.push_back({"waiting requests", BucketField(body, "waiting")});
     rows.push_back(
         {"since the start", absl::StrCat(BucketSize(body, "uploaded_bytes"), " uploaded, ",

@@ -117,11 +117,6 @@ absl::Status ReadStoreVerb(const StoreVerb& verb, const std::vector<std::string>
   command.verb = Verb::kStore;
   command.store_verb = &verb;
   if (command.store.empty()) return Usage("--store is missing");
-  if (verb.run == RunLogList || verb.run == RunLogShow) {
-    // Accepted for compatibility; these verbs change nothing.
-    options.erase("dry-run");
-    options.erase("tree");
-  }
   const std::vector<std::string> operands(
       words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()), words.end());
   REPOTXN_RETURN_IF_ERROR(verb.Check(operands, options));
