@@ -146,7 +146,7 @@ admin::Json CheckConfiguration(const std::string& path) {
         absl::StrCat(HostForUrl(options->http.host), ":", options->http.port);
     // The node may be running.
     findings.push_back(
-        storage::ProbePort(address) == storage::PortState::kInUse
+        storage::IsPortInUse(address)
             ? admin::Json{{"subject", "listen"},
                           {"result", "warning"},
                           {"detail",

@@ -109,15 +109,14 @@ class EventLoop::Impl {
  public:
   absl::StatusOr<int> Start(const std::string& host, int port, Listener listener) {
     const std::string failure = absl::StrCat("cannot listen on port ", port, " of ", host);
-    const storage::PortState state = storage::ProbePort(absl::StrCat(host, ":", port));
-    if (state == storage::PortState::kInUse) {
+    if (storage::IsPortInUse(absl::StrCat(host, ":", port))) {
       return absl::UnavailableError(absl::StrCat(failure, ": the address is already in use"));
     }
     AsioError error;
     const auto addresses = Tcp::resolver(io_).resolve(
         host, absl::StrCat(port), Tcp::resolver::passive | Tcp::resolver::numeric_service, error);
     for (const auto& address : addresses) {
-      error = Listen(address.endpoint(), state == storage::PortState::kLingering);
+      error = Listen(address.endpoint());
       if (!error) break;
     }
     if (error) {
@@ -143,7 +142,7 @@ class EventLoop::Impl {
   }
 
  private:
-  AsioError Listen(const Tcp::endpoint& endpoint, bool is_lingering) {
+  AsioError Listen(const Tcp::endpoint& endpoint) {
     AsioError error;
     acceptor_.close(error);
     // Asio would create it without SOCK_CLOEXEC.
@@ -154,9 +153,6 @@ class EventLoop::Impl {
     const int on = 1;
     const int off = 0;
     setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-    // SO_REUSEPORT lets two servers share a port. It is needed only to take over from a stopped
-    // server that used it, as the first release does.
-    if (is_lingering) setsockopt(descriptor, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
     setsockopt(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
     // Accepted sockets inherit these.
     setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));

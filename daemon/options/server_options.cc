@@ -42,7 +42,7 @@ std::vector<admin::OptionSpec> ServeOptionSpecs() {
   return specs;
 }
 
-// A path that exists exactly as written, quotes and all, keeps its meaning. Otherwise a store that
+// A path that exists exactly as written, quotes and all, is refused. Otherwise a store that
 // was created under such a name would be replaced by an empty one.
 absl::StatusOr<std::string> ReadPathSetting(const Setting& setting) {
   const auto is_present = [&setting](const std::string& path) {
@@ -50,14 +50,7 @@ absl::StatusOr<std::string> ReadPathSetting(const Setting& setting) {
   };
   absl::StatusOr<std::string> path = ConfigPath(setting.value);
   if ((path.ok() && *path == setting.value) || !is_present(setting.value)) return path;
-  if (path.ok() && is_present(*path)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "both ", *path, " and ", setting.value, " exist; write the full path in single quotes"));
-  }
-  storage::LogWarning(absl::StrCat("configuration file, line ", setting.line, ": ", setting.key,
-                                   " is taken literally, because that path exists: ",
-                                   setting.value));
-  return setting.value;
+  return absl::InvalidArgumentError(absl::StrCat(setting.value, " exists under exactly that name; write its full path in single quotes, or rename it"));
 }
 
 // These must exist, so looking for them in a second place changes no configuration that worked.

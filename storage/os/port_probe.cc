@@ -2,10 +2,8 @@
 
 #include <netdb.h>
 #include <sys/socket.h>
-#include <sys/time.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <string>
 
@@ -17,21 +15,13 @@
 namespace repotxn::storage {
 namespace {
 
-PortState StateOfAddress(const addrinfo& address) {
+bool IsAddressInUse(const addrinfo& address) {
   const int probe = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (probe < 0) return PortState::kFree;
+  if (probe < 0) return false;
   const auto close_probe = absl::MakeCleanup([probe] { ::close(probe); });
   const int on = 1;
   ::setsockopt(probe, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-  if (::bind(probe, address.ai_addr, address.ai_addrlen) == 0 || errno != EADDRINUSE) {
-    return PortState::kFree;
-  }
-  // A listener with a full queue does not answer, so bound the wait.
-  const timeval timeout = {1, 0};
-  ::setsockopt(probe, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
-  const bool is_refused =
-      ::connect(probe, address.ai_addr, address.ai_addrlen) != 0 && errno == ECONNREFUSED;
-  return is_refused ? PortState::kLingering : PortState::kInUse;
+  return ::bind(probe, address.ai_addr, address.ai_addrlen) != 0 && errno == EADDRINUSE;
 }
 
 bool IsForeignAddress(const addrinfo& address) {
@@ -61,20 +51,18 @@ void VisitAddresses(absl::string_view host_and_port,
 
 }  // namespace
 
-PortState ProbePort(absl::string_view host_and_port) {
-  PortState state = PortState::kFree;
-  VisitAddresses(host_and_port, [&state](const addrinfo& address) {
-    state = std::max(state, StateOfAddress(address));
-  });
-  return state;
+bool IsPortInUse(absl::string_view host_and_port) {
+  bool is_in_use = false;
+  VisitAddresses(host_and_port,
+                 [&](const addrinfo& address) { is_in_use |= IsAddressInUse(address); });
+  return is_in_use;
 }
 
 absl::Status CheckCanListen(absl::string_view host_and_port) {
   const auto refused = [host_and_port](absl::string_view cause) {
     return absl::UnavailableError(absl::StrCat("cannot listen on ", host_and_port, ": ", cause));
   };
-  if (ProbePort(host_and_port) == PortState::kInUse)
-    return refused("the address is already in use");
+  if (IsPortInUse(host_and_port)) return refused("the address is already in use");
   bool has_local = false;
   bool has_foreign = false;
   VisitAddresses(host_and_port, [&](const addrinfo& address) {

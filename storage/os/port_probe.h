@@ -7,25 +7,14 @@
 #ifndef REPOTXN_STORAGE_PORT_PROBE_H_
 #define REPOTXN_STORAGE_PORT_PROBE_H_
 
-#include <cstdint>
-
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::storage {
 
-// Ordered from least to most restrictive.
-enum class PortState : uint8_t {
-  kFree,
-  // Nothing listens, but SO_REUSEADDR is not enough to bind. A server that set only SO_REUSEPORT
-  // leaves its port in this state until its connections have left TIME_WAIT.
-  kLingering,
-  kInUse,
-};
-
-// Returns the most restrictive state among all addresses of "HOST:PORT". An address that is
-// malformed or not local counts as free; the caller's own bind reports that error.
-PortState ProbePort(absl::string_view host_and_port);
+// Whether any address of "HOST:PORT" is taken. An address that is malformed or not local counts
+// as free; the caller's own bind reports that error.
+bool IsPortInUse(absl::string_view host_and_port);
 
 // Returns kUnavailable with the cause if the port is in use, or if the host has addresses and none
 // of them is this machine's.

@@ -384,26 +384,5 @@ TEST_F(HttpServerTest, PortIsExclusiveAndFreeRightAfterAStop) {
   Serve(CountBody);
 }
 
-TEST_F(HttpServerTest, TakesOverFromAServerWithReusePortOnlyAfterItStops) {
-  const int old_server = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const int on = 1;
-  ASSERT_EQ(setsockopt(old_server, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on)), 0);
-  sockaddr_in address = {AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
-  socklen_t size = sizeof(address);
-  ASSERT_EQ(bind(old_server, reinterpret_cast<sockaddr*>(&address), size), 0);
-  ASSERT_EQ(getsockname(old_server, reinterpret_cast<sockaddr*>(&address), &size), 0);
-  ASSERT_EQ(listen(old_server, 4), 0);
-  options_.port = ntohs(address.sin_port);
-  {
-    const RawConnection client(options_.port);
-    close(accept(old_server, nullptr, nullptr));
-  }
-  EXPECT_THAT(HttpServer::Start(options_, CountBody), StatusIs(absl::StatusCode::kUnavailable));
-
-  close(old_server);
-  Serve(CountBody);
-  EXPECT_THAT(HttpServer::Start(options_, CountBody), StatusIs(absl::StatusCode::kUnavailable));
-}
-
 }  // namespace
 }  // namespace repotxn::daemon

@@ -133,7 +133,7 @@ TEST(ConfigSpellingTest, RefusesWhatIsAmbiguous) {
 }
 
 // Release 0.1.0 took quotes and comments as part of the name, and stored repositories there.
-TEST(ConfigSpellingTest, KeepsAStoreThatExistsUnderTheLiteralName) {
+TEST(ConfigSpellingTest, RefusesAStoreThatExistsUnderTheLiteralName) {
   const testing::TempDirectory directory;
   const auto make_store = [](const std::string& path) {
     std::filesystem::create_directory(path);
@@ -143,9 +143,10 @@ TEST(ConfigSpellingTest, KeepsAStoreThatExistsUnderTheLiteralName) {
   const std::string literal = clean + " # big disk";
   EXPECT_EQ(MeaningOfConfig("store = " + literal), "store=" + clean);
   make_store(literal);
-  EXPECT_EQ(MeaningOfConfig("store = " + literal), "store=" + literal);
+  EXPECT_THAT(MeaningOfConfig("store = " + literal), HasSubstr("in single quotes"));
+  EXPECT_EQ(MeaningOfConfig("store = '" + literal + "'"), "store=" + literal);
   make_store(clean);
-  EXPECT_THAT(MeaningOfConfig("store = " + literal), HasSubstr("both"));
+  EXPECT_THAT(MeaningOfConfig("store = " + literal), HasSubstr("in single quotes"));
 }
 
 TEST(ConfigSpellingTest, CommandLinesOfTheReleaseKeepTheirMeaning) {
