@@ -380,12 +380,4 @@ absl::StatusOr<std::shared_ptr<const RefImage>> WriteCopiedRefs(
   return image->Write(scratch, writes, /*is_retry=*/false);
 }
 
-absl::Status ConvertSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,
-                             ObjectFormat format, RefFormat to) {
-  REPOTXN_ASSIGN_OR_RETURN(auto image, LoadRefImage(fs, directory, format));
-  // HEAD is the only ref, and it is symbolic.
-  const auto peel = [](const ObjectId&) -> absl::StatusOr<ObjectId> { return ObjectId(); };
-  return WriteCopiedRefs(fs, directory, std::move(image), {}, to, peel).status();
-}
-
 }  // namespace repotxn::refs

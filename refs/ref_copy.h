@@ -88,11 +88,6 @@ absl::StatusOr<std::shared_ptr<const RefImage>> WriteCopiedRefs(
     std::shared_ptr<const RefImage> image, const std::map<std::string, RefState>& changes,
     RefFormat to, TagPeeler peel);
 
-// Converts the refs of a repository skeleton to `to`. `config` is left to the caller, and nothing
-// is synced. Errors: those of the file system.
-absl::Status ConvertSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,
-                             ObjectFormat format, RefFormat to);
-
 }  // namespace repotxn::refs
 
 #endif  // REPOTXN_REFS_REF_COPY_H_

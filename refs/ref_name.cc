@@ -12,7 +12,6 @@ namespace {
 
 constexpr absl::string_view kRefsDirectory = "refs/";
 constexpr absl::string_view kBranches = "refs/heads/";
-constexpr absl::string_view kTags = "refs/tags/";
 constexpr absl::string_view kLockSuffix = ".lock";
 
 // The bytes that Git keeps for its revision syntax and for patterns.
@@ -116,13 +115,6 @@ RefName RefName::Literal(absl::string_view name) {
 }
 
 bool RefName::IsBranch() const { return absl::StartsWith(view(), kBranches); }
-bool RefName::IsTag() const { return absl::StartsWith(view(), kTags); }
-
-absl::string_view RefName::ShortText() const {
-  if (IsBranch()) return view().substr(kBranches.size());
-  if (IsTag()) return view().substr(kTags.size());
-  return view();
-}
 
 std::vector<absl::string_view> RefName::ParentNames() const {
   std::vector<absl::string_view> parents;
@@ -135,11 +127,6 @@ std::vector<absl::string_view> RefName::ParentNames() const {
     if (!FindRefNameFault(parent)) parents.push_back(parent);
   }
   return parents;
-}
-
-bool RefName::IsBelow(absl::string_view directory) const {
-  return text_.size() > directory.size() && text_[directory.size()] == '/' &&
-         absl::StartsWith(view(), directory);
 }
 
 }  // namespace repotxn::refs

@@ -68,16 +68,9 @@ class RefName {
   bool IsHead() const { return view() == kHeadText; }
   // Below refs/heads/.
   bool IsBranch() const;
-  // Below refs/tags/.
-  bool IsTag() const;
-  // "feat/x" for refs/heads/feat/x; for a branch or a tag only, otherwise the whole name. For
-  // people, never for lookup.
-  absl::string_view ShortText() const;
   // Every proper prefix, at a slash, that could itself be a ref, shortest first: refs/heads/a and
   // refs/heads/a/b for refs/heads/a/b/c. Views into this name.
   std::vector<absl::string_view> ParentNames() const;
-  // Whether this name lies strictly below `directory`, component-wise.
-  bool IsBelow(absl::string_view directory) const;
 
   friend bool operator==(const RefName&, const RefName&) = default;
   // By bytes, the order of packed-refs.

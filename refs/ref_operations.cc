@@ -67,43 +67,6 @@ absl::Status CheckPacking(const wal::RefsPacked& packing) {
   return absl::OkStatus();
 }
 
-using DroppedNames = std::map<RepositoryId, absl::flat_hash_set<std::string>>;
-
-bool IsDropped(const DroppedNames& dropped, const RepositoryId& id, const std::string& name) {
-  const auto names = dropped.find(id);
-  return names != dropped.end() && names->second.contains(name);
-}
-
-// Whether every dropped name is packed by the note.
-bool AllArePacked(const DroppedNames& dropped, const wal::Note& note) {
-  size_t found = 0;
-  size_t wanted = 0;
-  for (const auto& [id, names] : dropped) wanted += names.size();
-  for (const wal::RefsPacked& packing : note.refs_packed) {
-    for (const wal::PackedRef& ref : packing.refs) {
-      if (IsDropped(dropped, packing.id, ref.name)) ++found;
-    }
-  }
-  return found == wanted;
-}
-
-// Takes dropped names out of the lines that an operation sets.
-void DropLines(const DroppedNames& dropped, wal::Operation& operation) {
-  auto* edit = std::get_if<wal::EditPackedRefs>(&operation);
-  if (edit == nullptr) return;
-  std::erase_if(edit->set,
-                [&](const wal::PackedRef& ref) { return IsDropped(dropped, edit->id, ref.name); });
-}
-
-// Whether nothing is left of an operation whose lines were dropped.
-bool IsWhollyDropped(const DroppedNames& dropped, const wal::Operation& operation) {
-  if (const auto* edit = std::get_if<wal::EditPackedRefs>(&operation)) {
-    return edit->set.empty() && edit->remove.empty();
-  }
-  const auto* remove = std::get_if<wal::RemoveFile>(&operation);
-  return remove != nullptr && IsDropped(dropped, remove->id, remove->path);
-}
-
 }  // namespace
 
 std::vector<wal::Operation> DeriveRefOperations(absl::Span<const wal::RefChange> ref_changes,
@@ -169,25 +132,6 @@ absl::Status VerifyRefOperations(const wal::Manifest& manifest) {
       return Malformed("ref operations differ from the ref changes");
     }
   }
-  return absl::OkStatus();
-}
-
-absl::Status ApplyDropped(absl::Span<const wal::DroppedRef> dropped, wal::Manifest& manifest) {
-  DroppedNames names;
-  for (const wal::DroppedRef& ref : dropped) names[ref.id].insert(ref.name);
-  if (!AllArePacked(names, manifest.note)) {
-    return Malformed("dropped ref is not packed by this entry");
-  }
-  for (wal::RefsPacked& packing : manifest.note.refs_packed) {
-    std::erase_if(packing.refs, [&](const wal::PackedRef& ref) {
-      return IsDropped(names, packing.id, ref.name);
-    });
-  }
-  std::erase_if(manifest.note.refs_packed,
-                [](const wal::RefsPacked& packing) { return packing.refs.empty(); });
-  for (wal::Operation& operation : manifest.operations) DropLines(names, operation);
-  std::erase_if(manifest.operations,
-                [&](const wal::Operation& operation) { return IsWhollyDropped(names, operation); });
   return absl::OkStatus();
 }
 

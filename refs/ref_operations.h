@@ -57,11 +57,6 @@ absl::Status VerifyRefOperations(const wal::Manifest& manifest);
 // The first half alone, for whoever has just called DeriveRefOperations().
 absl::Status VerifyRefNote(const wal::Note& note);
 
-// Takes names out of the manifest's packing: from RefsPacked, EditPackedRefs::set and the
-// RemoveFile of the loose file. The result verifies when the manifest did. kDataLoss, manifest
-// unchanged: a name that the manifest does not pack.
-absl::Status ApplyDropped(absl::Span<const wal::DroppedRef> dropped, wal::Manifest& manifest);
-
 // Where an entry leaves the ref of one of its changes.
 enum class RefPlacement : uint8_t { kAbsent, kLoose, kPacked };
 

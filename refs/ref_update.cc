@@ -56,12 +56,6 @@ absl::Status RefStaging::StageAt(const RefName& target, const RefValue& current,
                                  const RefValue& value) {
   REPOTXN_RETURN_IF_ERROR(CheckNewValue(target, value));
   const auto staged = staged_.find(target);
-  if (staged == staged_.end()) {
-    const auto initial = initial_.find(target);
-    if (initial != initial_.end() && !initial->second.is_absent()) {
-      REPOTXN_RETURN_IF_ERROR(CheckExpectation(target, initial->second, current));
-    }
-  }
   if (expected) {
     REPOTXN_RETURN_IF_ERROR(CheckExpectation(target, *expected, current));
   }
@@ -72,11 +66,6 @@ absl::Status RefStaging::StageAt(const RefName& target, const RefValue& current,
     staged->second.after = value;
   }
   return absl::OkStatus();
-}
-
-void RefStaging::RecordInitial(const RefName& name, const RefValue& value) {
-  if (staged_.count(name) > 0) return;
-  initial_.insert_or_assign(name, value);
 }
 
 std::optional<RefValue> RefStaging::Staged(const RefName& name) const {
@@ -138,14 +127,6 @@ bool RefStaging::has_new_objects() const {
 bool RefStaging::has_changes() const {
   return std::any_of(staged_.begin(), staged_.end(),
                      [](const auto& staged) { return !staged.second.before.SameAs(staged.second.after); });
-}
-
-std::vector<RefName> RefStaging::Created() const {
-  std::vector<RefName> names;
-  for (const auto& [name, values] : staged_) {
-    if (values.before.is_absent() && !values.after.is_absent()) names.push_back(name);
-  }
-  return names;
 }
 
 std::vector<RefName> RefStaging::Deleted() const {

@@ -9,9 +9,6 @@
 //   * An update of a symbolic ref goes to the end of its chain, unless `no_deref`; giving a ref a
 //   symbolic value always
 //     writes that ref itself. HEAD can be set, not deleted.
-//   * An initial value recorded before the first update of a ref is a first expectation; an absent
-//   one says nothing (the
-//     real value is used), one recorded after an update is ignored.
 // Every value of the snapshot that decided something was asked for through the lookup, which is
 // where the caller notes its read keys; own staged writes are not asked for. The D/F rule is judged
 // on the result (refs/directory_file_rule.h).
@@ -62,9 +59,6 @@ class RefStaging {
   // as the transaction sees it.
   absl::Status StageAt(const RefName& target, const RefValue& current, const std::optional<RefValue>& expected,
                        const RefValue& value);
-  // Notes the value that a ref is known to have had before the transaction. Stages nothing by
-  // itself.
-  void RecordInitial(const RefName& name, const RefValue& value);
 
   // The transaction's own view of a ref it has staged; no value for one it has not. Absent means
   // deleted.
@@ -86,9 +80,7 @@ class RefStaging {
   // The objects that they set refs to, in the same order.
   std::vector<ObjectId> NewObjects() const;
   bool has_new_objects() const;
-  // Names that did not exist in the snapshot and do afterwards, and the reverse; for the D/F rule.
-  // Sorted.
-  std::vector<RefName> Created() const;
+  // Names that exist in the snapshot and not afterwards are returned sorted, for the D/F rule.
   std::vector<RefName> Deleted() const;
   bool empty() const { return staged_.empty(); }
 
@@ -110,7 +102,6 @@ class RefStaging {
   };
 
   std::map<RefName, Values, NameOrder> staged_;
-  std::map<RefName, RefValue> initial_;
 };
 
 }  // namespace repotxn::refs

@@ -66,7 +66,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (parsed.ok()) {
     if (parsed->text() != name) std::abort();
     for (const auto parent : parsed->ParentNames()) {
-      if (!parsed->IsBelow(parent) || repotxn::refs::FindRefNameFault(parent)) std::abort();
+      if (!parsed->text().starts_with(std::string(parent) + "/")) std::abort();
+      if (repotxn::refs::FindRefNameFault(parent)) std::abort();
     }
   }
   return 0;

@@ -111,15 +111,6 @@ TEST_F(CompactManifestTest, SpellsOutWhatTheNoteDoesNotGive) {
   }
 }
 
-TEST_F(CompactManifestTest, DroppedRefsLeaveTheDecodedPacking) {
-  const wal::PackedRef a{"refs/a", std::string(20, 'a'), ""}, b{"refs/b", std::string(20, 'b'), ""};
-  ASSERT_OK_AND_ASSIGN(
-      wal::Manifest decoded,
-      wal::DecodeManifest(wal::EncodeCompactManifest(With({}, {{RepositoryIdOf(1), {a, b}}}))));
-  ASSERT_OK(ApplyDropped({{RepositoryIdOf(1), "refs/a"}}, decoded));
-  EXPECT_EQ(decoded, With({}, {{RepositoryIdOf(1), {b}}}));
-}
-
 TEST_F(CompactManifestTest, AcceptsOnlyItsOwnEncoding) {
   wal::RefChange deleted = Moved("refs/a");
   deleted.new_value = {};

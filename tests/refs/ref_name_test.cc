@@ -126,7 +126,6 @@ TEST_F(RefNameTest, HoldsItsLimitsToTheByte) {
 // C039, C040.
 TEST_F(RefNameTest, NamesThatDifferInLetterCaseAreDifferentNames) {
   EXPECT_NE(RefName::Literal("refs/heads/X1"), RefName::Literal("refs/heads/x1"));
-  EXPECT_FALSE(RefName::Literal("refs/heads/DOCS/part").IsBelow("refs/heads/docs"));
 }
 
 // C045.
@@ -135,10 +134,7 @@ TEST_F(RefNameTest, BranchAndTagOfOneShortNameStayApart) {
   const RefName tag = RefName::Literal("refs/tags/v1");
 
   EXPECT_NE(branch, tag);
-  EXPECT_EQ(branch.ShortText(), tag.ShortText());
   EXPECT_TRUE(branch.IsBranch());
-  EXPECT_FALSE(branch.IsTag());
-  EXPECT_TRUE(tag.IsTag());
   EXPECT_FALSE(tag.IsBranch());
 }
 
@@ -150,16 +146,6 @@ TEST_F(RefNameTest, ParentsAreThePrefixesThatCouldBeRefs) {
   EXPECT_THAT(RefName::Literal("refs/heads/main").ParentNames(), IsEmpty());
   EXPECT_THAT(RefName::Literal("refs/stash").ParentNames(), IsEmpty());
   EXPECT_THAT(RefName::Head().ParentNames(), IsEmpty());
-}
-
-TEST_F(RefNameTest, IsBelowComparesWholeComponents) {
-  const RefName name = RefName::Literal("refs/heads/feat/x");
-
-  EXPECT_TRUE(name.IsBelow("refs/heads/feat"));
-  EXPECT_TRUE(name.IsBelow("refs"));
-  EXPECT_FALSE(name.IsBelow("refs/heads/fea"));
-  EXPECT_FALSE(name.IsBelow("refs/heads/feat/x"));
-  EXPECT_FALSE(name.IsBelow("refs/heads/feat/x/y"));
 }
 
 TEST_F(RefNameTest, OrderIsByUnsignedBytes) {

@@ -64,7 +64,6 @@ TEST_F(RefStagingTest, CreatesARefThatMustNotExist) {
               IsOkAndHolds(RefNamed(kMain)));
 
   EXPECT_THAT(Changes(), ElementsAre("refs/heads/main: absent -> " + HexOfNumber(1)));
-  EXPECT_THAT(staging_.Created(), ElementsAre(RefNamed(kMain)));
   EXPECT_THAT(asked_, ElementsAre(kMain));
 }
 
@@ -76,7 +75,6 @@ TEST_F(RefStagingTest, UpdatesFromTheExpectedValue) {
 
   EXPECT_THAT(Changes(),
               ElementsAre("refs/heads/main: " + HexOfNumber(1) + " -> " + HexOfNumber(2)));
-  EXPECT_THAT(staging_.Created(), IsEmpty());
   EXPECT_THAT(staging_.Deleted(), IsEmpty());
 }
 
@@ -174,47 +172,8 @@ TEST_F(RefStagingTest, ParentDeletedAndChildCreatedAreTwoChanges) {
   EXPECT_OK(Stage({.name = RefNamed("refs/heads/parent/child"), .value = ValueOf(2)}));
 
   EXPECT_THAT(staging_.Deleted(), ElementsAre(RefNamed("refs/heads/parent")));
-  EXPECT_THAT(staging_.Created(), ElementsAre(RefNamed("refs/heads/parent/child")));
-}
-
-// REF-29.
-TEST_F(RefStagingTest, InitialValueAloneStagesNothing) {
-  staging_.RecordInitial(RefNamed(kMain), ValueOf(1));
-
-  EXPECT_TRUE(staging_.empty());
-  EXPECT_THAT(Changes(), IsEmpty());
-}
-
-// REF-31.
-TEST_F(RefStagingTest, AbsentInitialValueIsResolvedToTheRealOne) {
-  snapshot_[kMain] = ValueOf(1);
-  staging_.RecordInitial(RefNamed(kMain), RefValue::Absent());
-
-  EXPECT_OK(Stage({.name = RefNamed(kMain), .value = ValueOf(2)}));
-
-  EXPECT_THAT(Changes(),
-              ElementsAre("refs/heads/main: " + HexOfNumber(1) + " -> " + HexOfNumber(2)));
-}
-
-// REF-32.
-TEST_F(RefStagingTest, InitialValueIsTheFirstExpectation) {
-  snapshot_[kMain] = ValueOf(1);
-  staging_.RecordInitial(RefNamed(kMain), ValueOf(1));
-  EXPECT_OK(Stage({.name = RefNamed(kMain), .value = ValueOf(2)}));
-
-  snapshot_["refs/heads/x"] = ValueOf(3);
-  staging_.RecordInitial(RefNamed("refs/heads/x"), ValueOf(4));
-  ExpectMismatch(Stage({.name = RefNamed("refs/heads/x"), .value = ValueOf(5)}).status(),
-                 {"refs/heads/x", HexOfNumber(4), HexOfNumber(3)});
-}
-
-// REF-33.
-TEST_F(RefStagingTest, InitialValueAfterAnUpdateIsIgnored) {
-  snapshot_[kMain] = ValueOf(1);
-  EXPECT_OK(Stage({.name = RefNamed(kMain), .value = ValueOf(2)}));
-  staging_.RecordInitial(RefNamed(kMain), ValueOf(9));
-
-  EXPECT_OK(Stage({.name = RefNamed(kMain), .value = ValueOf(3)}));
+  EXPECT_THAT(Changes(), ElementsAre("refs/heads/parent: " + HexOfNumber(1) + " -> absent",
+                                     "refs/heads/parent/child: absent -> " + HexOfNumber(2)));
 }
 
 // REF-22.
