@@ -114,7 +114,6 @@ class ChainWalker {
   // Recursion is bounded by kAlternatesDepthMax.
   absl::Status Walk(const StorePath& directory) {
     path_.push_back(directory);
-    depth_ = std::max(depth_, static_cast<int>(path_.size()) - 1);
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> targets, TargetsOf(directory));
     for (const StorePath& target : targets) {
       REPOTXN_RETURN_IF_ERROR(Check(target));
@@ -131,7 +130,6 @@ class ChainWalker {
   }
 
   std::vector<StorePath> TakeReached() { return std::move(reached_); }
-  int depth() const { return depth_; }
 
  private:
   static absl::Status Refused(absl::string_view what, const StorePath& path) {
@@ -173,7 +171,6 @@ class ChainWalker {
   std::string store_root_;
   std::vector<StorePath> path_;     // from the start to the directory being walked
   std::vector<StorePath> reached_;  // in the order in which they were first met
-  int depth_ = 0;
   int steps_ = 0;
 };
 
@@ -241,42 +238,6 @@ absl::StatusOr<std::vector<StorePath>> ResolveChain(storage::FileSystem& fs,
   ChainWalker walker(fs);
   REPOTXN_RETURN_IF_ERROR(walker.Walk(object_directory));
   return walker.TakeReached();
-}
-
-absl::StatusOr<int> ChainDepth(storage::FileSystem& fs, const StorePath& object_directory) {
-  ChainWalker walker(fs);
-  REPOTXN_RETURN_IF_ERROR(walker.Walk(object_directory));
-  return walker.depth();
-}
-
-absl::Status CheckNewAlternate(storage::FileSystem& fs, const StorePath& object_directory,
-                               const StorePath& target, int borrower_depth) {
-  if (object_directory == target) {
-    return WithDetail(absl::InvalidArgumentError("alternate points to its own directory"), "path",
-                      target.text());
-  }
-  const auto info = fs.Stat(target);
-  if (absl::IsNotFound(info.status())) {
-    return WithDetail(absl::FailedPreconditionError("alternate does not exist"), "path",
-                      target.text());
-  }
-  if (!info.ok()) return info.status();
-  if (info->kind != storage::FileKind::kDirectory) {
-    return WithDetail(absl::FailedPreconditionError("alternate is not a directory"), "path",
-                      target.text());
-  }
-  ChainWalker walker(fs);
-  REPOTXN_RETURN_IF_ERROR(walker.Walk(target));
-  const std::vector<StorePath> reached = walker.TakeReached();
-  if (std::find(reached.begin(), reached.end(), object_directory) != reached.end()) {
-    return WithDetail(absl::FailedPreconditionError("alternates form a cycle"), "path",
-                      target.text());
-  }
-  if (borrower_depth + 1 + walker.depth() > kAlternatesDepthMax) {
-    return WithDetail(absl::FailedPreconditionError("alternates are too deep"), "path",
-                      target.text());
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace repotxn::objects

@@ -74,17 +74,6 @@ std::string AbsoluteAlternateLine(absl::string_view path);
 absl::StatusOr<std::vector<storage::StorePath>> ResolveChain(
     storage::FileSystem& fs, const storage::StorePath& object_directory);
 
-// Longest chain of links that begins at `object_directory`; 0 without alternates. Errors as
-// ResolveChain().
-absl::StatusOr<int> ChainDepth(storage::FileSystem& fs, const storage::StorePath& object_directory);
-
-// Whether `object_directory` may borrow from `target`: the target exists, is not reached from
-// itself through the new link, and neither it nor its chain makes one longer than
-// kAlternatesDepthMax. Borrowers of `object_directory` are the caller's: `borrower_depth` is the
-// longest chain of links that ends in it. Errors as ResolveChain().
-absl::Status CheckNewAlternate(storage::FileSystem& fs, const storage::StorePath& object_directory,
-                               const storage::StorePath& target, int borrower_depth);
-
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_ALTERNATES_H_

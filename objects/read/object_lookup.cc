@@ -146,22 +146,16 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int6
   return ReadAfter(oid, kLooksMax, bytes_max);
 }
 
-absl::StatusOr<ObjectContent> ObjectLookup::ReadWithStream(const ObjectId& oid, int64_t bytes_max, std::string* stream) {
-  stream->clear();
-  return ReadAfter(oid, kLooksMax, bytes_max, stream);
-}
-
 absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) {
   return ReadAfter(oid, 1, options_.content_bytes_max);
 }
 
-absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max,
-                                                      std::string* stream) {
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, stream, &object](const Found& found) {
-    auto read = ReadFound(found, nullptr, bytes_max, stream);
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, &object](const Found& found) {
+    auto read = ReadFound(found, nullptr, bytes_max, nullptr);
     if (read.ok()) object = *std::move(read);
     return read.status();
   }));
@@ -466,8 +460,6 @@ void ObjectLookup::NotePackRemoved(absl::string_view name) {
   const auto stem = objects_.Child(absl::StrCat("pack/", name));
   if (stem.ok()) open_packs_->Drop(*stem);
 }
-
-absl::Status ObjectLookup::NoteAlternatesChanged() { return Refresh().status(); }
 
 std::vector<StorePath> ObjectLookup::alternates() const {
   const DirectoryList directories = Directories();

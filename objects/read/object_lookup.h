@@ -131,8 +131,6 @@ class ObjectLookup {
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid);
   // As Read(), with another limit.
   absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
-  // As ReadAtMost(). `stream` gets the object's zlib stream if a pack has one to copy, and is otherwise empty.
-  absl::StatusOr<ObjectContent> ReadWithStream(const ObjectId& oid, int64_t bytes_max, std::string* stream);
   // As Read(), without a second look: kNotFound may be wrong of what others have just added.
   absl::StatusOr<ObjectContent> ReadListed(const ObjectId& oid);
   // The pack that holds `oid` and the offset in it; null if the object is not packed. Like
@@ -146,7 +144,7 @@ class ObjectLookup {
   // kFailedPrecondition when `oid` is no commit.
   absl::StatusOr<std::vector<ObjectId>> CommitParents(const ObjectId& oid);
 
-  // As ReadWithStream(), but the content is known to have that id, and may come from the cache once a pack is found to list the
+  // As ReadAtMost(), but the content is known to have that id, and may come from the cache once a pack is found to list the
   // object. So it does not show that the file is sound. Without `looks_again`, a miss is believed as by ReadListed().
   absl::StatusOr<CachedObject> ReadCached(const ObjectId& oid, int64_t bytes_max, bool looks_again);
   // What the cache has for `oid`. The repository may lack that object.
@@ -162,9 +160,6 @@ class ObjectLookup {
   void NotePackAdded(absl::string_view name);
   // It was unlinked there.
   void NotePackRemoved(absl::string_view name);
-  // The alternates of this or of a borrowed directory changed: resolves the chain again. Errors as
-  // Open(); the lookup then keeps the chain it had.
-  absl::Status NoteAlternatesChanged();
 
   ObjectFormat format() const { return options_.format; }
   // The arguments of Open().
@@ -206,7 +201,7 @@ class ObjectLookup {
   absl::Status CheckFormat(const ObjectId& oid) const;
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none after that many looks.
   absl::Status Visit(const ObjectId& oid, int looks_max, const Visitor& visit);
-  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max, std::string* stream = nullptr);
+  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max);
   absl::StatusOr<ObjectContent> ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max, std::string* stream);
   // The lookup behind all quarantines, whose cache outlives a transaction.
   ObjectLookup& Innermost() { return live_ != nullptr ? live_->Innermost() : *this; }

@@ -70,14 +70,4 @@ absl::StatusOr<std::vector<TipFault>> CheckTips(ObjectLookup& lookup, absl::Span
   return faults;
 }
 
-absl::StatusOr<std::vector<ObjectId>> MissingObjects(ObjectLookup& lookup,
-                                                     absl::Span<const ObjectId> oids) {
-  std::vector<ObjectId> missing;
-  for (const ObjectId& oid : oids) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(oid));
-    if (!exists) missing.push_back(oid);
-  }
-  return missing;
-}
-
 }  // namespace repotxn::objects

@@ -51,11 +51,6 @@ std::optional<TipFaultKind> TipFaultOf(const absl::Status& status);
 // All faults of `tips`, in order. Errors: only damage or a failing disk, as ObjectLookup.
 absl::StatusOr<std::vector<TipFault>> CheckTips(ObjectLookup& lookup, absl::Span<const Tip> tips);
 
-// The objects of `oids` that do not exist, in order. For checks at commit when objects were removed
-// meanwhile.
-absl::StatusOr<std::vector<ObjectId>> MissingObjects(ObjectLookup& lookup,
-                                                     absl::Span<const ObjectId> oids);
-
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_CLOSURE_CHECK_H_

@@ -55,8 +55,6 @@ struct ClosureReport {
   std::vector<MissingLink> missing_links;
   // All open objects, sorted.
   std::vector<ObjectId> open_objects;
-
-  bool is_closed() const { return open_objects.empty(); }
 };
 
 // Walks the repository directory `repository` (…/objects below it).

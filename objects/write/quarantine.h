@@ -48,24 +48,6 @@ absl::Status MakeObjectSnapshot(storage::FileSystem& fs, const storage::StorePat
 absl::Status BorrowFrom(storage::FileSystem& fs, const storage::StorePath& directory,
                         const std::vector<storage::StorePath>& borrowed);
 
-// One finished pack of a quarantine.
-struct StagedPack {
-  std::string name;  // stem: "pack-<hex>"
-  // Its files in the order in which they are linked into an object directory: .pack, .rev and
-  // others, .idx last.
-  std::vector<storage::StorePath> files;
-};
-
-// Packs below `directory`/objects/pack that have both .pack and .idx, by name. Temporary and
-// unfinished files are left out.
-absl::StatusOr<std::vector<StagedPack>> ListStagedPacks(storage::FileSystem& fs,
-                                                        const storage::StorePath& directory);
-
-// Loose objects below `directory`/objects, by name: hooks and unpack-objects leave those. Relative
-// to objects/.
-absl::StatusOr<std::vector<std::string>> ListStagedLooseObjects(
-    storage::FileSystem& fs, const storage::StorePath& directory);
-
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_QUARANTINE_H_

@@ -114,7 +114,6 @@ TEST_F(AlternatesChainTest, FollowsFourLevelsAndRefusesTheFifth) {
 
   EXPECT_THAT(Chain("e"), IsOkAndHolds(IsEmpty()));
   EXPECT_THAT(Chain("a"), IsOkAndHolds(ElementsAre(At("b"), At("c"), At("d"), At("e"))));
-  EXPECT_THAT(ChainDepth(fs_, At("a")), IsOkAndHolds(4));
   EXPECT_THAT(Chain("z"), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
@@ -154,24 +153,6 @@ TEST_F(AlternatesChainTest, EndsWhenWaysMultiply) {
   Make("a", {"b", "b", "b", "b", "b", "b"});
 
   EXPECT_THAT(Chain("a"), StatusIs(absl::StatusCode::kFailedPrecondition));
-}
-
-TEST_F(AlternatesChainTest, RefusesNewLinksThatWouldBreakARule) {
-  Make("e", {});
-  Make("d", {"e"});
-  Make("c", {"d"});
-  Make("b", {"c"});
-  Make("n", {});
-
-  EXPECT_THAT(CheckNewAlternate(fs_, At("n"), At("b"), 0), IsOk());
-  EXPECT_THAT(CheckNewAlternate(fs_, At("n"), At("b"), 1),
-              StatusIs(absl::StatusCode::kFailedPrecondition));
-  EXPECT_THAT(CheckNewAlternate(fs_, At("e"), At("b"), 0),
-              StatusIs(absl::StatusCode::kFailedPrecondition));
-  EXPECT_THAT(CheckNewAlternate(fs_, At("n"), At("n"), 0),
-              StatusIs(absl::StatusCode::kInvalidArgument));
-  EXPECT_THAT(CheckNewAlternate(fs_, At("n"), At("nowhere"), 0),
-              StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
 }  // namespace

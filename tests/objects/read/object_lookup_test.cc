@@ -208,12 +208,12 @@ TEST_F(ObjectLookupTest, FollowsAlternatesAndTheirChanges) {
 
   ASSERT_THAT(storage::WriteFile(fs_, live_ / "info/alternates", FormatAlternates(live_, {pool_})),
               IsOk());
-  ASSERT_THAT(lookup->NoteAlternatesChanged(), IsOk());
   EXPECT_THAT(lookup->Exists(Blob("borrowed")), IsOkAndHolds(true));
   EXPECT_THAT(lookup->alternates(), ElementsAre(pool_));
 
   ASSERT_THAT(fs_.Remove(live_ / "info/alternates"), IsOk());
-  ASSERT_THAT(lookup->NoteAlternatesChanged(), IsOk());
+  // A miss makes the lookup resolve the chain again.
+  ASSERT_THAT(lookup->Exists(Blob("absent")), IsOkAndHolds(false));
   EXPECT_THAT(lookup->Exists(Blob("borrowed")), IsOkAndHolds(false));
   EXPECT_THAT(lookup->alternates(), IsEmpty());
 }
@@ -430,8 +430,6 @@ TEST_F(ObjectLookupTest, TipsMustExistAndBranchesMustBeCommits) {
                   TipFault{1, TipFaultKind::kNotACommit}, TipFault{2, TipFaultKind::kNotACommit},
                   TipFault{4, TipFaultKind::kMissing}, TipFault{5, TipFaultKind::kMissing},
                   TipFault{8, TipFaultKind::kOtherFormat})));
-  EXPECT_THAT(MissingObjects(*lookup, {blob, Blob("absent"), EmptyTree(kFormat)}),
-              IsOkAndHolds(ElementsAre(Blob("absent"))));
   EXPECT_EQ(TipFaultReason(TipFaultKind::kMissing), "missing necessary objects");
 }
 

@@ -58,7 +58,7 @@ class ClosureWalkTest : public ::testing::TestWithParam<ObjectFormat> {
 TEST_P(ClosureWalkTest, FindsASoundRepositoryClosed) {
   ASSERT_OK_AND_ASSIGN(const ClosureReport report, Walk());
 
-  EXPECT_TRUE(report.is_closed());
+  EXPECT_TRUE(report.open_objects.empty());
   EXPECT_THAT(report.missing_links, IsEmpty());
   EXPECT_EQ(report.objects, std::stoi(In("git count-objects -v | sed -n 's/^count: //p'")));
 }
@@ -111,7 +111,7 @@ TEST_P(ClosureWalkTest, TakesNeitherGitlinksNorTheEmptyTreeForHoles) {
 
   ASSERT_OK_AND_ASSIGN(const ClosureReport report, Walk());
 
-  EXPECT_TRUE(report.is_closed());
+  EXPECT_TRUE(report.open_objects.empty());
 }
 
 TEST_P(ClosureWalkTest, TakesParentsOfShallowCommitsForNoLinks) {
@@ -124,7 +124,7 @@ TEST_P(ClosureWalkTest, TakesParentsOfShallowCommitsForNoLinks) {
   git_.Write("live.git/shallow", tip + "\n");
 
   ASSERT_OK_AND_ASSIGN(const ClosureReport report, Walk());
-  EXPECT_TRUE(report.is_closed());
+  EXPECT_TRUE(report.open_objects.empty());
 }
 
 TEST_P(ClosureWalkTest, CountsWhatAlternatesLend) {
@@ -133,12 +133,12 @@ TEST_P(ClosureWalkTest, CountsWhatAlternatesLend) {
   const std::string blob = In("git rev-parse main:drifting");
   Lose(blob);
   ASSERT_OK_AND_ASSIGN(const ClosureReport alone, Walk());
-  EXPECT_FALSE(alone.is_closed());
+  EXPECT_FALSE(alone.open_objects.empty());
 
   git_.Write("live.git/objects/info/alternates", "../../pool.git/objects\n");
 
   ASSERT_OK_AND_ASSIGN(const ClosureReport report, Walk());
-  EXPECT_TRUE(report.is_closed());
+  EXPECT_TRUE(report.open_objects.empty());
 }
 
 // A commit-graph hides holes from Git's own walks.
@@ -149,7 +149,7 @@ TEST_P(ClosureWalkTest, IsNotMisledByACommitGraph) {
 
   ASSERT_OK_AND_ASSIGN(const ClosureReport report, Walk());
 
-  ASSERT_FALSE(report.is_closed());
+  ASSERT_FALSE(report.open_objects.empty());
   EXPECT_EQ(report.missing_links[0].missing, Id(lost));
 }
 

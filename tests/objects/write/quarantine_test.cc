@@ -21,7 +21,6 @@ using repotxn::testing::IsOkAndHolds;
 using repotxn::testing::MemoryFileSystem;
 using repotxn::testing::StatusIs;
 using storage::StorePath;
-using ::testing::ElementsAre;
 
 // Goal: a fresh repository is what stock Git takes for a sound one, and is there whole after a
 // crash. Method: real Git on the files; the crash clone of the memory file system.
@@ -107,37 +106,6 @@ TEST(ObjectSnapshotTest, HasNoAlternatesForARepositoryYetToBeCreated) {
   EXPECT_THAT(storage::Exists(fs, StorePath::Literal("s/objects/info/alternates")),
               IsOkAndHolds(false));
   EXPECT_THAT(storage::ReadFile(fs, StorePath::Literal("s/shallow")), IsOkAndHolds("line\n"));
-}
-
-TEST(StagedPacksTest, AreListedWithTheIndexLastAndWithoutUnfinishedOnes) {
-  MemoryFileSystem fs;
-  const StorePath snapshot = StorePath::Literal("s");
-  ASSERT_THAT(MakeObjectSnapshot(fs, snapshot, {}), IsOk());
-  for (const char* name : {"pack-b.idx", "pack-b.pack", "pack-b.rev", "pack-a.idx", "pack-a.pack",
-                           "pack-c.pack", "pack-d.idx", "tmp_pack_x", "x.pack", "x.idx"}) {
-    ASSERT_THAT(storage::WriteFile(fs, snapshot / ("objects/pack/" + std::string(name)), "x"),
-                IsOk());
-  }
-
-  ASSERT_OK_AND_ASSIGN(const auto packs, ListStagedPacks(fs, snapshot));
-
-  ASSERT_THAT(packs, ::testing::SizeIs(2));
-  EXPECT_EQ(packs[0].name, "pack-a");
-  EXPECT_THAT(packs[1].files, ElementsAre(StorePath::Literal("s/objects/pack/pack-b.pack"),
-                                          StorePath::Literal("s/objects/pack/pack-b.rev"),
-                                          StorePath::Literal("s/objects/pack/pack-b.idx")));
-}
-
-TEST(StagedPacksTest, LooseObjectsAreListedToo) {
-  MemoryFileSystem fs;
-  const StorePath snapshot = StorePath::Literal("s");
-  const std::string rest(38, 'c');
-  ASSERT_THAT(MakeObjectSnapshot(fs, snapshot, {}), IsOk());
-  ASSERT_THAT(fs.MakeDirectory(snapshot / "objects/ab"), IsOk());
-  ASSERT_THAT(storage::WriteFile(fs, snapshot / ("objects/ab/" + rest), "x"), IsOk());
-  ASSERT_THAT(storage::WriteFile(fs, snapshot / "objects/ab/tmp_obj_x", "x"), IsOk());
-
-  EXPECT_THAT(ListStagedLooseObjects(fs, snapshot), IsOkAndHolds(ElementsAre("ab/" + rest)));
 }
 
 }  // namespace
