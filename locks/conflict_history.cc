@@ -155,15 +155,6 @@ void ConflictHistory::ForEachRefWrittenSince(
   });
 }
 
-TransactionId ConflictHistory::ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const {
-  int left = 1000;
-  records_.ForEachAfter(lsn.Previous(), [&](wal::Lsn written, const WrittenKey& key) {
-    if (written == lsn) visit(key);
-    return written == lsn && --left > 0;
-  });
-  return records_.TransactionAt(lsn);
-}
-
 wal::Lsn ConflictHistory::ForEachWriteIn(wal::Lsn after, wal::Lsn last, size_t keys_max,
                                          absl::FunctionRef<void(wal::Lsn, const WrittenKey&)> visit) const {
   size_t keys = 0;

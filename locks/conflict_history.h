@@ -75,9 +75,6 @@ class ConflictHistory {
   void ForEachRefWrittenSince(const RepositoryId& id, wal::Lsn snapshot_lsn,
                               absl::FunctionRef<void(const WrittenRef&)> visit) const;
 
-  // Shows `visit` the first thousand keys that the entry `lsn` wrote, and returns its transaction. That is zero if the entry is
-  // not in the history. The cost grows neither with the history nor with the entry.
-  TransactionId ForEachWriteAt(wal::Lsn lsn, absl::FunctionRef<void(const WrittenKey&)> visit) const;
   // Shows `visit` the keys of the entries after `after` and up to `last`, in order. It stops at the end of the entry that brings
   // their number to `keys_max`, and returns the LSN after which to go on.
   wal::Lsn ForEachWriteIn(wal::Lsn after, wal::Lsn last, size_t keys_max,

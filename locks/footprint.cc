@@ -303,16 +303,6 @@ void Footprint::Hash() {
   }
 }
 
-absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
-    std::vector<Lock> locks,
-    absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of) {
-  absl::btree_map<wal::PartitionId, Footprint> footprints;
-  GroupByPartition(std::move(locks), partition_of, [&footprints](wal::PartitionId id, std::vector<Lock> group) {
-    footprints.try_emplace(id, std::move(group));
-  });
-  return footprints;
-}
-
 void GroupByPartition(std::vector<Lock> locks, absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of,
                       absl::FunctionRef<void(wal::PartitionId, std::vector<Lock>)> visit) {
   if (locks.empty()) return;

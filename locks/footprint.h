@@ -106,12 +106,8 @@ class Footprint {
   bool escalated_ = false;
 };
 
-// Gives every lock to the footprint of its partition. `partition_of` is asked once a repository and must know every
-// repository named.
-absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
-    std::vector<Lock> locks,
-    absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of);
-// The same without a map: hands the locks of each partition to `visit`, in the order of the partition ids.
+// Hands the locks of each partition to `visit`, in the order of the partition ids. `partition_of` is asked once a
+// repository and must know every repository named.
 void GroupByPartition(std::vector<Lock> locks, absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of,
                       absl::FunctionRef<void(wal::PartitionId, std::vector<Lock>)> visit);
 

@@ -126,11 +126,13 @@ TEST_F(FootprintTest, EscalatesOnlyWhatIsNumerous) {
 }
 
 TEST_F(FootprintTest, DividesByPartition) {
-  const auto footprints = SplitByPartition(
+  absl::btree_map<wal::PartitionId, Footprint> footprints;
+  GroupByPartition(
       {Lock::Shared(LockKey::Ref(m_, "a")), Lock::Shared(LockKey::Ref(ScenarioId('P'), "a")),
        Lock::Blind(LockKey::Key(9, "k")), Lock::Shared(LockKey::PathEntry("g")),
        Lock::Exclusive(LockKey::Link(m_, ScenarioId('P')))},
-      [](const RepositoryId& id) { return id == ScenarioId('P') ? wal::PartitionId{9} : 7; });
+      [](const RepositoryId& id) { return id == ScenarioId('P') ? wal::PartitionId{9} : 7; },
+      [&](wal::PartitionId id, std::vector<Lock> group) { footprints.try_emplace(id, std::move(group)); });
 
   ASSERT_EQ(footprints.size(), 3u);
   EXPECT_EQ(footprints.at(wal::kNameSpacePartition).locks().size(), 2u);
