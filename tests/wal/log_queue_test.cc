@@ -86,7 +86,7 @@ class LogQueueTest : public ::testing::Test {
     std::string dropped;
     return queue_->Reserve(&entry, &dropped, ticket);
   }
-  AppendOutcome Await(LogQueue::Ticket* ticket) { return queue_->AwaitDurable(ticket, &status_); }
+  AppendOutcome Await(LogQueue::Ticket* ticket) { return *queue_->AwaitDurable(ticket, storage::WaitLimit(), &status_); }
   std::vector<size_t> GroupSizes() const {
     std::vector<size_t> sizes;
     for (const auto& group : replicator_.groups) sizes.push_back(group.size());
@@ -421,7 +421,7 @@ TEST(LogQueueThreadsTest, ManyCommittersShareSyncsAndLoseNothing) {
         const auto lsn = queue.Reserve(&entry, &dropped, &ticket);
         ASSERT_OK(lsn);
         absl::Status status;
-        ASSERT_EQ(queue.AwaitDurable(&ticket, &status), AppendOutcome::kCommitted);
+        ASSERT_EQ(queue.AwaitDurable(&ticket, storage::WaitLimit(), &status), AppendOutcome::kCommitted);
         EXPECT_GE(queue.durable_lsn(), *lsn);
         lsns[static_cast<size_t>(t)].push_back(lsn->value());
       }

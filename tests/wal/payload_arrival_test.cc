@@ -43,11 +43,11 @@ TEST_F(PayloadArrivalTest, FetchBesideAStagingDisturbsNeither) {
   ASSERT_OK(fetched->Take("0123456"));
   ASSERT_OK(staged->Take("56789"));
   ASSERT_OK(staged->Finish());
-  EXPECT_OK(store_.Verify(id_, file_));
+  EXPECT_OK(store_.Read(id_, file_));
   ASSERT_OK(fetched->Take("789"));
   ASSERT_OK(fetched->Finish());
 
-  EXPECT_OK(store_.Verify(id_, file_));
+  EXPECT_OK(store_.Read(id_, file_));
 }
 
 TEST_F(PayloadArrivalTest, SenderThatComesAgainTakesItsPartOver) {
@@ -63,7 +63,7 @@ TEST_F(PayloadArrivalTest, SenderThatComesAgainTakesItsPartOver) {
   ASSERT_OK(again->Finish());
 
   EXPECT_THAT(again->Held(std::vector<PayloadFile>{file_}), IsOkAndHolds(ElementsAre(kHeldWhole)));
-  EXPECT_OK(store_.Verify(id_, file_));
+  EXPECT_OK(store_.Read(id_, file_));
 }
 
 TEST_F(PayloadArrivalTest, RemovedTransactionTakesNothingMore) {
@@ -85,7 +85,7 @@ TEST_F(PayloadArrivalTest, StreamOfAnotherLengthIsNoFile) {
   ASSERT_OK(too_short->Take("012345678"));
   EXPECT_THAT(too_short->Finish(), StatusIs(absl::StatusCode::kDataLoss));
 
-  EXPECT_THAT(store_.Verify(id_, file_), StatusIs(absl::StatusCode::kNotFound));
+  EXPECT_THAT(store_.Read(id_, file_), StatusIs(absl::StatusCode::kNotFound));
 }
 
 TEST_F(PayloadArrivalTest, PartThatIsGoneOrShorterBeginsAnew) {
@@ -99,7 +99,7 @@ TEST_F(PayloadArrivalTest, PartThatIsGoneOrShorterBeginsAnew) {
   ASSERT_OK(ahead->Take("0123456789"));
   ASSERT_OK(ahead->Finish());
 
-  EXPECT_OK(store_.Verify(id_, file_));
+  EXPECT_OK(store_.Read(id_, file_));
 }
 
 // Files that are linked into repositories; and a crash between that and the name leaves a part that can still be

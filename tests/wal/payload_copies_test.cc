@@ -109,7 +109,7 @@ class PayloadCopiesTest : public ::testing::Test {
     size_t whole = 0;
     for (const PayloadFile& file : files) {
       if (!disk.Stat(store.path(id_, file.index)).ok()) continue;
-      EXPECT_OK(store.Verify(id_, file)) << disk.DumpTree();
+      EXPECT_OK(store.Read(id_, file)) << disk.DumpTree();
       ++whole;
     }
     return whole;
@@ -254,7 +254,7 @@ TEST_F(PayloadCopiesTest, DamagedBeginningIsSentAgainOnce) {
 TEST_F(PayloadCopiesTest, SenderOfAnOlderEpochIsRefused) {
   const std::vector<PayloadFile> files = Stage(*owner_, {100});
   EXPECT_THAT(Send(files, {first_->name()}, 5), ElementsAre(first_->name()));
-  second_->copies().ObserveEpoch(6);
+  EXPECT_THAT(Send(files, {second_->name()}, 6), ElementsAre(second_->name()));
 
   EXPECT_THAT(Send(files, {first_->name(), second_->name()}, 4), IsEmpty());
   EXPECT_THAT(owner_->RefusalOf(first_->name()), StatusIs(absl::StatusCode::kFailedPrecondition));

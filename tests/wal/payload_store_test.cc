@@ -44,7 +44,7 @@ TEST_F(PayloadStoreTest, DescribesWhatItWroteAndLinked) {
   EXPECT_EQ(linked, (PayloadFile{1, 12, storage::Sha256("PACK content")}));
   EXPECT_EQ(staged->files(), (std::vector<PayloadFile>{bytes, linked}));
   EXPECT_THAT(store_.Read(id_, linked), testing::IsOkAndHolds(std::string("PACK content")));
-  EXPECT_OK(store_.Verify(id_, bytes));
+  EXPECT_OK(store_.Read(id_, bytes));
 }
 
 // Field case C015: content and names are durable before the entry that names them may be committed.
@@ -57,7 +57,7 @@ TEST_F(PayloadStoreTest, SealedFilesSurviveAPowerCut) {
     const auto after =
         memory_.CrashClone({seed == 0 ? CrashSurvival::kNothing : CrashSurvival::kRandom, seed});
     PayloadStore reopened(after.get());
-    EXPECT_OK(reopened.Verify(id_, file)) << seed;
+    EXPECT_OK(reopened.Read(id_, file)) << seed;
   }
 }
 
@@ -109,9 +109,8 @@ TEST_F(PayloadStoreTest, NoticesDamagedAndMissingFiles) {
   ASSERT_OK_AND_ASSIGN(const PayloadFile file, staged->AddBytes("0123456789"));
   ASSERT_OK(memory_.FlipBit(store_.path(id_, 0), 4, 2));
 
-  EXPECT_THAT(store_.Verify(id_, file), StatusIs(absl::StatusCode::kDataLoss));
   EXPECT_THAT(store_.Read(id_, file), StatusIs(absl::StatusCode::kDataLoss));
-  EXPECT_THAT(store_.Verify(id_, PayloadFile{7, 1, file.sha256}),
+  EXPECT_THAT(store_.Read(id_, PayloadFile{7, 1, file.sha256}),
               StatusIs(absl::StatusCode::kNotFound));
 }
 
@@ -128,7 +127,7 @@ TEST_F(PayloadStoreTest, SmallFilesTravelInTheEntryAndAreNotSynced) {
 
   EXPECT_EQ(linked.inline_bytes, "PACK");
   EXPECT_EQ(index.inline_bytes, "012345");
-  EXPECT_OK(store.Verify(id_, linked));
+  EXPECT_OK(store.Read(id_, linked));
   EXPECT_EQ(fs_.CallCount(FileOperation::kSyncFile), syncs);
   EXPECT_EQ(fs_.CallCount(FileOperation::kSyncDirectory), of_directories);
   // There is no more room: this one is synced.
@@ -148,11 +147,11 @@ TEST_F(PayloadStoreTest, RestoresASmallFileAsAnotherThanTheOneThatACrashLeft) {
 
   ASSERT_OK(store.Restore(id_, file));
 
-  EXPECT_OK(store.Verify(id_, file));
+  EXPECT_OK(store.Read(id_, file));
   EXPECT_NE(memory_.Stat(other_name)->inode, memory_.Stat(store.path(id_, 0))->inode);
   ASSERT_OK(store.Remove(id_));
   ASSERT_OK(store.Restore(id_, file));
-  EXPECT_OK(store.Verify(id_, file));
+  EXPECT_OK(store.Read(id_, file));
 }
 
 TEST_F(PayloadStoreTest, NothingStagedNeedsNoSync) {

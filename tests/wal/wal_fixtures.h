@@ -142,6 +142,16 @@ inline std::vector<uint64_t> Range(uint64_t first, uint64_t last) {
   return numbers;
 }
 
+// Returns the whole entry as bytes, as another node gets it.
+inline std::string EntryBytes(const SealedEntry& entry) {
+  std::string bytes;
+  bytes.reserve(static_cast<size_t>(entry.size()));
+  bytes.append(entry.header.data(), entry.header.size());
+  bytes.append(entry.body);
+  bytes.append(entry.dropped);
+  return bytes;
+}
+
 }  // namespace repotxn::wal
 
 #endif  // REPOTXN_TESTS_WAL_WAL_FIXTURES_H_

@@ -39,12 +39,6 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddBytes(absl::string_view 
   return staged_->AddBytes(content);
 }
 
-absl::StatusOr<wal::PayloadFile> TransactionPayload::AddSmall(absl::string_view content) {
-  const storage::MutexLock lock(&mutex_);
-  REPOTXN_RETURN_IF_ERROR(EnsureCreated());
-  return staged_->AddSmall(content);
-}
-
 absl::StatusOr<wal::PayloadFile> TransactionPayload::AddPackFile(absl::string_view content) {
   const storage::MutexLock lock(&mutex_);
   if (staged_ == nullptr) staged_ = store_->Begin(id_);

@@ -34,7 +34,6 @@ class TransactionPayload {
   ~TransactionPayload();
 
   absl::StatusOr<wal::PayloadFile> AddBytes(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::StatusOr<wal::PayloadFile> AddSmall(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   // For a file of a pack. If it fits into the entry, it does not go to the directory. It is written to staging/, so that a full
   // disk shows before the commit, after which only a rename is left to do.
   absl::StatusOr<wal::PayloadFile> AddPackFile(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -116,15 +116,6 @@ SealedEntry SealEntry(PreparedEntry prepared, Lsn lsn, uint64_t epoch,
   return sealed;
 }
 
-std::string EntryBytes(const SealedEntry& entry) {
-  std::string bytes;
-  bytes.reserve(static_cast<size_t>(entry.size()));
-  bytes.append(entry.header.data(), entry.header.size());
-  bytes.append(entry.body);
-  bytes.append(entry.dropped);
-  return bytes;
-}
-
 absl::StatusOr<EntryHeader> DecodeEntryHeader(absl::string_view bytes) {
   if (bytes.size() != static_cast<size_t>(kEntryHeaderBytes)) {
     return absl::DataLossError("entry header is truncated");

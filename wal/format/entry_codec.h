@@ -157,9 +157,6 @@ struct SealedEntry {
 SealedEntry SealEntry(PreparedEntry prepared, Lsn lsn, uint64_t epoch,
                       const ChainChecksum& previous, std::string dropped);
 
-// The whole entry as bytes, as another node gets it.
-std::string EntryBytes(const SealedEntry& entry);
-
 // Reads a header of exactly kEntryHeaderBytes and checks rules 1 and 2.
 // Errors: kUnimplemented a newer level; kDataLoss anything else.
 absl::StatusOr<EntryHeader> DecodeEntryHeader(absl::string_view bytes);

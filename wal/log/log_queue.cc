@@ -54,10 +54,6 @@ absl::StatusOr<Lsn> LogQueue::Reserve(PreparedEntry* entry, std::string* dropped
   return ticket->lsn_;
 }
 
-AppendOutcome LogQueue::AwaitDurable(Ticket* ticket, absl::Status* status) {
-  return *AwaitDurable(ticket, storage::WaitLimit(), status);
-}
-
 std::optional<AppendOutcome> LogQueue::AwaitDurable(Ticket* ticket, const storage::WaitLimit& limit,
                                                     absl::Status* status) {
   REPOTXN_DCHECK(ticket->lsn_ > Lsn::Zero());

@@ -17,7 +17,7 @@
 //   // inside the critical section:
 //   auto lsn = queue.Reserve(&prepared, &dropped, &ticket);
 //   // outside, when it succeeded:
-//   AppendOutcome outcome = queue.AwaitDurable(&ticket, &status);
+//   std::optional<AppendOutcome> outcome = queue.AwaitDurable(&ticket, limit, &status);
 //
 // Invariants
 //   I1  Queue order is LSN order, dense; one group is being written at a time.
@@ -125,9 +125,7 @@ class LogQueue {
 
   // Waits until the outcome of a reserved ticket is known, leading a group when nobody does.
   // Exactly once a ticket. `status` says why when the outcome is not kCommitted.
-  AppendOutcome AwaitDurable(Ticket* ticket, absl::Status* status);
-
-  // The same with a limit. Returns nothing if the limit came first; `status` says how. The entry
+  // Returns nothing if the limit came first; `status` says how. The entry
   // stays queued, and its ticket must live until it is decided. A leader stays until its group is
   // written.
   std::optional<AppendOutcome> AwaitDurable(Ticket* ticket, const storage::WaitLimit& limit, absl::Status* status);

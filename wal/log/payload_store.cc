@@ -119,16 +119,6 @@ absl::StatusOr<PayloadFile> StagedPayload::AddBytes(absl::string_view content) {
   return file;
 }
 
-absl::StatusOr<PayloadFile> StagedPayload::AddSmall(absl::string_view content) {
-  REPOTXN_RETURN_IF_ERROR(AddBytes(content).status());
-  PayloadFile& file = files_.back();
-  if (file.size <= inline_bytes_left_) {
-    file.inline_bytes = std::string(content);
-    inline_bytes_left_ -= file.size;
-  }
-  return file;
-}
-
 absl::StatusOr<PayloadFile> StagedPayload::AddLinked(const StorePath& source) {
   REPOTXN_RETURN_IF_ERROR(Reopen());
   PayloadFile file;
@@ -261,12 +251,6 @@ absl::StatusOr<DecodedEntry> PayloadStore::Decode(const EntryHeader& header, abs
                             header.body_sha256.size());
   REPOTXN_ASSIGN_OR_RETURN(const std::string body, Read(header.transaction_id, file));
   return DecodeEntry(header, body, dropped);
-}
-
-absl::Status PayloadStore::Verify(const TransactionId& id, const PayloadFile& file) {
-  REPOTXN_ASSIGN_OR_RETURN(const PayloadFile found,
-                           Digest(*file_system_, PayloadPath(root_, id, file.index), nullptr));
-  return Compare(found, file);
 }
 
 absl::Status PayloadStore::SyncAndVerify(const StorePath& path, const PayloadFile& file,

@@ -16,7 +16,7 @@
 // Protocol of a StagedPayload
 //   1. Create(), or Begin() and MakeDirectory(), makes the directory.
 //        Die here: an unknown transaction's directory, removed at open.
-//   2. AddBytes(), AddSmall(), AddLinked().
+//   2. AddBytes(), AddLinked().
 //        Die here: the same.
 //   3. Seal() syncs files, directory, payload/; those that travel in the entry it leaves alone.
 //      With a journal it adds small files to that instead, and AwaitJournal() has to follow.
@@ -76,8 +76,6 @@ class StagedPayload {
   absl::StatusOr<PayloadFile> AddInline(absl::string_view content);
   // Writes `content`, too large for the entry, as the next file. Digest and size are those of the argument.
   absl::StatusOr<PayloadFile> AddBytes(absl::string_view content);
-  // The same for content of any size, which also travels in the entry if it fits, as a linked file does.
-  absl::StatusOr<PayloadFile> AddSmall(absl::string_view content);
   // Hard-links a finished file of the store (a pack in a snapshot) as the next file and reads it
   // once for its digest. The source must not be written any more; it may be removed.
   absl::StatusOr<PayloadFile> AddLinked(const storage::StorePath& source);
@@ -155,8 +153,6 @@ class PayloadStore {
   // Reads a file and compares size and SHA-256. kDataLoss when they differ, kNotFound when it is
   // absent.
   absl::StatusOr<std::string> Read(const TransactionId& id, const PayloadFile& file);
-  // The same comparison, without keeping the bytes.
-  absl::Status Verify(const TransactionId& id, const PayloadFile& file);
   // Makes the file at `path` durable and compares what the device gives, not the page cache: for bytes that were found
   // there. A sync of theirs may have failed before we came, and the next one would report success. Not the name.
   // `on_read` is called after every 256 KiB.

@@ -71,7 +71,7 @@ struct LogHead {
 struct LogRow {
   uint64_t configuration = 0;     // that it was committed under
   std::vector<NodeName> holders;  // of its payload; none when it has none
-  std::string entry;              // EntryBytes()
+  std::string entry;              // The header, the body and the dropped refs.
 
   friend bool operator==(const LogRow&, const LogRow&) = default;
 };

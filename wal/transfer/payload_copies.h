@@ -80,9 +80,6 @@ class PayloadCopies final : public PayloadTransport {
       ABSL_LOCKS_EXCLUDED(mutex_);
   void RepeatDiscards(uint64_t epoch, absl::Span<const NodeName> nodes) override;
 
-  // This node has heard of an ownership: from now on it refuses senders of older ones.
-  void ObserveEpoch(uint64_t epoch) { service_.ObserveEpoch(epoch); }
-
   // Bytes of payload that went to other nodes by Stage(), and that came from them by Fetch().
   int64_t bytes_sent() const { return bytes_sent_.load(std::memory_order_relaxed); }
   int64_t bytes_fetched() const { return bytes_fetched_.load(std::memory_order_relaxed); }

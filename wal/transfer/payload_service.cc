@@ -47,11 +47,6 @@ PayloadService::~PayloadService() {
   }
 }
 
-void PayloadService::ObserveEpoch(uint64_t epoch) {
-  const storage::MutexLock lock(&mutex_);
-  newest_epoch_ = std::max(newest_epoch_, epoch);
-}
-
 NodeName PayloadService::sender() {
   const storage::MutexLock lock(&mutex_);
   return sender_;

@@ -49,8 +49,6 @@ class PayloadService {
   PayloadService(const PayloadService&) = delete;
   PayloadService& operator=(const PayloadService&) = delete;
 
-  // An epoch that this node has heard of elsewhere.
-  void ObserveEpoch(uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_);
   // The node that has last sent or offered payload, and so may be sending more; none after ForgetSender().
   NodeName sender() ABSL_LOCKS_EXCLUDED(mutex_);
   void ForgetSender() ABSL_LOCKS_EXCLUDED(mutex_);

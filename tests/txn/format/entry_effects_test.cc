@@ -182,7 +182,7 @@ absl::Status AppendByHand(World& world, const std::vector<wal::Manifest>& manife
     std::string dropped;
     wal::LogQueue::Ticket ticket;
     REPOTXN_RETURN_IF_ERROR(queue.Reserve(&prepared, &dropped, &ticket).status());
-    queue.AwaitDurable(&ticket, &status);
+    queue.AwaitDurable(&ticket, storage::WaitLimit(), &status);
     REPOTXN_RETURN_IF_ERROR(status);
   }
   return status;

@@ -39,7 +39,7 @@ class PublisherTest : public ::testing::Test {
     commit->is_ready = !has_directory_work;
     publisher_->Register(commit.get());
     absl::Status status;
-    EXPECT_EQ(queue_->AwaitDurable(&commit->ticket, &status), wal::AppendOutcome::kCommitted);
+    EXPECT_EQ(queue_->AwaitDurable(&commit->ticket, storage::WaitLimit(), &status), wal::AppendOutcome::kCommitted);
     return commit;
   }
 
