@@ -90,9 +90,6 @@ struct AdoptionPlan {
 // `now` and `lock_age_min`: locks and pid files younger than this are refused instead of set aside.
 AdoptionPlan PlanAdoption(const AdoptionListing& listing, absl::Time now, absl::Duration lock_age_min);
 
-// Whether `name` in objects/<2 hex>/ is a loose object of either format.
-bool IsLooseObjectName(absl::string_view name);
-
 // Returns NAME if `path` is objects/pack/NAME.pack, or the .idx, .rev, .bitmap or .mtimes file of that pack.
 std::optional<std::string> PackStemOf(absl::string_view path);
 

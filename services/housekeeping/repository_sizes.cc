@@ -86,12 +86,6 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
 
 }  // namespace
 
-absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const CondemnedFiles& condemned,
-                                                  const RepositoryId& id, ObjectFormat format,
-                                                  int64_t loose_refs_max) {
-  return MeasureRepositorySince(fs, condemned, id, format, loose_refs_max, absl::InfinitePast());
-}
-
 absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at) {
   const StorePath directory = layout::RepositoryDirectory(id);

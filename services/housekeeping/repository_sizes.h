@@ -15,9 +15,7 @@ namespace repotxn::txn {
 
 // Fills in what the disk tells; loose_refs are files below refs/, counted up to `loose_refs_max` and one more. Files that
 // come or go meanwhile may be counted or not. Errors: those of the file system; kNotFound no such directory.
-absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const CondemnedFiles& condemned,
-                                                  const RepositoryId& id, ObjectFormat format, int64_t loose_refs_max);
-// The same if the indexes were last considered at `indexed_at`, which leaves no trace on the disk when the old ones stay.
+// The indexes were last considered at `indexed_at`, which leaves no trace on the disk when the old ones stay.
 absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at);
 

@@ -221,10 +221,6 @@ class Planner {
 
 }  // namespace
 
-bool IsLooseObjectName(absl::string_view name) {
-  return objects::ClassifyInObjects(absl::StrCat("00/", name)).kind == PathKind::kLooseObject;
-}
-
 std::optional<std::string> PackStemOf(absl::string_view path) {
   const objects::GitPath file = objects::ClassifyPath(path);
   return objects::IsPackContent(file.kind) ? std::optional<std::string>(file.pack) : std::nullopt;

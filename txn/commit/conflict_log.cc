@@ -48,15 +48,6 @@ ShortName ConflictLog::ActorOf(wal::Lsn lsn) const {
   return slot.lsn.load(std::memory_order_acquire) == lsn.value() ? ShortName(words) : ShortName();
 }
 
-void ConflictLog::Add(absl::Time now, const locks::CheckResult& result, const locks::LockKey* key,
-                      const TransactionId& loser, const ShortName& loser_actor) {
-  Entry entry{now, result, key != nullptr ? *key : locks::LockKey(), loser, loser_actor, {}};
-  entry.written = entry.key;
-  if (key != nullptr) entry.winner_actor = ActorOf(result.conflicting_lsn);
-  const storage::MutexLock lock(&mutex_);
-  Append(entry);
-}
-
 bool ConflictLog::AddOnce(Entry* conflict) {
   const locks::CheckResult& result = conflict->result;
   if (conflict->winner_actor.empty() && !result.conflicting_transaction.IsZero())

@@ -54,11 +54,8 @@ class ConflictLog {
 
   // The entry `lsn` may win conflicts from now on.
   void NoteReserved(wal::Lsn lsn, const ShortName& actor);
-  // `key` is null if the snapshot was too old.
-  void Add(absl::Time now, const locks::CheckResult& result, const locks::LockKey* key,
-           const TransactionId& loser, const ShortName& loser_actor) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same, and fills in the winner's actor. Several calls of a transaction can run into one
-  // conflict. Then this only updates its entry, and returns false.
+  // Lists and counts a conflict, and fills in the winner's actor. Several calls of a transaction
+  // can run into one conflict. Then this only updates its entry, and returns false.
   bool AddOnce(Entry* conflict) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the actor of entry `lsn` may be forgotten once `newest` is reserved.
   static bool MayHaveLostActor(wal::Lsn lsn, wal::Lsn newest) {

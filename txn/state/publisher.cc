@@ -92,11 +92,6 @@ bool Publisher::AwaitPublished(PendingCommit* commit) {
   return commit->is_published;
 }
 
-bool Publisher::IsDecided(const PendingCommit& commit) const {
-  const storage::MutexLock lock(&mutex_);
-  return commit.is_published || is_failed_;
-}
-
 bool Publisher::TryPublish(const PendingCommit& commit) {
   if (commit.is_published.load(std::memory_order_acquire)) return true;
   const storage::MutexLock lock(&mutex_);

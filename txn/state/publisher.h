@@ -123,8 +123,6 @@ class Publisher {
   bool AwaitPublished(PendingCommit* commit) ABSL_LOCKS_EXCLUDED(mutex_);
   // The first half of it: never waits.
   void MarkReady(PendingCommit* commit) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Whether AwaitPublished() would return at once.
-  bool IsDecided(const PendingCommit& commit) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Publishes what can be, and returns whether AwaitPublished() would now return at once.
   bool TryPublish(const PendingCommit& commit) ABSL_LOCKS_EXCLUDED(mutex_);
   // Waits until `lsn` is committed, the log or the publisher failed, or the limit came. Returns whether it is committed.

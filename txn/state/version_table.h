@@ -152,11 +152,6 @@ class VersionTable {
 
   // The entries of chains() that are dirty.
   const std::vector<typename Map::iterator>& dirty() const { return dirty_; }
-  absl::flat_hash_set<std::string> dirty_names() const {
-    absl::flat_hash_set<std::string> names;
-    for (const auto& it : dirty_) names.insert(it->first);
-    return names;
-  }
   const Map& chains() const { return chains_; }
   bool has_dirty() const { return !dirty_.empty(); }
   bool empty() const { return chains_.empty(); }
