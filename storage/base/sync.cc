@@ -75,14 +75,6 @@ void Mutex::Unlock() ABSL_NO_THREAD_SAFETY_ANALYSIS {
   if (SchedulingHook* hook = internal::Hook()) hook->AfterUnlock(this);
 }
 
-bool Mutex::TryLock() {
-  SchedulingPoint();
-  if (!TryAcquireWord(&word_)) return false;
-  if (kChecksRanks) internal::PushRank(rank_);
-  if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
-  return true;
-}
-
 void Mutex::AssertHeld() const {
   if (word_.load(std::memory_order_relaxed) == kWordFree) ::repotxn::internal::CheckFailed("the mutex is held", __FILE__, __LINE__);
 }

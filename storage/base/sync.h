@@ -99,7 +99,6 @@ class ABSL_LOCKABLE Mutex {
 
   void Lock() ABSL_EXCLUSIVE_LOCK_FUNCTION();
   void Unlock() ABSL_UNLOCK_FUNCTION();
-  bool TryLock() ABSL_EXCLUSIVE_TRYLOCK_FUNCTION(true);
   void AssertHeld() const ABSL_ASSERT_EXCLUSIVE_LOCK();
 
  private:
