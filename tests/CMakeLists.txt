@@ -37,19 +37,20 @@ repotxn_test(Upgrade.ReleasedCProgramRuns released/check-program c ${PROJECT_BIN
 repotxn_test(Upgrade.ReleasedGoHostRuns released/check-program go ${PROJECT_BINARY_DIR} LABELS released TIMEOUT 600)
 repotxn_test(Upgrade.ReleasedStoresOpen released/check-stores LABELS released)
 repotxn_test_files(released/make-store-7)
-repotxn_test(Upgrade.ReleasedBackupsExportAndClusterOpen released/938f79d/check LABELS released)
-repotxn_test(Upgrade.ReleasedBucketsAndNetworksOpen released/check-samples 75546c39 LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease030Open released/check-samples c2d5e0ea LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease040Open released/check-samples 5ac5830b LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease050Open released/check-samples f37a202e LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease060Open released/check-samples 5e0b7599 LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease070Open released/check-samples e3ae5c43 LABELS released)
-repotxn_test(Upgrade.SamplesOfRelease080Open released/check-samples 5e50572b LABELS released)
 repotxn_test(Upgrade.ForksShedTheirPoolLinks released/f37a202e/check-pool-links LABELS released)
-set_tests_properties(Upgrade.ReleasedBackupsExportAndClusterOpen Upgrade.ReleasedBucketsAndNetworksOpen
-  Upgrade.SamplesOfRelease030Open Upgrade.SamplesOfRelease040Open Upgrade.SamplesOfRelease050Open
-  Upgrade.SamplesOfRelease060Open Upgrade.SamplesOfRelease070Open
-  PROPERTIES RESOURCE_LOCK released_cluster_ports)
+# The data of a sample's etcd fixes the ports of its cluster, so only one can run at a time.
+function(repotxn_sample_test name)
+  repotxn_test(Upgrade.${name} ${ARGN} LABELS released)
+  set_tests_properties(Upgrade.${name} PROPERTIES RESOURCE_LOCK released_cluster_ports)
+endfunction()
+repotxn_sample_test(ReleasedBackupsExportAndClusterOpen released/938f79d/check)
+repotxn_sample_test(ReleasedBucketsAndNetworksOpen released/check-samples 75546c39)
+repotxn_sample_test(SamplesOfRelease030Open released/check-samples c2d5e0ea)
+repotxn_sample_test(SamplesOfRelease040Open released/check-samples 5ac5830b)
+repotxn_sample_test(SamplesOfRelease050Open released/check-samples f37a202e)
+repotxn_sample_test(SamplesOfRelease060Open released/check-samples 5e0b7599)
+repotxn_sample_test(SamplesOfRelease070Open released/check-samples e3ae5c43)
+repotxn_sample_test(SamplesOfRelease080Open released/check-samples 5e50572b)
 
 # The unit tests need assertions, probes and planted bugs.
 if(NOT REPOTXN_TESTING)
