@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
+#include "storage/store_path.h"
 #include "tests/support/require.h"
 
 namespace {

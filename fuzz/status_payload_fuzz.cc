@@ -4,6 +4,7 @@
 #include <string>
 
 #include "absl/strings/cord.h"
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "storage/base/status_payload.h"
 #include "txn/format/lost_race.h"

@@ -29,6 +29,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
+#include "locks/check_result.h"
 #include "locks/footprint.h"
 #include "locks/key_index.h"
 #include "locks/lsn_table.h"

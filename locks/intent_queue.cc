@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/limited_wait.h"
 
 namespace repotxn::locks {
 namespace {

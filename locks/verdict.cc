@@ -4,6 +4,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 

@@ -1,7 +1,4 @@
-// What the conflict check decided, and the status that tells a caller.
-//
-// A Verdict is made inside the critical section and so holds no text; DetailOf() adds the text outside. The status is
-// kAborted ("begin a new transaction") with the detail as a typed payload.
+// Why a transaction lost to another. Its status is kAborted ("begin a new transaction"), and carries the detail.
 //
 // Thread-compatible.
 #ifndef REPOTXN_LOCKS_VERDICT_H_
@@ -13,14 +10,11 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "locks/footprint.h"
 #include "storage/id128.h"
 #include "storage/printed.h"
 #include "wal/lsn.h"
 
 namespace repotxn::locks {
-
-enum class Verdict : uint8_t { kCommit, kConflict, kTooOld };
 
 // Why two transactions meet. Values stand in payloads; never renumbered.
 enum class ConflictRule : uint8_t {
@@ -45,18 +39,6 @@ enum class ConflictRule : uint8_t {
 // The message of a rule: constant, lower case. Unknown values give the text of kNone.
 absl::string_view ConflictRuleText(ConflictRule rule);
 
-// Verdict with its evidence. Trivially copyable; no text, no allocation.
-struct CheckResult {
-  Verdict verdict = Verdict::kCommit;
-  ConflictRule rule = ConflictRule::kNone;
-  uint32_t lock_index = 0;            // in the footprint that was checked; kConflict only
-  wal::Lsn snapshot_lsn;              // mine
-  wal::Lsn conflicting_lsn;           // the other's newest write; kTooOld: the oldest LSN that can be checked
-  TransactionId conflicting_transaction;  // zero when kTooOld
-
-  bool ok() const { return verdict == Verdict::kCommit; }
-};
-
 // What the caller is told.
 struct ConflictDetail {
   ConflictRule rule = ConflictRule::kNone;
@@ -74,17 +56,7 @@ struct ConflictDetail {
   friend bool operator==(const ConflictDetail&, const ConflictDetail&) = default;
 };
 
-// Evidence of `result` with the text of the key. `footprint` is the one that was checked.
-ConflictDetail DetailOf(const CheckResult& result, const Footprint& footprint);
-
-// Address of the payload in the status.
-inline constexpr absl::string_view kConflictPayloadUrl = "repotxn/conflict";
-
-// OK for kCommit; else kAborted with the detail as payload.
-absl::Status ToStatus(const CheckResult& result, const Footprint& footprint);
-absl::Status ToStatus(const ConflictDetail& detail);
-
-// The detail that ToStatus() put in, nothing when there is none or it is malformed.
+// The detail of a conflict, or nothing if `status` has another cause.
 std::optional<ConflictDetail> ConflictDetailOf(const absl::Status& status);
 
 }  // namespace repotxn::locks

@@ -6,12 +6,10 @@
 // configuration must not decide (hooks path, file system monitor, ssh command, automatic gc,
 // reflogs, fsync) go on the command line as `-c`, which wins over the repository. Live refs are not
 // advertised through alternates (`core.alternateRefsPrefixes=refs/none`). A configuration file that
-// includes others is refused by CheckRepositoryConfig(): the included file is outside the snapshot
+// includes others is refused: the included file is outside the snapshot
 // and outside the log.
 //
-// Whoever streams to a child by itself (upload-pack) uses ClosedArguments() and ClosedEnvironment()
-// with storage::ChildProcess. They read nothing but the repository's pack.threads, which wins if it
-// is lower than ours. RunGit() is for children whose output is small.
+// RunGit() is for children whose output is small.
 //
 // Thread-safe.
 #ifndef REPOTXN_OBJECTS_GIT_CHILD_H_
@@ -28,7 +26,6 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "storage/os/descriptor.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::objects {
@@ -73,13 +70,6 @@ struct GitCommand {
   std::string program = "git";
 };
 
-// Whole command line: program, `-c` settings, arguments. kInvalidArgument when a field breaks its
-// rule.
-absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& command);
-// Whole environment, each "NAME=value", sorted by name. kInvalidArgument when a field breaks its
-// rule.
-absl::StatusOr<std::vector<std::string>> ClosedEnvironment(const GitCommand& command);
-
 // Whether a repository's configuration file may be used by our children. `text` is the file.
 //
 // Errors
@@ -104,10 +94,6 @@ absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_vi
 using InputSource = std::function<absl::StatusOr<size_t>(absl::Span<char>)>;
 // The whole of `text`.
 InputSource TextSource(std::string text);
-
-// Gives all that `input` has to the child at the other end of `pipe`, which is closed then. A child
-// that wants no more is no error. Errors of the source.
-absl::Status FeedChild(const InputSource& input, storage::OwnedDescriptor pipe);
 
 struct RunLimits {
   // Wall-clock bound; the child is killed when it passes. A source that waits at that moment is

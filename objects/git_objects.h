@@ -116,6 +116,14 @@ absl::StatusOr<std::string> FormatCommit(const Commit& commit, ObjectFormat form
 absl::StatusOr<std::string> FormatTag(const Tag& tag, ObjectFormat format);
 absl::StatusOr<std::string> FormatTree(std::vector<TreeEntry> entries, ObjectFormat format);
 
+// A hole: `referrer` names `missing`, which is nowhere.
+struct MissingLink {
+  ObjectId referrer;
+  ObjectId missing;
+
+  friend auto operator<=>(const MissingLink&, const MissingLink&) = default;
+};
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_GIT_OBJECTS_H_

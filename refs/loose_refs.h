@@ -18,9 +18,9 @@
 #include "absl/strings/string_view.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 
 namespace repotxn::refs {
 

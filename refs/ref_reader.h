@@ -30,9 +30,9 @@
 #include "refs/packed_refs.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 
 namespace repotxn::refs {
 

@@ -2,6 +2,7 @@
 
 #include "absl/status/status.h"
 #include "storage/base/check.h"
+#include "wal/operation.h"
 
 namespace repotxn::refs {
 namespace {

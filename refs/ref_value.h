@@ -12,7 +12,10 @@
 #include "absl/status/statusor.h"
 #include "refs/ref_name.h"
 #include "storage/object_id.h"
-#include "wal/operation.h"
+
+namespace repotxn::wal {
+struct LoggedRefValue;
+}  // namespace repotxn::wal
 
 namespace repotxn::refs {
 

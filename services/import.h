@@ -30,7 +30,7 @@
 #include "storage/progress.h"
 #include "storage/ref_format.h"
 #include "storage/wait_limit.h"
-#include "txn/adoption_plan.h"
+#include "txn/adoption.h"
 #include "txn/object_staging.h"
 #include "txn/repository_path.h"
 #include "wal/lsn.h"

@@ -33,7 +33,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "storage/os/descriptor.h"
+#include "storage/owned_descriptor.h"
 
 namespace repotxn::storage {
 

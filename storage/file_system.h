@@ -30,7 +30,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "storage/base/store_path.h"
+#include "storage/store_path.h"
 
 namespace repotxn::storage {
 

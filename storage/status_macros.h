@@ -24,7 +24,7 @@
 #define REPOTXN_CONCAT_(a, b) REPOTXN_CONCAT_INNER_(a, b)
 
 #define REPOTXN_ASSIGN_OR_RETURN(lhs, expr) \
-  REPOTXN_ASSIGN_OR_RETURN_IMPL_(REPOTXN_CONCAT_(repotxn_or_, __LINE__), lhs, expr)
+  REPOTXN_ASSIGN_OR_RETURN_IMPL_(REPOTXN_CONCAT_(repotxn_or_, __COUNTER__), lhs, expr)
 #define REPOTXN_ASSIGN_OR_RETURN_IMPL_(tmp, lhs, expr)               \
   auto tmp = (expr);                                                 \
   if (ABSL_PREDICT_FALSE(!tmp.ok())) return std::move(tmp).status(); \

@@ -29,15 +29,51 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "objects/write/closure_walk.h"
+#include "objects/git_objects.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "storage/progress.h"
 #include "storage/wait_limit.h"
-#include "txn/adoption_plan.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
+
+// The refusals that have a remedy of their own. Later releases may add kinds.
+enum class RefusalKind : uint8_t {
+  kOther,
+  kSymbolicLink,
+  kSpecialFile,
+  kLockInUse,
+  kGrafts,
+  kRemoteObjects,  // A partial clone, or HTTP alternates.
+  kGitTooOld,
+  kUnknownExtension,
+  kRedirection,
+  kLinkedWorkTree,
+  kNotBare,
+  kWorkTree,
+  kIncludedConfig,
+  kNoRepository,
+  kBadHead,
+  kMissingObject,
+  kBranchIsNoCommit,
+  kFailsFsck,
+  kSharesWithRefused,
+  kPathTaken,
+  kBadAlternates,
+  kExplained,  // The reason ends with the remedy.
+};
+
+// A path in the repository ("" is the whole) and what is to be said about it.
+struct AdoptionFinding {
+  std::string path;
+  std::string reason;
+  RefusalKind kind = RefusalKind::kOther;
+  // The reason already expresses the kind, so a value that was made without one is equal too.
+  friend bool operator==(const AdoptionFinding& a, const AdoptionFinding& b) {
+    return a.path == b.path && a.reason == b.reason;
+  }
+};
 
 struct AdoptOptions {
   // Plans and reports; changes nothing.

@@ -21,6 +21,7 @@
 #include "absl/time/time.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "txn/adoption.h"
 
 namespace repotxn::txn {
 
@@ -37,43 +38,6 @@ struct AdoptionListing {
   // Contents; empty when the file is not there.
   std::string head;
   std::string config;
-};
-
-// The refusals that have a remedy of their own. Later releases may add kinds.
-enum class RefusalKind : uint8_t {
-  kOther,
-  kSymbolicLink,
-  kSpecialFile,
-  kLockInUse,
-  kGrafts,
-  kRemoteObjects,  // A partial clone, or HTTP alternates.
-  kGitTooOld,
-  kUnknownExtension,
-  kRedirection,
-  kLinkedWorkTree,
-  kNotBare,
-  kWorkTree,
-  kIncludedConfig,
-  kNoRepository,
-  kBadHead,
-  kMissingObject,
-  kBranchIsNoCommit,
-  kFailsFsck,
-  kSharesWithRefused,
-  kPathTaken,
-  kBadAlternates,
-  kExplained,  // The reason ends with the remedy.
-};
-
-// A path in the repository ("" is the whole) and what is to be said about it.
-struct AdoptionFinding {
-  std::string path;
-  std::string reason;
-  RefusalKind kind = RefusalKind::kOther;
-  // The reason already expresses the kind, so a value that was made without one is equal too.
-  friend bool operator==(const AdoptionFinding& a, const AdoptionFinding& b) {
-    return a.path == b.path && a.reason == b.reason;
-  }
 };
 
 struct AdoptionPlan {

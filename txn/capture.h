@@ -18,8 +18,6 @@
 #define REPOTXN_TXN_CAPTURE_H_
 
 #include <cstdint>
-#include <map>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -28,8 +26,6 @@
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/id128.h"
-#include "storage/object_id.h"
-#include "txn/directory_state.h"
 
 namespace repotxn::txn {
 
@@ -57,14 +53,12 @@ struct ForeignChange {
   RepositoryId id;
   ForeignKind kind = ForeignKind::kSymlink;
   std::string path;  // inside the repository
-  // For the message of ForeignChangesError(); ForeignChangesOf() leaves it empty.
+  // For the message of the error. ForeignChangesOf() leaves it empty.
   std::string reason = {};
 
   friend bool operator==(const ForeignChange&, const ForeignChange&) = default;
 };
 
-// kFailedPrecondition that carries the list, and names the first of it for people.
-absl::Status ForeignChangesError(const std::vector<ForeignChange>& changes);
 // The list that an error carries; empty when it carries none.
 std::vector<ForeignChange> ForeignChangesOf(const absl::Status& status);
 
@@ -90,24 +84,6 @@ struct CapturedChanges {
   }
   friend bool operator==(const CapturedChanges&, const CapturedChanges&) = default;
 };
-
-// What differs between two looks at a directory. Whether a replaced file has another content, and a touched ref another
-// value, is for whoever can read them. Paths are taken to be those of the files ref format.
-struct DirectoryDifference {
-  std::vector<std::string> put_files, removed_files;                   // sorted
-  std::vector<std::string> made_directories, removed_directories;      // sorted: parents first
-  std::set<std::string> touched_refs;                                  // "HEAD", and files below refs/
-  bool packed_refs_touched = false;
-  std::vector<std::string> loose_objects;                              // "aa/bb…", below objects/
-  std::vector<std::string> packs;                                      // stems, below objects/pack/
-  std::vector<ForeignChange> foreign;                                  // without ids
-};
-DirectoryDifference DiffDirectories(const DirectoryState& before, const DirectoryState& after, ObjectFormat format);
-
-// Values by ref name, HEAD included; absent refs need not be listed.
-using RefValues = std::map<std::string, refs::RefValue>;
-// Refs whose values differ, sorted by name. Names that are no ref names are skipped: they are foreign.
-std::vector<CapturedRef> DiffRefs(const RefValues& before, const RefValues& after);
 
 }  // namespace repotxn::txn
 

@@ -13,14 +13,12 @@
 // nothing: an act needs `misses_min` consecutive rounds that saw the same and `grace` since the first, and looks once
 // more before it acts. At most `acts_max` acts a round, so that a mistake in the catalogue cannot empty a store at once.
 //
-// The decision is pure (Reconciler); the look and the acts are Store::Reconcile().
+// Store::Reconcile() makes one round. Value types; thread-compatible.
 #ifndef REPOTXN_TXN_RECONCILER_H_
 #define REPOTXN_TXN_RECONCILER_H_
 
 #include <cstdint>
-#include <map>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/string_view.h"
@@ -62,21 +60,6 @@ struct ReconcileOptions {
 struct ReconcileReport {
   std::vector<Discrepancy> found;  // sorted
   std::vector<Discrepancy> acted;  // of those
-};
-
-// Remembers what earlier rounds saw and decides what is due. Thread-compatible.
-class Reconciler {
- public:
-  // Takes what a round found (sorted, each once) at `now`; returns what is to be done about, in order.
-  std::vector<Discrepancy> Decide(const std::vector<Discrepancy>& found, absl::Time now,
-                                  const ReconcileOptions& options);
-
- private:
-  struct Seen {
-    int rounds = 0;
-    absl::Time first;
-  };
-  std::map<Discrepancy, Seen> seen_;
 };
 
 }  // namespace repotxn::txn

@@ -12,9 +12,9 @@
 #include <string>
 #include <vector>
 
-#include "storage/base/store_path.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {

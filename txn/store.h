@@ -33,11 +33,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "storage/base/time_histogram.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
-#include "storage/kv/metadata_store.h"
 #include "storage/random.h"
+#include "storage/time_counts.h"
 #include "storage/wait_limit.h"
 #include "txn/adoption.h"
 #include "txn/bucket_options.h"
@@ -52,9 +51,10 @@
 #include "txn/snapshot.h"
 #include "txn/transaction.h"
 #include "txn/verify.h"
-#include "wal/node_name.h"
-#include "wal/peer_link.h"
-#include "wal/sequencer.h"
+
+namespace repotxn::storage {
+class MetadataStore;
+}  // namespace repotxn::storage
 
 namespace repotxn::txn {
 
@@ -65,6 +65,7 @@ class Expunger;
 class Imports;
 class RefHistory;
 class Replica;
+struct Replication;
 
 struct StoreOptions {
   // Make a new store in an empty (or absent) root; otherwise opening one that is not there is kNotFound.
@@ -166,22 +167,12 @@ struct StoreOptions {
   bool take_compact_format = true;
 };
 
-// What makes a store one of several replicas (services/replica.h). All must outlive it and its handles.
-struct Replication {
-  StoreId store;  // the same on every node
-  wal::NodeName self;
-  wal::Sequencer* sequencer = nullptr;
-  wal::PeerLink* link = nullptr;
-  bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
-  bool is_new_copy = false;  // The directory was copied from another node, and has not been open since.
-};
-
 // Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.
 struct Environment {
   storage::FileSystem* file_system = nullptr;  // rooted at the store
   storage::Clock* clock = nullptr;
   storage::Random* random = nullptr;
-  // Of a store that several nodes have; else null.
+  // For cluster::Node.
   const Replication* replication = nullptr;
   // Opens the metadata store; called once, after the root is locked. Unset: RocksDB in meta/.
   std::function<absl::StatusOr<std::unique_ptr<storage::MetadataStore>>()> open_metadata = nullptr;
@@ -305,7 +296,7 @@ class Store {
   //   kPermissionDenied    the process runs as root and the store belongs to another user.
   //   kUnimplemented       written by a newer format level.
   //   kFailedPrecondition  the kernel is older than Linux 5.8, or libgit2 does not detect SHA-1 collisions.
-  // `replication`: when several nodes have the store; must outlive it.
+  // `replication` is for cluster::Node, which opens the store of a cluster.
   static absl::StatusOr<std::unique_ptr<Store>> Open(const std::string& root, const StoreOptions& options,
                                                      const Replication* replication = nullptr);
   // The same over given seams.

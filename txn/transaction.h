@@ -316,9 +316,6 @@ class Transaction {
   absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ScanRefs(const RepositoryId& id,
                                                                                 absl::string_view prefix,
                                                                                 absl::string_view after, int limit);
-  // For the library's own servers (txn/ref_selection.h is not installed): the refs that match any of `prefixes`, at a cost
-  // that does not depend on how many of them are packed.
-  absl::StatusOr<RefSelection> SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes);
   // kFailedPrecondition: expected old value differs at the snapshot, a directory/file conflict with an existing ref,
   // the new object is absent (or not a commit, for HEAD or below refs/heads/), or a deletion names a symbolic ref without
   // `no_deref`. kInvalidArgument: the value is unset or was made from an empty id, such as the commit of a failed merge.
@@ -451,6 +448,8 @@ class Transaction {
  private:
   friend class RefHistory;
   friend class TransactionManager;
+  friend absl::StatusOr<RefSelection> SelectRefs(Transaction& transaction, const RepositoryId& id,
+                                                 std::vector<std::string> prefixes);
   Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
               ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
   template <typename Body>

@@ -32,8 +32,8 @@
 
 #include "absl/status/statusor.h"
 #include "objects/git_child.h"
-#include "storage/base/store_path.h"
 #include "storage/id128.h"
+#include "storage/store_path.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {

@@ -10,13 +10,13 @@
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "services/backup/directory_session.h"
-#include "storage/base/store_path.h"
 #include "storage/bucket.h"
 #include "storage/bucket/bucket_rules.h"
 #include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "storage/store_path.h"
 
 namespace repotxn::admin {
 namespace {

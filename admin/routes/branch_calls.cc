@@ -202,7 +202,7 @@ absl::StatusOr<ObjectId> StartOfBranch(const ShownContent& shown, const BranchWr
   if (write.expected) return ObjectId();
   // A mistyped name must not silently begin an unrelated history.
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection branches,
-                           shown.transaction().SelectRefs(shown.id(), {"refs/heads/"}));
+                           txn::SelectRefs(shown.transaction(), shown.id(), {"refs/heads/"}));
   if (branches.refs.empty()) return ObjectId();
   return absl::NotFoundError(absl::StrCat(
       write.branch.text(),

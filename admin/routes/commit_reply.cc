@@ -13,6 +13,7 @@
 #include "admin/base/error_json.h"
 #include "admin/base/position.h"
 #include "admin/routes/routes.h"
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "protocol/session/staged_pushes.h"
 #include "storage/base/checksum.h"

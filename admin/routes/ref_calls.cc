@@ -43,7 +43,7 @@ absl::StatusOr<absl::flat_hash_set<std::string>> UnpeeledAmong(txn::Transaction&
   }
   if (!may_be_evicted || names.empty()) return names;
   // A packed ref says that it is no tag, which spares a download.
-  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection selection, transaction.SelectRefs(id, std::vector(names.begin(), names.end())));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection selection, txn::SelectRefs(transaction, id, std::vector(names.begin(), names.end())));
   if (!selection.refs.IsPackedPeelingKnown()) return names;
   absl::flat_hash_set<std::string> loose;
   for (const refs::RefList::Override& ref : selection.refs.overrides()) {

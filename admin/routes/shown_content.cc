@@ -166,7 +166,7 @@ absl::StatusOr<bool> ShownContent::IsReached(const ObjectId& oid) const {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_reached, git->IsReached(oid, {head.oid()}));
     if (is_reached) return true;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader->SelectRefs(id_, {""}));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, txn::SelectRefs(*reader, id_, {""}));
   const std::string hex = oid.ToHex();
   std::vector<ObjectId> tips;
   const bool is_no_tip = all.refs.ForEach([&](const refs::RefList::Ref& ref) {

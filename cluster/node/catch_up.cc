@@ -16,6 +16,7 @@
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/replication.h"
 
 namespace repotxn::cluster {
 namespace {

@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
-#include "storage/base/store_path.h"
 #include "storage/bucket/bucket_rules.h"
 #include "storage/s3/s3_address.h"
+#include "storage/store_path.h"
 #include "tests/support/require.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

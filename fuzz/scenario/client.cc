@@ -384,7 +384,7 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Shown(txn.ScanRefs(id, OrEmpty(a[1]), OrEmpty(a[2]), std::stoi(a[3])), ShowListed);
     case kSelectRefs:
       // The prefixes around it match nothing, and show whether only one of a list is locked.
-      return Shown(txn.SelectRefs(id, {"refs/A/", OrEmpty(a[1]), "refs/zz/"}), ShowSelected);
+      return Shown(txn::SelectRefs(txn, id, {"refs/A/", OrEmpty(a[1]), "refs/zz/"}), ShowSelected);
     case kSetRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
     case kSwapRef:

@@ -10,6 +10,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_launch.h"
 #include "objects/child/git_program.h"
 #include "objects/child/pack_threads.h"
 #include "storage/base/guarded_call.h"

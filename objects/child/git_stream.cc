@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "objects/child/git_errors.h"
+#include "objects/child/git_launch.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"
 

@@ -13,8 +13,8 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "objects/format/commit_graph.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

@@ -51,10 +51,10 @@
 #include "objects/read/object_cache.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/open_packs.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

@@ -23,8 +23,8 @@
 #include "absl/container/flat_hash_map.h"
 #include "objects/read/object_cache.h"
 #include "objects/read/object_reader.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

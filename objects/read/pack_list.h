@@ -15,8 +15,8 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "objects/format/git_path.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

@@ -28,9 +28,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::objects {

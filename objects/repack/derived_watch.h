@@ -18,10 +18,10 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

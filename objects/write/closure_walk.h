@@ -24,6 +24,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "objects/git_objects.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 
@@ -38,14 +39,6 @@ struct ClosureWalkOptions {
   // Descriptor of the store's LOCK for the children; -1: none.
   int lock_fd = -1;
   std::string program = "git";
-};
-
-// A hole: `referrer` names `missing`, which is nowhere.
-struct MissingLink {
-  ObjectId referrer;
-  ObjectId missing;
-
-  friend auto operator<=>(const MissingLink&, const MissingLink&) = default;
 };
 
 struct ClosureReport {

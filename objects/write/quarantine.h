@@ -19,9 +19,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
+#include "storage/store_path.h"
 
 namespace repotxn::objects {
 

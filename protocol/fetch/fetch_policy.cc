@@ -87,7 +87,7 @@ absl::StatusOr<FetchPolicy> FetchPolicy::Read(txn::Transaction& txn, const Repos
                                               const Request& request) {
   REPOTXN_ASSIGN_OR_RETURN(FetchPolicy policy, Parse(config, request.settings));
   if (!request.settings.conceals_hidden_refs || policy.hidden_.empty()) return policy;
-  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn.SelectRefs(id, {""}));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn::SelectRefs(txn, id, {""}));
   refs::RefList::Override head{"HEAD", {}};
   REPOTXN_ASSIGN_OR_RETURN(head.value, txn.ReadRef(id, refs::RefName::Head()));
   RefCompleter completer(txn, id, /*peel=*/false);

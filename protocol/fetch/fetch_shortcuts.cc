@@ -48,7 +48,7 @@ absl::StatusOr<bool> AreVisibleTips(txn::Transaction& transaction, const Reposit
   // Most wants are branches or tags, while most refs of a large repository are neither.
   for (const char* const prefix : {"refs/heads/", "refs/tags/", "refs/"}) {
     if (missing.empty()) break;
-    REPOTXN_ASSIGN_OR_RETURN(const auto selection, transaction.SelectRefs(id, {prefix}));
+    REPOTXN_ASSIGN_OR_RETURN(const auto selection, txn::SelectRefs(transaction, id, {prefix}));
     selection.refs.ForEach(visit);
   }
   return missing.empty();

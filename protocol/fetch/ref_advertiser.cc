@@ -223,7 +223,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   if (!is_v2) listing = LsRefsRequest{.peel = true, .prefixes = {""}};
   txn::Transaction& txn = *reading->txn;
   absl::StatusOr<txn::RefSelection> selection =
-      txn.SelectRefs(reading->id, listing ? listing->prefixes : std::vector<std::string>());
+      txn::SelectRefs(txn, reading->id, listing ? listing->prefixes : std::vector<std::string>());
   if (!selection.ok() || (listing && selection->has_unreadable_refs)) return std::nullopt;
   if (session != nullptr &&
       (session->repository != reading->id.ToHex() || selection->changed > session->lsn)) {

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/git_launch.h"
 #include "objects/git_child.h"
 #include "protocol/fetch/fetch_relay.h"
 #include "protocol/fetch/gated_fetch.h"

@@ -4,6 +4,7 @@
 #include <cstddef>
 
 #include "absl/time/clock.h"
+#include "storage/base/limited_wait.h"
 #include "storage/clock.h"
 
 namespace repotxn::protocol {

@@ -47,7 +47,7 @@ absl::Status AppendTipsOf(txn::Transaction& transaction, const RepositoryId& own
   // Branches go first, and are known by the time all refs are walked.
   for (const char* prefix : {"refs/heads/", ""}) {
     if (tips->size() == tips_max) break;
-    REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection listed, transaction.SelectRefs(owner, {prefix}));
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection listed, txn::SelectRefs(transaction, owner, {prefix}));
     listed.refs.ForEach([&](const refs::RefList::Ref& ref) {
       if (ref.hex.empty() || policy.IsHidden(ref.name) || objects::IsRefHidden(hidden, ref.name)) return true;
       const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex);

@@ -269,7 +269,7 @@ absl::Status PushJudge::StageHead(txn::Transaction& txn, const RepositoryId& id,
   if (target.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const RefValue current, txn.ReadRef(id, head.target()));
   if (!current.is_absent()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranchPrefix)}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn::SelectRefs(txn, id, {std::string(kBranchPrefix)}));
   if (!branches.refs.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(target));
   return txn.UpdateRef(id, refs::RefUpdate{RefName::Head(), std::nullopt, RefValue::Symbolic(name),

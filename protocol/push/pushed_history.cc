@@ -104,7 +104,7 @@ absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(NewCommitWalk::Refs wh
       if (value.is_object()) values.push_back(value.oid());
     }
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader_->SelectRefs(id, {""}));
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, txn::SelectRefs(*reader_, id, {""}));
     all.refs.ForEach([&](const refs::RefList::Ref& ref) {
       // A symbolic ref has no value here, and its target is listed too.
       if (const auto oid = ObjectId::FromHex(ref.hex, format()); oid.ok()) values.push_back(*oid);

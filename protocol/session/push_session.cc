@@ -130,7 +130,7 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(txn, id, RefName::Head()));
   may_be_empty_ = head.is_absent();
   if (may_be_empty_) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranches)}));
+    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn::SelectRefs(txn, id, {std::string(kBranches)}));
     may_be_empty_ = branches.refs.empty();
   }
 

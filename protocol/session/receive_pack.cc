@@ -61,7 +61,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
   shown.format = info.format;
   REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id, request.settings));
   if (shown.policy.advertise_session_id) shown.session_id = txn->id().ToHex();
-  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn->SelectRefs(*id, {""}));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn::SelectRefs(*txn, *id, {""}));
   RefCompleter completer(*txn, *id, /*peel=*/false);
   for (refs::RefList::Override& ref : all.refs.overrides()) {
     if (!shown.policy.IsHidden(ref.name)) REPOTXN_RETURN_IF_ERROR(completer.Complete(&ref));

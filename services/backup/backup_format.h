@@ -61,8 +61,8 @@
 #include "absl/time/time.h"
 #include "services/backup.h"
 #include "services/scan/copy_stream.h"
-#include "storage/base/store_path.h"
 #include "storage/id128.h"
+#include "storage/store_path.h"
 #include "wal/format/entry_codec.h"
 
 namespace repotxn::txn::backup {

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
+#include "storage/base/limited_wait.h"
 #include "storage/base/request_slot.h"
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"

@@ -8,6 +8,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "refs/ref_backend.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"

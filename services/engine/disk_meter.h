@@ -11,11 +11,11 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
 #include "storage/fs/tree_walk.h"
+#include "storage/store_path.h"
 #include "txn/activity.h"
 
 namespace repotxn::txn {

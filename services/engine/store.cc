@@ -1,4 +1,5 @@
 #include "services/engine/store_impl.h"
+#include "txn/replication.h"
 #include "txn/state/file_hold.h"
 #include "txn/store.h"
 

@@ -9,8 +9,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 
 namespace repotxn::txn {
 

@@ -3,6 +3,7 @@
 #ifndef REPOTXN_TXN_MAINTENANCE_CATALOGUE_CHECKER_H_
 #define REPOTXN_TXN_MAINTENANCE_CATALOGUE_CHECKER_H_
 
+#include <map>
 #include <atomic>
 #include <optional>
 
@@ -16,6 +17,21 @@
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {
+
+// Remembers what earlier rounds saw and decides what is due. Thread-compatible.
+class Reconciler {
+ public:
+  // Takes what a round found (sorted, each once) at `now`; returns what is to be done about, in order.
+  std::vector<Discrepancy> Decide(const std::vector<Discrepancy>& found, absl::Time now,
+                                  const ReconcileOptions& options);
+
+ private:
+  struct Seen {
+    int rounds = 0;
+    absl::Time first;
+  };
+  std::map<Discrepancy, Seen> seen_;
+};
 
 class CatalogueChecker {
  public:

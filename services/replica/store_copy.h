@@ -46,6 +46,7 @@
 #include "storage/file_system.h"
 #include "storage/random.h"
 #include "storage/wait_limit.h"
+#include "txn/replication.h"
 #include "txn/state/file_hold.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"

@@ -32,8 +32,8 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 #include "wal/peer_link.h"
 
 namespace repotxn::txn {

@@ -19,6 +19,7 @@
 #include "services/shared/reader_pace.h"
 #include "services/shared/shared_state.h"
 #include "storage/base/sync.h"
+#include "txn/replication.h"
 
 namespace repotxn::txn {
 

@@ -18,6 +18,7 @@
 #include "services/shared/shared_table.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
+#include "txn/replication.h"
 #include "txn/retention/change_feed.h"
 #include "txn/retention/checkpointer.h"
 #include "wal/replicated/sequenced_replicator.h"

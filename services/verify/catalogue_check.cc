@@ -7,9 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
-#include "storage/base/store_path.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "storage/store_path.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/verify/closed_store.h"
-#include "storage/base/store_path.h"
 #include "storage/status_macros.h"
+#include "storage/store_path.h"
 #include "txn/format/layout.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/segment.h"

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
+#include "storage/store_path.h"
 
 namespace repotxn::storage {
 

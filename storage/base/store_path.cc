@@ -1,4 +1,4 @@
-#include "storage/base/store_path.h"
+#include "storage/store_path.h"
 
 #include <cstdlib>
 

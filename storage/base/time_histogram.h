@@ -1,7 +1,6 @@
 // Counts how long something took, in buckets whose bounds double.
 //
-// For what happens too often to be written down one by one. A bucket counts the times above the bound before it, up to and
-// including its own: 250 ns, 500 ns, 1 us and so on to 4.194304 s; the last one has no bound.
+// For what happens too often to be written down one by one.
 //
 // Add() costs two relaxed atomic additions: no lock, no allocation, no system call. What is read beside it may have one of
 // the two already and lack the other.
@@ -16,24 +15,11 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <numeric>
 
 #include "absl/time/time.h"
+#include "storage/time_counts.h"
 
 namespace repotxn::storage {
-
-// What a histogram held at a moment.
-struct TimeCounts {
-  static constexpr size_t kBounds = 25;
-  static constexpr int64_t kFirstBoundNanoseconds = 250;
-
-  // Upper bound of a bucket, inclusive. `bucket` < kBounds.
-  static absl::Duration BoundOf(size_t bucket) { return absl::Nanoseconds(kFirstBoundNanoseconds << bucket); }
-  int64_t count() const { return std::accumulate(buckets.begin(), buckets.end(), int64_t{0}); }
-
-  std::array<int64_t, kBounds + 1> buckets = {};  // not cumulative
-  absl::Duration total;
-};
 
 class TimeHistogram {
  public:

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "storage/base/limited_wait.h"
+
 namespace repotxn::storage {
 namespace {
 

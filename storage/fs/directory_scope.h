@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "storage/base/store_path.h"
 #include "storage/os/descriptor.h"
+#include "storage/store_path.h"
 
 namespace repotxn::storage {
 

@@ -6,9 +6,9 @@
 
 #include <memory>
 
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/os/descriptor.h"
+#include "storage/store_path.h"
 
 namespace repotxn::storage {
 

@@ -30,8 +30,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 
 namespace repotxn::storage {
 

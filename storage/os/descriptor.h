@@ -16,30 +16,9 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "storage/owned_descriptor.h"
 
 namespace repotxn::storage {
-
-// Closes its descriptor when destroyed. -1 is none.
-class OwnedDescriptor {
- public:
-  OwnedDescriptor() = default;
-  explicit OwnedDescriptor(int fd) : fd_(fd) {}
-  ~OwnedDescriptor() { Reset(); }
-  OwnedDescriptor(OwnedDescriptor&& other) noexcept : fd_(other.Release()) {}
-  OwnedDescriptor& operator=(OwnedDescriptor&& other) noexcept {
-    if (this != &other) Reset(other.Release());
-    return *this;
-  }
-
-  int get() const { return fd_; }
-  bool is_open() const { return fd_ >= 0; }
-  int Release() { return std::exchange(fd_, -1); }
-  // Closes what is held and takes `fd`.
-  void Reset(int fd = -1);
-
- private:
-  int fd_ = -1;
-};
 
 struct Pipe {
   OwnedDescriptor reader;

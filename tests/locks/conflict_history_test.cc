@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "tests/locks/allocation_counter.h"
 #include "tests/locks/scenario.h"
 

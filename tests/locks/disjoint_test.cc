@@ -13,6 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "locks/conflict_history.h"
 #include "tests/locks/scenario.h"
 #include "tests/runner/labels.h"

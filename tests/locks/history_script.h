@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "locks/conflict_history.h"
 #include "tests/locks/oracle.h"
 

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "locks/conflict_history.h"
 #include "tests/locks/scenario.h"
 

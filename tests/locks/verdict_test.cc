@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/cord.h"
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "tests/locks/scenario.h"
 
 namespace repotxn::locks {

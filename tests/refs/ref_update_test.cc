@@ -7,6 +7,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "refs/ref_error.h"
+#include "refs/ref_staging.h"
 #include "tests/refs/ref_test_util.h"
 #include "tests/support/status_matchers.h"
 

@@ -178,7 +178,7 @@ inline std::vector<Operation> RefOperations() {
         }
       }),
       Reader("SelectRefs", [](const Cast& s, Transaction& t) {
-        const auto selection = t.SelectRefs(s.m, {"refs/heads/m", "refs/heads/n"});
+        const auto selection = txn::SelectRefs(t, s.m, {"refs/heads/m", "refs/heads/n"});
         std::string told = Text(selection.status());
         if (selection.ok()) {
           selection->refs.ForEach([&](const refs::RefList::Ref& ref) {

@@ -9,6 +9,7 @@
 #include "refs/ref_copy.h"
 #include "storage/file_system.h"
 #include "txn/capture.h"
+#include "txn/directory_difference.h"
 
 namespace repotxn::txn {
 

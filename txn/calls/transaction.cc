@@ -1,3 +1,4 @@
+#include "refs/ref_staging.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
 #include "txn/calls/stream_wait.h"
@@ -282,14 +283,15 @@ absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transactio
   });
 }
 
-absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RefSelection> {
+absl::StatusOr<RefSelection> SelectRefs(Transaction& transaction, const RepositoryId& id, std::vector<std::string> prefixes) {
+  StagedChanges* const changes = transaction.changes_.get();
+  return transaction.Call([&](const ActiveCall& call) -> absl::StatusOr<RefSelection> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*transaction.state_, changes, id));
     prefixes = refs::DisjointPrefixes(std::move(prefixes));
     absl::StatusOr<RefSelection> selection =
         repository->live != nullptr
-            ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
+            ? repository->live->SelectRefs(prefixes, changes->snapshot_lsn)
             : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
     if (!selection.ok()) return selection;
     std::vector<refs::RefList::Override> staged;
@@ -301,7 +303,7 @@ absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std
     std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
     selection->refs.Apply(std::move(staged));
     if (repository->live != nullptr) {
-      for (std::string& prefix : prefixes) changes_->reads.ref_prefixes.push_back({id, std::move(prefix)});
+      for (std::string& prefix : prefixes) changes->reads.ref_prefixes.push_back({id, std::move(prefix)});
     }
     return selection;
   });

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "locks/derivation.h"
 #include "locks/verdict.h"
 #include "storage/base/check.h"

@@ -8,6 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "storage/base/check.h"
 #include "storage/base/critical_section.h"
 #include "storage/log.h"

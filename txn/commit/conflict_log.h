@@ -18,6 +18,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
+#include "locks/check_result.h"
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
 #include "storage/base/sync.h"

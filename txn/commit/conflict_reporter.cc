@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "objects/error_detail.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"

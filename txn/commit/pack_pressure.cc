@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "storage/base/limited_wait.h"
 #include "storage/clock.h"
 
 namespace repotxn::txn {

@@ -8,6 +8,7 @@
 #include <optional>
 #include <vector>
 
+#include "locks/check_result.h"
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
 #include "txn/commit/partition.h"

@@ -11,7 +11,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_operations.h"
 #include "storage/base/check.h"
-#include "storage/base/store_path.h"
+#include "storage/store_path.h"
 #include "txn/format/layout.h"
 #include "wal/format/byte_order.h"
 #include "wal/format/note_fields.h"

@@ -10,8 +10,8 @@
 
 #include "absl/strings/string_view.h"
 #include "objects/format/git_path.h"
-#include "storage/base/store_path.h"
 #include "storage/id128.h"
+#include "storage/store_path.h"
 
 namespace repotxn::txn {
 

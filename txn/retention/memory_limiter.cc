@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "locks/check_result.h"
 #include "locks/footprint.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_launch.h"
 #include "objects/child/id_file.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"

@@ -15,6 +15,7 @@
 #include "absl/container/inlined_vector.h"
 #include "locks/derivation.h"
 #include "locks/intent_queue.h"
+#include "refs/ref_staging.h"
 #include "refs/ref_update.h"
 #include "storage/wait_limit.h"
 #include "txn/commit/conflict_log.h"

@@ -26,9 +26,9 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "storage/store_path.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {

@@ -10,9 +10,9 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "storage/base/store_path.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 
 namespace repotxn::txn {
 

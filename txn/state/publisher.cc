@@ -1,6 +1,7 @@
 #include "txn/state/publisher.h"
 
 #include "storage/base/check.h"
+#include "storage/base/limited_wait.h"
 
 namespace repotxn::txn {
 

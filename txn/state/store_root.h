@@ -10,6 +10,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "txn/replication.h"
 #include "txn/state/disk_space.h"
 #include "txn/state/evictable_file_system.h"
 #include "txn/state/leftovers.h"

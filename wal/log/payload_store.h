@@ -40,9 +40,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
+#include "storage/store_path.h"
 #include "wal/format/entry_codec.h"
 #include "wal/operation.h"
 

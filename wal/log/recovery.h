@@ -56,8 +56,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "storage/store_path.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/segment.h"
 #include "wal/lsn.h"

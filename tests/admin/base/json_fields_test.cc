@@ -10,6 +10,7 @@
 #include "admin/routes/commit_reply.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
 #include "storage/base/client_message.h"

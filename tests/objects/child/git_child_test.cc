@@ -10,6 +10,7 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "objects/child/git_launch.h"
 #include "objects/error_detail.h"
 #include "objects/git_stream.h"
 #include "tests/objects/git_sandbox.h"

@@ -1,5 +1,6 @@
 #include "txn/reconciler.h"
 
+#include "services/repair/catalogue_checker.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::testing {

@@ -1,5 +1,4 @@
 // Paths: the lexical rule as a table, and the kernel's refusal of what a table cannot see.
-#include "storage/base/store_path.h"
 
 #include <cerrno>
 #include <fstream>
@@ -12,6 +11,7 @@
 #include "gtest/gtest.h"
 #include "storage/base/errno_status.h"
 #include "storage/posix_file_system.h"
+#include "storage/store_path.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 

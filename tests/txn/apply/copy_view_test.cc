@@ -24,6 +24,7 @@
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
+#include "txn/replication.h"
 #include "txn/state/stored_level.h"
 
 namespace repotxn::testing {

@@ -2,11 +2,13 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/match.h"
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
 #include "refs/ref_error.h"
 #include "tests/support/seeded_random.h"
 #include "tests/txn/world.h"
+#include "txn/directory_difference.h"
 #include "txn/directory_state.h"
 
 namespace repotxn::testing {

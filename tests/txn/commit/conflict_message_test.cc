@@ -9,6 +9,7 @@
 #include "absl/strings/str_replace.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"

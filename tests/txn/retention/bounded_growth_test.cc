@@ -4,6 +4,7 @@
 #include <set>
 #include <thread>
 
+#include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "services/housekeeping/housekeeping.h"
 #include "services/repair/reconcile_scan.h"

@@ -1,4 +1,4 @@
-#include "refs/ref_update.h"
+#include "refs/ref_staging.h"
 
 #include <algorithm>
 #include <utility>
