@@ -34,22 +34,16 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "cluster/health/damage_reports.h"
-#include "cluster/health/recovery.h"
 #include "cluster/members.h"
 #include "cluster/node_options.h"
 #include "cluster/read_index.h"
-#include "services/replica.h"
+#include "cluster/recovery.h"
+#include "cluster/survey.h"
+#include "txn/replica.h"
 #include "txn/store.h"
+#include "wal/peer_link.h"
 
 namespace repotxn::cluster {
-
-struct ClusterStatus {
-  std::optional<wal::ReplicaRecord> record;
-  std::optional<wal::LogHead> head;
-  std::optional<wal::LogPosition> trim;
-  std::vector<MemberStatus> members;
-};
 
 class Node {
  public:
@@ -76,7 +70,7 @@ class Node {
   ReadIndex* reads();
   // The authenticated link to the other nodes, for methods of the embedder. At most kEmbedderCallsMax of their handlers may run at
   // once, so that replication always finds a thread. Remove the handlers before the node is destroyed.
-  GrpcPeerLink* link();
+  wal::PeerLink* link();
   static constexpr int kEmbedderCallsMax = 1024;
 
   // Whether it is one of the replicas, as far as it knows.

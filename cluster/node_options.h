@@ -23,15 +23,16 @@
 #ifndef REPOTXN_CLUSTER_NODE_OPTIONS_H_
 #define REPOTXN_CLUSTER_NODE_OPTIONS_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "cluster/etcd/etcd_usage.h"
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
 #include "wal/node_name.h"
@@ -39,6 +40,27 @@
 namespace repotxn::cluster {
 
 struct EtcdOptions;
+
+// Whether the node compacts etcd, which discards the old revisions of every program's keys.
+enum class EtcdCompaction : uint8_t {
+  kAuto,  // Only while the node can see that all keys belong to stores.
+  kOn,
+  kOff,
+};
+
+struct EtcdSpaceOptions {
+  static constexpr int64_t kRetentionMin = 64 << 10;
+  static constexpr int64_t kQuotaMin = 1 << 20;
+
+  EtcdCompaction compact = EtcdCompaction::kAuto;
+  // The most bytes of log entries to keep in etcd. A small or shared quota lowers it.
+  int64_t retention_bytes = int64_t{128} << 20;
+  // etcd's --quota-backend-bytes, or 0 to detect it.
+  int64_t quota_bytes = 0;
+  // Optional. Finds the quota of an etcd before 3.6, whose API does not report it. A thread of the
+  // node calls it about once a minute, and Node::Stop() waits for it.
+  std::function<std::optional<int64_t>()> read_quota = nullptr;
+};
 
 // Paths of PEM files. Between nodes, all three or none. For etcd, `ca` and the other two are independent.
 struct CertificateFiles {

@@ -22,7 +22,10 @@
 #include "wal/lsn.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
-#include "wal/sequencer.h"
+
+namespace repotxn::wal {
+class Sequencer;
+}  // namespace repotxn::wal
 
 namespace repotxn::cluster {
 

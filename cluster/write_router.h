@@ -10,8 +10,8 @@
 #ifndef REPOTXN_CLUSTER_WRITE_ROUTER_H_
 #define REPOTXN_CLUSTER_WRITE_ROUTER_H_
 
-#include <atomic>
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -20,8 +20,6 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
-#include "cluster/node/write_drain.h"
-#include "cluster/node/write_gate.h"
 #include "wal/node_name.h"
 
 namespace repotxn::cluster {
@@ -48,11 +46,13 @@ class WriteRouter {
  public:
   using Serve = absl::FunctionRef<void()>;
   using Forward = absl::FunctionRef<ForwardResult(const OwnerAddress&)>;
-  using KeepWaiting = WriteDrain::KeepWaiting;
+  // Called several times a second during a wait. An error ends the wait with that error.
+  using KeepWaiting = absl::FunctionRef<absl::Status()>;
 
   static constexpr absl::Duration kDrainTimeout = absl::Seconds(10);
 
-  explicit WriteRouter(Node* node) : node_(node) {}
+  explicit WriteRouter(Node* node);
+  ~WriteRouter();
 
   // Calls `serve` if this node owns the log, and `forward` otherwise. Waits for a handover in
   // progress, then up to Node::FailOverTime() for a reachable owner. OK means that the
@@ -67,7 +67,7 @@ class WriteRouter {
   absl::Status Write(absl::string_view key, Serve serve, Forward forward);
   // Whether a handover is waiting for writes. An upload that is received completely before Write()
   // is called does not delay it.
-  bool is_handing_over() const { return drain_.is_running(); }
+  bool is_handing_over() const;
 
   // Like Write(), for requests that commit nothing, such as membership changes. It also works on a
   // node that is not a member, and `serve` may hand the log over.
@@ -88,7 +88,7 @@ class WriteRouter {
   absl::StatusOr<Handover> HandOver(const wal::NodeName& to = {},
                                     absl::Duration drain_timeout = kDrainTimeout);
   // The same without a time limit. It waits for other handovers and for slow writes
-  // (cluster/node/write_drain.h) until `keep_waiting` returns an error, and then returns that. The
+  // until `keep_waiting` returns an error, and then returns that. The
   // wait also ends, with kUnavailable, when this node loses the log or HandOverToStop() is called.
   absl::StatusOr<Handover> HandOverWhenIdle(const wal::NodeName& to, KeepWaiting keep_waiting);
 
@@ -115,9 +115,8 @@ class WriteRouter {
   absl::StatusOr<wal::NodeName> ChooseSuccessor(const wal::NodeName& to);
 
   Node* const node_;
-  WriteDrain drain_;
-  WriteGate gate_;
-  std::atomic<bool> is_stopping_{false};
+  struct Writes;
+  const std::unique_ptr<Writes> writes_;
 };
 
 }  // namespace repotxn::cluster

@@ -7,7 +7,7 @@
 
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
 #include "txn/consumers.h"
 #include "wal/replicated/sequenced_replicator.h"
@@ -71,7 +71,7 @@ absl::StatusOr<Reply> DropLogConsumer(const Matched& matched) {
 }  // namespace
 
 Reply ReplyFromThisNode(txn::Store& store, Json body) {
-  if (store.replica() != nullptr) body["node"] = store.replica()->log()->self().plain().text();
+  if (store.replica() != nullptr) body["node"] = txn::ReplicaEngine::Of(&store)->log()->self().plain().text();
   return {200, std::move(body)};
 }
 

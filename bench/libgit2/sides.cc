@@ -16,6 +16,7 @@
 #include "absl/time/clock.h"
 #include "bench/libgit2/hosted_store.h"
 #include "bench/support/many_refs.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

@@ -10,6 +10,7 @@
 
 #include "absl/strings/numbers.h"
 #include "bench/support/logged_errors.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 
 // Linters parse this file without the flags of the benchmarks.

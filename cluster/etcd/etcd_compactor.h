@@ -19,7 +19,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/etcd/etcd_sequencer.h"
-#include "cluster/etcd/etcd_usage.h"
+#include "cluster/survey.h"
 #include "storage/clock.h"
 #include "storage/wait_limit.h"
 

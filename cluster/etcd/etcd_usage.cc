@@ -1,4 +1,4 @@
-#include "cluster/etcd/etcd_usage.h"
+#include "cluster/survey.h"
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"

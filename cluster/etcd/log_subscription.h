@@ -12,7 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/base/row_watch.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/clock.h"
 
 namespace repotxn::cluster {
@@ -24,7 +24,7 @@ class LogSubscription {
   using Subscribe = std::function<absl::StatusOr<std::unique_ptr<RowWatch>>(const wal::KeyRange&)>;
 
   // `replica` and `clock` must outlive this object.
-  LogSubscription(txn::Replica* replica, storage::Clock* clock, Subscribe subscribe)
+  LogSubscription(txn::ReplicaEngine* replica, storage::Clock* clock, Subscribe subscribe)
       : replica_(replica), clock_(clock), subscribe_(std::move(subscribe)) {}
 
   // Goes on with a watch that began earlier.
@@ -47,7 +47,7 @@ class LogSubscription {
   // Drops the rows of `ahead_` that the node has, and refills it from the watch without waiting.
   void LookAhead();
 
-  txn::Replica* const replica_;
+  txn::ReplicaEngine* const replica_;
   storage::Clock* const clock_;
   const Subscribe subscribe_;
   std::unique_ptr<RowWatch> watch_;

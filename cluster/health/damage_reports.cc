@@ -7,7 +7,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/scan/stored_damage.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"
@@ -24,7 +24,7 @@ constexpr size_t kDamageAnswerBytesMax = 32 << 10;
 
 }  // namespace
 
-DamageReports::DamageReports(txn::Store* store, wal::PeerLink* link) : store_(store), link_(link) {
+DamageCollector::DamageCollector(txn::Store* store, wal::PeerLink* link) : store_(store), link_(link) {
   link_->Serve(kDamageMethod,
                [this](const wal::PeerRequest& request, const wal::ByteSource&,
                       const wal::ByteSink&) -> absl::StatusOr<std::string> {
@@ -32,9 +32,9 @@ DamageReports::DamageReports(txn::Store* store, wal::PeerLink* link) : store_(st
                });
 }
 
-DamageReports::~DamageReports() { link_->Serve(kDamageMethod, nullptr); }
+DamageCollector::~DamageCollector() { link_->Serve(kDamageMethod, nullptr); }
 
-std::string DamageReports::Answer(Depth depth) {
+std::string DamageCollector::Answer(Depth depth) {
   txn::PeerDamage answer;
   std::map<RepositoryId, txn::RepositoryScrub> damaged;
   if (depth == Depth::kRead) {
@@ -66,10 +66,10 @@ std::string DamageReports::Answer(Depth depth) {
   return txn::EncodePeerDamage(answer);
 }
 
-absl::StatusOr<NodeDamage> DamageReports::Ask(const wal::NodeName& node, Depth depth) {
+absl::StatusOr<NodeDamage> DamageCollector::Ask(const wal::NodeName& node, Depth depth) {
   const bool reads = depth == Depth::kRead;
   REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
-                           node == store_->replica()->log()->self()
+                           node == txn::ReplicaEngine::Of(store_)->log()->self()
                                ? Answer(depth)
                                : link_->Call(node, kDamageMethod, reads ? "read" : "", {}, {},
                                              reads ? 2 * kDamageReadTime : kRoundTripTimeout));
@@ -78,7 +78,7 @@ absl::StatusOr<NodeDamage> DamageReports::Ask(const wal::NodeName& node, Depth d
   return NodeDamage{node, std::move(told.lines), told.is_metadata_damaged, told.was_fully_read};
 }
 
-std::vector<NodeDamage> DamageReports::Collect(const std::vector<wal::NodeName>& nodes,
+std::vector<NodeDamage> DamageCollector::Collect(const std::vector<wal::NodeName>& nodes,
                                                Depth depth) {
   std::vector<std::future<absl::StatusOr<NodeDamage>>> answers;
   answers.reserve(nodes.size());

@@ -8,28 +8,19 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "cluster/survey.h"
 #include "txn/store.h"
 #include "wal/peer_link.h"
 
 namespace repotxn::cluster {
 
-struct NodeDamage {
-  wal::NodeName node;
-  std::vector<std::string> findings;  // One printable line each.
-  bool is_metadata_damaged = false;
-  bool was_fully_read = false;  // For this report.
-};
-
-class DamageReports {
+class DamageCollector {
  public:
   // Answers other nodes until it is destroyed.
-  DamageReports(txn::Store* store, wal::PeerLink* link);
-  ~DamageReports();
+  DamageCollector(txn::Store* store, wal::PeerLink* link);
+  ~DamageCollector();
 
-  enum class Depth : uint8_t {
-    kKnown,  // The results of earlier scrubs.
-    kRead,   // Each node first verifies checksums, for at most ten seconds.
-  };
+  using Depth = DamageReports::Depth;
   // Asks the nodes in parallel. Those that do not answer, or have no scrubber, are left out.
   std::vector<NodeDamage> Collect(const std::vector<wal::NodeName>& nodes, Depth depth);
 

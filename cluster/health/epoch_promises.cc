@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
+#include "cluster/health/node_recovery.h"
 #include "cluster/health/peer_positions.h"
-#include "cluster/health/recovery.h"
 #include "cluster/promise.pb.h"
 #include "services/replica/promised_epoch.h"
 #include "storage/base/check.h"

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "cluster/members.h"
+#include "cluster/peers/member_directory.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/unknown_outcome.h"

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "cluster/peers/stoppable_link.h"
+#include "services/replica/replica_engine.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 
@@ -40,7 +41,7 @@ int64_t RetentionWithin(int64_t wanted, int64_t quota, int64_t stores) {
 EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, GrpcPeerLink* link,
                        EtcdSpaceOptions options, absl::Duration lease)
     : store_(store),
-      log_(store->replica()->log()),
+      log_(txn::ReplicaEngine::Of(store)->log()),
       etcd_(etcd),
       link_(link),
       options_(std::move(options)),
@@ -89,7 +90,7 @@ void EtcdUpkeep::Run() {
     const bool is_owner = log_->is_owner();
     const bool has_changed_role = std::exchange(was_owner, is_owner) != is_owner;
     const int64_t appended = log_->sizes().bytes_appended();
-    const int64_t payload = store_->replica()->kept_payload()->bytes_committed();
+    const int64_t payload = txn::ReplicaEngine::Of(store_)->kept_payload()->bytes_committed();
     if (has_changed_role || appended >= due_at_bytes || payload >= due_at_payload ||
         clock->Monotonic() >= due_at) {
       const bool is_done = RunRound(&retention);
@@ -128,7 +129,7 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
 
   if (absl::IsUnavailable(revision.status())) return false;  // The node logs this outage.
   if (stop_.stop_requested()) return false;
-  absl::Status status = store_->replica()->ReportAndTrim(UINT64_MAX);
+  absl::Status status = txn::ReplicaEngine::Of(store_)->ReportAndTrim(UINT64_MAX);
   const bool is_full = usage.is_full || absl::IsResourceExhausted(status);
   const absl::StatusOr<bool> is_done =
       retention->Enforce(usage.retention_bytes, is_full, stop_.get_token());

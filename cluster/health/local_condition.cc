@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
@@ -103,13 +103,13 @@ bool LocalCondition::HasFailedWrite() const {
 }
 
 bool LocalCondition::IsStuck() const {
-  if (store_->replica()->is_stalled()) return true;
+  if (txn::ReplicaEngine::Of(store_)->is_stalled()) return true;
   const storage::MutexLock lock(&mutex_);
   return !apply_failure_.ok();
 }
 
 NodeReport LocalCondition::Report() {
-  txn::Replica* const replica = store_->replica();
+  txn::ReplicaEngine* const replica = txn::ReplicaEngine::Of(store_);
   NodeReport report;
   report.is_owner = replica->Status().refusal.ok();
   report.format_level = wal::kNewestFormatLevel;

@@ -4,8 +4,9 @@
 #include <chrono>
 #include <utility>
 
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 #include "services/replica/membership.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"
 
@@ -29,7 +30,7 @@ int64_t PayloadLimit(int64_t free_bytes, bool is_member_absent) {
 
 absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
                                            const storage::CancellationToken& stop) {
-  txn::Replica* const replica = store_->replica();
+  txn::ReplicaEngine* const replica = txn::ReplicaEngine::Of(store_);
   txn::PayloadUsage payload = replica->kept_payload()->MeasureAbove(replica->trimmed_lsn());
   payload_limit_ = PayloadLimit(payload.free_bytes, /*is_member_absent=*/true);
   const auto is_too_much = [&] { return payload.BytesAbove(wal::Lsn::Zero()) > payload_limit_; };
@@ -86,7 +87,7 @@ absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
 std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& node,
                                                            wal::Lsn wanted) const {
   const bool is_self = node == log_->self();
-  const auto look = [&] { return is_self ? store_->replica()->View() : AskForView(link_, node); };
+  const auto look = [&] { return is_self ? txn::ReplicaEngine::Of(store_)->View() : AskForView(link_, node); };
   std::optional<wal::ReplicaView> view = look();
   if (!view || view->applied.lsn >= wanted) return view;
   const absl::Status taken =

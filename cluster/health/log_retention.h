@@ -22,8 +22,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "services/replica.h"
 #include "services/replica/kept_payload.h"
+#include "services/replica/replica_engine.h"
 #include "storage/wait_limit.h"
 #include "txn/store.h"
 #include "wal/node_name.h"
@@ -40,7 +40,7 @@ class LogRetention {
  public:
   // With std::launch::deferred, other nodes are called on the thread of Enforce().
   LogRetention(txn::Store* store, wal::PeerLink* link, std::launch calls = std::launch::async)
-      : store_(store), log_(store->replica()->log()), link_(link), calls_(calls) {}
+      : store_(store), log_(txn::ReplicaEngine::Of(store)->log()), link_(link), calls_(calls) {}
 
   // Does one round, which does not wait long for other nodes. Returns false if another round
   // should follow soon. A follower leaves the work to the owner until the limit is clearly

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 #include "storage/base/thread.h"
 
 namespace repotxn::cluster {

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "cluster/base/timeouts.h"
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 #include "services/shared/peer_methods.h"
 #include "storage/base/thread.h"
 #include "storage/status_macros.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "cluster/members.h"
+#include "cluster/peers/member_directory.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "wal/peer_link.h"

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "cluster/health/local_condition.h"
-#include "cluster/health/recovery.h"
-#include "services/replica.h"
+#include "cluster/health/node_recovery.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
@@ -22,7 +22,7 @@ constexpr int64_t kCopySpareBytes = 16 << 20;
 
 bool StallWatch::NeedsCopy(const absl::Status& followed, absl::Duration now) {
   const bool is_final = absl::IsDataLoss(followed);
-  const bool may_pass = absl::IsUnavailable(followed) && !store_->replica()->is_stalled();
+  const bool may_pass = absl::IsUnavailable(followed) && !txn::ReplicaEngine::Of(store_)->is_stalled();
   const bool lacks_space = storage::IsOutOfSpace(followed);
   if (!lacks_space && ((!is_final && !may_pass) || LocalErrnoOf(followed) != 0)) {
     stalled_at_ = wal::Lsn::Max();
@@ -44,7 +44,7 @@ bool StallWatch::NeedsCopy(const absl::Status& followed, absl::Duration now) {
 }
 
 absl::StatusOr<bool> StallWatch::WouldOnlyACopyFit() {
-  wal::SequencedReplicator* const log = store_->replica()->log();
+  wal::SequencedReplicator* const log = txn::ReplicaEngine::Of(store_)->log();
   for (int i = 0; i < kBatchesAheadPerLook; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> rows,
                              log->ReadEntries(read_ahead_to_.Next(), kRowsAheadPerBatch));
@@ -71,7 +71,7 @@ absl::StatusOr<bool> StallWatch::WouldOnlyACopyFit() {
 }
 
 absl::StatusOr<bool> StallWatch::HasSource() {
-  wal::SequencedReplicator* const log = store_->replica()->log();
+  wal::SequencedReplicator* const log = txn::ReplicaEngine::Of(store_)->log();
   const wal::ReplicaView own = log->View();
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log->ReadRows());
   if (!rows.record || wal::IsAheadOf(rows, own)) return false;

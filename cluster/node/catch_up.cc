@@ -8,9 +8,10 @@
 #include "cluster/base/node_report.h"
 #include "cluster/etcd/spooled_watch.h"
 #include "cluster/health/local_condition.h"
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 #include "cluster/node/ownership.h"
 #include "cluster/node/surveyor.h"
+#include "services/replica/replica_engine.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/random.h"
@@ -37,7 +38,7 @@ constexpr int64_t kSpoolBytesMax = int64_t{1} << 30;
 }  // namespace
 
 CatchUp::CatchUp(const NodeOptions& options, std::string root, storage::FileSystem* file_system,
-                 EtcdSequencer* sequencer, GrpcPeerLink* link, Members* members)
+                 EtcdSequencer* sequencer, GrpcPeerLink* link, MemberDirectory* members)
     : options_(options),
       root_(std::move(root)),
       keys_(options.store),
@@ -276,7 +277,7 @@ absl::Status CatchUp::FollowTo(wal::Lsn target, txn::Store* store, LogSubscripti
     }
     if (!IsWorthWaitingFor(applied.status())) REPOTXN_RETURN_IF_ERROR(applied.status());
     if (!applied.ok()) REPOTXN_RETURN_IF_ERROR(PauseAfter(applied.status()));
-    const wal::LogPosition checkpoint = store->replica()->View().applied;
+    const wal::LogPosition checkpoint = txn::ReplicaEngine::Of(store)->View().applied;
     const storage::MutexLock lock(&mutex_);
     applied_ = checkpoint;
   }
@@ -290,7 +291,7 @@ absl::Status CatchUp::Follow(txn::Store* store, LogSubscription* subscription) {
   // the rest.
   for (wal::Lsn target = *complete_at_;;) {
     const absl::Duration begun = storage::MonotonicNow();
-    const auto rows = store->replica()->log()->ReadRows();
+    const auto rows = txn::ReplicaEngine::Of(store)->log()->ReadRows();
     if (rows.ok() && rows->head) target = std::max(target, rows->head->position.lsn);
     REPOTXN_RETURN_IF_ERROR(FollowTo(target, store, subscription));
     // A pass also counts as short if a round trip or two to etcd were all that it needed.

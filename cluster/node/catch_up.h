@@ -17,11 +17,11 @@
 #include "absl/status/statusor.h"
 #include "cluster/etcd/etcd_sequencer.h"
 #include "cluster/etcd/log_subscription.h"
-#include "cluster/members.h"
 #include "cluster/node_options.h"
+#include "cluster/peers/member_directory.h"
 #include "cluster/peers/stoppable_link.h"
 #include "services/replica/held_log.h"
-#include "services/store_copy.h"
+#include "services/replica/store_copy.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 
@@ -31,7 +31,7 @@ class CatchUp {
  public:
   // `root` is the path of `file_system`.
   CatchUp(const NodeOptions& options, std::string root, storage::FileSystem* file_system,
-          EtcdSequencer* sequencer, GrpcPeerLink* link, Members* members);
+          EtcdSequencer* sequencer, GrpcPeerLink* link, MemberDirectory* members);
   // Lets the source free its log.
   ~CatchUp();
   CatchUp(const CatchUp&) = delete;
@@ -72,7 +72,7 @@ class CatchUp {
   const wal::ReplicaKeys keys_;
   storage::FileSystem* const file_system_;
   EtcdSequencer* const sequencer_;
-  Members* const members_;
+  MemberDirectory* const members_;
   GrpcPeerLink* const whole_link_;
   StoppableLink link_;
 

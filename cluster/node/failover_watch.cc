@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "cluster/peers/owner_watch.h"
+#include "services/replica/replica_engine.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 
@@ -16,7 +17,7 @@ constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
 
 void FailoverWatch::WatchOwner() {
   OwnerWatch watch(self_, link_, storage::Clock::System());
-  wal::SequencedReplicator* const log = store_->replica()->log();
+  wal::SequencedReplicator* const log = txn::ReplicaEngine::Of(store_)->log();
   bool was_silent = false;
   while (!worker_.stop_requested()) {
     // NodeRounds is blocked then, and cannot hand over.

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -23,7 +23,7 @@ bool IsSameEntry(const AddressBook::value_type& a, const AddressBook::value_type
 
 void MemberUpkeep::Start(absl::Duration round_time) {
   worker_.StartAtOpening([this, round_time] {
-    const wal::SequencedReplicator* const log = store_->replica()->log();
+    const wal::SequencedReplicator* const log = txn::ReplicaEngine::Of(store_)->log();
     int rounds_left = 0;
     do {
       const auto record = log->record();
@@ -43,7 +43,7 @@ void MemberUpkeep::Start(absl::Duration round_time) {
 }
 
 absl::Status MemberUpkeep::SaveAddresses() {
-  const auto record = store_->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(store_)->log()->record();
   if (!record) return absl::OkStatus();
   AddressBook book;
   for (const wal::NodeName& member : record->replicas) {

@@ -9,10 +9,11 @@
 #include <cstdint>
 
 #include "absl/time/time.h"
-#include "cluster/members.h"
+#include "cluster/base/reader_rows.h"
 #include "cluster/node/address_book.h"
-#include "cluster/node/reader_rows.h"
 #include "cluster/node/reader_trim.h"
+#include "cluster/peers/member_directory.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/worker.h"
 #include "storage/file_system.h"
 #include "txn/store.h"
@@ -21,12 +22,12 @@ namespace repotxn::cluster {
 
 class MemberUpkeep {
  public:
-  MemberUpkeep(txn::Store* store, storage::FileSystem* file_system, Members* members,
+  MemberUpkeep(txn::Store* store, storage::FileSystem* file_system, MemberDirectory* members,
                absl::Duration lease)
       : store_(store),
         file_system_(file_system),
         members_(members),
-        reader_trim_(store->replica()->log(), ReaderPatience(lease)),
+        reader_trim_(txn::ReplicaEngine::Of(store)->log(), ReaderPatience(lease)),
         saved_(ReadAddressBook(*file_system)) {}
 
   void Start(absl::Duration round_time);
@@ -39,7 +40,7 @@ class MemberUpkeep {
 
   txn::Store* const store_;
   storage::FileSystem* const file_system_;
-  Members* const members_;
+  MemberDirectory* const members_;
   // Only the thread uses these four.
   ReaderTrim reader_trim_;
   AddressBook saved_;

@@ -30,6 +30,7 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/owner_watch.h"
 #include "services/replica/promised_epoch.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
@@ -54,6 +55,8 @@ class Node::Impl {
   explicit Impl(const NodeOptions& options) : options_(options), keys_(options.store) {}
   ~Impl() { epochs_.Attach(nullptr); }
 
+  txn::ReplicaEngine* replica() const { return txn::ReplicaEngine::Of(store_.get()); }
+
   absl::Status Open(const std::string& root, const txn::StoreOptions& store_options, const std::function<void()>& restart) {
     REPOTXN_ASSIGN_OR_RETURN(LoadedCertificates certificates, LoadNodeCertificates(options_));
     profile_.SetCertificateExpiry(certificates.expiry);
@@ -74,7 +77,7 @@ class Node::Impl {
     sequencer_->identity()->Bind(bound.value_or(0));
     epochs_.SetPromised(txn::ReadPromisedEpoch(*file_system_).value_or(0));  // OpenStore() repairs or reports an error.
     REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
-    members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
+    members_ = std::make_unique<MemberDirectory>(options_, self_, sequencer_.get(), link_.get());
     members_->Remember(ReadAddressBook(*file_system_));
     replication_ = {options_.store, self_, sequencer_.get(), link_.get(), options_.is_reader};
     if (options_.is_reader) {
@@ -85,15 +88,15 @@ class Node::Impl {
     if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
       storage::LogWarning(absl::StrCat("cannot save the disk's name; the next start tries again: ", saved.message()));
     }
-    damage_ = std::make_unique<DamageReports>(store_.get(), link_.get());
-    members_->Attach(store_->replica());
-    if (listing_) listing_->Attach(store_->replica());
+    damage_ = std::make_unique<DamageCollector>(store_.get(), link_.get());
+    members_->Attach(replica());
+    if (listing_) listing_->Attach(replica());
     condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
-    faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
-    binding_ = std::make_unique<EtcdBinding>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
-    promises_ = std::make_unique<EpochPromises>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
-    store_->replica()->SetClaimCheck(std::bind_front(&EpochPromises::Collect, promises_.get()));
-    recovery_ = std::make_unique<Recovery>(store_->replica(), members_.get(), link_.get(), file_system_.get(), options_.names(),
+    faults_ = std::make_unique<FaultWatch>(condition_.get(), replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
+    binding_ = std::make_unique<EtcdBinding>(file_system_.get(), sequencer_.get(), replica()->log(), link_.get());
+    promises_ = std::make_unique<EpochPromises>(file_system_.get(), sequencer_.get(), replica()->log(), link_.get());
+    replica()->SetClaimCheck(std::bind_front(&EpochPromises::Collect, promises_.get()));
+    recovery_ = std::make_unique<NodeRecovery>(replica(), members_.get(), link_.get(), file_system_.get(), options_.names(),
                                            [this] { signal_.BeginAgain(); }, binding_.get());
     ownership_ = std::make_unique<Ownership>(options_, self_, store_.get(), sequencer_.get(), link_.get(), members_.get(),
                                              faults_.get(), recovery_.get(), &signal_);
@@ -111,14 +114,14 @@ class Node::Impl {
       REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn newest, store_->ReadBarrier());
       return absl::StrCat(newest.value());
     });
-    surveyor_ = std::make_unique<Surveyor>(store_->replica(), members_.get(), recovery_.get(), faults_.get(), sequencer_.get(),
+    surveyor_ = std::make_unique<Surveyor>(replica(), members_.get(), recovery_.get(), faults_.get(), sequencer_.get(),
                                            link_.get(), options_.lease, [this](NodeReport* report) { profile_.Describe(report); });
-    positions_ = std::make_unique<PeerPositions>(store_->replica()->log(), link_.get());
+    positions_ = std::make_unique<PeerPositions>(replica()->log(), link_.get());
     reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease,
                                          [this] { return positions_->Newest(); });
-    store_->replica()->freshness()->SetSource(std::bind_front(&ReadIndex::CatchUp, reads_.get()));
-    store_->replica()->freshness()->SetReadSource(std::bind_front(&ReadIndex::CatchUpForRead, reads_.get()));
-    hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
+    replica()->freshness()->SetSource(std::bind_front(&ReadIndex::CatchUp, reads_.get()));
+    replica()->freshness()->SetReadSource(std::bind_front(&ReadIndex::CatchUpForRead, reads_.get()));
+    hearsay_ = std::make_unique<PeerHearsay>(replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
     rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), link_.get(), subscription_.get(),
                                            members_.get(), damage_.get(), condition_.get(), faults_.get(), hearsay_.get(),
@@ -143,7 +146,7 @@ class Node::Impl {
   absl::Status Stop() {
     if (!signal_.Stop()) return absl::OkStatus();
     upkeep_->RequestStop();
-    store_->replica()->log()->StopTrimming();
+    replica()->log()->StopTrimming();
     member_upkeep_->worker()->RequestStop();
     for (storage::Worker* const worker : Workers()) worker->Stop();
     for (const absl::string_view method : {kTakeOverMethod, kBarrierMethod}) link_->Serve(method, nullptr);
@@ -174,21 +177,21 @@ class Node::Impl {
 
   txn::Store* store() { return store_.get(); }
   const NodeOptions& options() const { return options_; }
-  Recovery* recovery() { return recovery_.get(); }
+  NodeRecovery* recovery() { return recovery_.get(); }
   FaultWatch* faults() { return faults_.get(); }
   LocalCondition* condition() { return condition_.get(); }
   Ownership* ownership() { return ownership_.get(); }
-  Members* members() { return members_.get(); }
+  MemberDirectory* members() { return members_.get(); }
   const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
   ReadIndex* reads() { return reads_.get(); }
   NodeProfile* profile() { return &profile_; }
   GrpcPeerLink* link() { return link_.get(); }
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
-    const auto record = store_->replica()->log()->record();
+    const auto record = replica()->log()->record();
     return damage_->Collect(record ? record->replicas : options_.names(), depth);
   }
   bool is_member() const {
-    const auto record = store_->replica()->log()->record();
+    const auto record = replica()->log()->record();
     return record ? record->HasReplica(self_) : !options_.is_reader;
   }
   bool is_reader() const { return options_.is_reader && !is_member(); }
@@ -338,9 +341,9 @@ class Node::Impl {
       opened = open();
     }
     REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
-    REPOTXN_RETURN_IF_ERROR(RecallPromise(*file_system_, store_->replica()->log()));
-    epochs_.Attach(store_->replica()->log());
-    subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
+    REPOTXN_RETURN_IF_ERROR(RecallPromise(*file_system_, replica()->log()));
+    epochs_.Attach(replica()->log());
+    subscription_ = std::make_unique<LogSubscription>(replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
       return sequencer_->Watch(range, kAnswerTimeout);
     });
     return catch_up.Follow(store_.get(), subscription_.get());
@@ -382,7 +385,7 @@ class Node::Impl {
   std::unique_ptr<EtcdSequencer> sequencer_;
   std::unique_ptr<GrpcPeerLink> link_;
   wal::NodeName self_;  // with its disk
-  std::unique_ptr<Members> members_;
+  std::unique_ptr<MemberDirectory> members_;
   txn::Replication replication_;
   std::unique_ptr<txn::Store> store_;
   std::unique_ptr<LogSubscription> subscription_;
@@ -390,8 +393,8 @@ class Node::Impl {
   std::unique_ptr<PeerPositions> positions_;
   std::unique_ptr<ReadIndex> reads_;
   std::unique_ptr<EtcdBinding> binding_;
-  std::unique_ptr<Recovery> recovery_;
-  std::unique_ptr<DamageReports> damage_;
+  std::unique_ptr<NodeRecovery> recovery_;
+  std::unique_ptr<DamageCollector> damage_;
   std::unique_ptr<LocalCondition> condition_;
   std::unique_ptr<FaultWatch> faults_;
   std::unique_ptr<EtcdUpkeep> upkeep_;
@@ -437,7 +440,7 @@ txn::Store* Node::store() { return impl_->store(); }
 const NodeOptions& Node::options() const { return impl_->options(); }
 Members* Node::members() { return impl_->members(); }
 ReadIndex* Node::reads() { return impl_->reads(); }
-GrpcPeerLink* Node::link() { return impl_->link(); }
+wal::PeerLink* Node::link() { return impl_->link(); }
 bool Node::is_member() const { return impl_->is_member(); }
 bool Node::is_reader() const { return impl_->is_reader(); }
 bool Node::may_serve_stale_reads() const { return impl_->may_serve_stale_reads(); }

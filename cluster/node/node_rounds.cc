@@ -5,7 +5,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/store_copy.h"
+#include "services/replica/replica_engine.h"
+#include "services/replica/store_copy.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -23,9 +24,9 @@ constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 
 NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
                        storage::FileSystem* file_system, wal::PeerLink* link,
-                       LogSubscription* subscription, Members* members, DamageReports* damage,
+                       LogSubscription* subscription, MemberDirectory* members, DamageCollector* damage,
                        LocalCondition* condition, FaultWatch* faults, PeerHearsay* hearsay,
-                       Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
+                       Ownership* ownership, NodeRecovery* recovery, EtcdBinding* binding,
                        const NodeSignal* signal, std::function<void()> restart)
     : options_(options),
       store_(store),
@@ -50,8 +51,8 @@ absl::Status NodeRounds::health() const {
 
 // Readers still wait for entries.
 void NodeRounds::FollowUntilStopped() {
-  while (!worker_.stop_requested() && store_->replica()->Follow().ok())
-    store_->replica()->AwaitNews(RoundTime(options_));
+  while (!worker_.stop_requested() && txn::ReplicaEngine::Of(store_)->Follow().ok())
+    txn::ReplicaEngine::Of(store_)->AwaitNews(RoundTime(options_));
 }
 
 void NodeRounds::Work() {
@@ -74,7 +75,7 @@ void NodeRounds::Work() {
     // kFailedPrecondition: etcd has answered, with rows from a backup.
     if (done.ok() || absl::IsFailedPrecondition(done)) hearsay_->NoteContact();
     // Whoever follows has waited for news; the others look now and then.
-    const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
+    const bool has_waited = done.ok() && !txn::ReplicaEngine::Of(store_)->log()->is_owner();
     worker_.DiscardWake();
     NoteHealth(done);
     if (!has_waited) worker_.Wait(RoundTime(options_));
@@ -111,7 +112,7 @@ bool NodeRounds::RequestCopyForMetadata() {
   if (now < next_metadata_look_) return false;
   next_metadata_look_ = now + kMetadataLookPeriod;
   if (store_->ScrubStatus().metadata.ok()) return false;
-  const auto record = store_->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(store_)->log()->record();
   const std::vector<NodeDamage> nodes =
       damage_->Collect(record ? record->replicas : options_.names(), DamageReports::Depth::kKnown);
   const bool has_source = std::any_of(
@@ -124,7 +125,7 @@ bool NodeRounds::RequestCopyForMetadata() {
 // A store that has stopped takes nothing more until it is opened again, so another node has to own
 // the log.
 void NodeRounds::StandAside() {
-  wal::SequencedReplicator* const log = store_->replica()->log();
+  wal::SequencedReplicator* const log = txn::ReplicaEngine::Of(store_)->log();
   absl::Status done = members_->Withdraw();
   // Writes are still forwarded, to whichever node owns the log now.
   done.Update(log->CheckOwnership());
@@ -136,7 +137,7 @@ void NodeRounds::StandAside() {
 }
 
 absl::Status NodeRounds::WorkOnce(int round) {
-  txn::Replica* const replica = store_->replica();
+  txn::ReplicaEngine* const replica = txn::ReplicaEngine::Of(store_);
   if (absl::Status fault = store_->Health(); !fault.ok()) {
     StandAside();
     return fault;
@@ -164,7 +165,7 @@ absl::Status NodeRounds::WorkOnce(int round) {
 }
 
 absl::Status NodeRounds::FollowAndCheckOwner() {
-  txn::Replica* const replica = store_->replica();
+  txn::ReplicaEngine* const replica = txn::ReplicaEngine::Of(store_);
   // One request instead of four while nothing happens.
   if (std::exchange(has_followed_, false)) {
     REPOTXN_ASSIGN_OR_RETURN(has_followed_, replica->IsIdleFollower());

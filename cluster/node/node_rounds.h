@@ -28,9 +28,9 @@ class NodeRounds {
  public:
   // `restart` is called at most once, on the thread. No round follows it.
   NodeRounds(const NodeOptions& options, txn::Store* store, storage::FileSystem* file_system,
-             wal::PeerLink* link, LogSubscription* subscription, Members* members,
-             DamageReports* damage, LocalCondition* condition, FaultWatch* faults,
-             PeerHearsay* hearsay, Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
+             wal::PeerLink* link, LogSubscription* subscription, MemberDirectory* members,
+             DamageCollector* damage, LocalCondition* condition, FaultWatch* faults,
+             PeerHearsay* hearsay, Ownership* ownership, NodeRecovery* recovery, EtcdBinding* binding,
              const NodeSignal* signal, std::function<void()> restart);
 
   void Start() {
@@ -54,13 +54,13 @@ class NodeRounds {
   const NodeOptions& options_;
   txn::Store* const store_;
   storage::FileSystem* const file_system_;
-  Members* const members_;
-  DamageReports* const damage_;
+  MemberDirectory* const members_;
+  DamageCollector* const damage_;
   LocalCondition* const condition_;
   FaultWatch* const faults_;
   PeerHearsay* const hearsay_;
   Ownership* const ownership_;
-  Recovery* const recovery_;
+  NodeRecovery* const recovery_;
   EtcdBinding* const binding_;
   const NodeSignal* const signal_;
   const std::function<void()> restart_;

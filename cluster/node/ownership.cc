@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/owner_watch.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/clock.h"
 #include "storage/log.h"
@@ -30,8 +31,8 @@ absl::Status IsBehind(absl::string_view who, uint64_t entries) {
 }  // namespace
 
 Ownership::Ownership(const NodeOptions& options, wal::NodeName self, txn::Store* store,
-                     EtcdSequencer* sequencer, wal::PeerLink* link, Members* members,
-                     FaultWatch* faults, Recovery* recovery, NodeSignal* signal)
+                     EtcdSequencer* sequencer, wal::PeerLink* link, MemberDirectory* members,
+                     FaultWatch* faults, NodeRecovery* recovery, NodeSignal* signal)
     : options_(options),
       keys_(options.store),
       self_(std::move(self)),
@@ -85,7 +86,7 @@ absl::Status Ownership::Transfer(const wal::NodeName& to) {
       behind > kBehindAtTransferMax) {
     return IsBehind(absl::StrCat("node ", to.plain().text()), behind);
   }
-  const absl::Status released = store_->replica()->HandOver(to);
+  const absl::Status released = txn::ReplicaEngine::Of(store_)->HandOver(to);
   if (absl::IsUnavailable(released)) return storage::WithUnknownOutcome(released);
   REPOTXN_RETURN_IF_ERROR(released);
   // Asked at once, not found out by looking: nobody can write until then.
@@ -101,7 +102,7 @@ absl::Status Ownership::Transfer(const wal::NodeName& to) {
 
 absl::StatusOr<wal::NodeName> Ownership::AwaitSuccessor(const wal::NodeName& wanted) {
   if (wanted == self_) return wanted;
-  const auto record = store_->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(store_)->log()->record();
   std::vector<wal::NodeName> others = {wanted};
   if (wanted.IsNone()) {
     others = record ? record->replicas : std::vector<wal::NodeName>();
@@ -141,7 +142,7 @@ std::optional<uint64_t> Ownership::EntriesBehind(const wal::NodeName& node) {
 }
 
 absl::Status Ownership::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
-  absl::Status taken = store_->replica()->TakeOver(judged);
+  absl::Status taken = txn::ReplicaEngine::Of(store_)->TakeOver(judged);
   if (taken.ok()) {
     stands_back_.store(false);
     // It has a lease of its own to find a majority.
@@ -200,7 +201,7 @@ absl::Status Ownership::KeepOnlyWithMajority(bool has_etcd) {
     const storage::MutexLock lock(&mutex_);
     if (missed_at_ > reached_at_) timeout = std::min(timeout, reached_at_ + options_.lease - now);
   }
-  const auto record = store_->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(store_)->log()->record();
   const bool is_reached = !record || ReachMajority(*record, std::max(timeout, kLookPeriod));
   if (is_reached) next_look_ = now + options_.lease / 4;
   {
@@ -219,7 +220,7 @@ absl::Status Ownership::KeepOnlyWithMajority(bool has_etcd) {
   }
   storage::LogWarning(
       "node cannot reach a majority of the cluster, or be reached by one; releasing log ownership");
-  return store_->replica()->HandOver(wal::NodeName());
+  return txn::ReplicaEngine::Of(store_)->HandOver(wal::NodeName());
 }
 
 // The first by name does: the others have no log of their own to begin with. Their disks are those
@@ -242,7 +243,7 @@ absl::Status Ownership::FoundWithAll() {
                                                "); all nodes of the cluster file are needed"));
   }
   REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayFound());
-  const absl::Status founded = store_->replica()->Found(options_.names());
+  const absl::Status founded = txn::ReplicaEngine::Of(store_)->Found(options_.names());
   return absl::IsAlreadyExists(founded) ? absl::OkStatus() : founded;
 }
 
@@ -251,11 +252,11 @@ absl::Status Ownership::FoundWithAll() {
 absl::Status Ownership::CheckMayBegin() {
   if (options_.nodes.begin()->first != options_.self)
     return absl::UnavailableError("store has had no owner yet");
-  return store_->replica()->CheckCanDoWithout(wal::NodeName());
+  return txn::ReplicaEngine::Of(store_)->CheckCanDoWithout(wal::NodeName());
 }
 
 absl::Status Ownership::ClaimWhatNobodyHas() {
-  txn::Replica* const replica = store_->replica();
+  txn::ReplicaEngine* const replica = txn::ReplicaEngine::Of(store_);
   REPOTXN_ASSIGN_OR_RETURN(const auto record, replica->log()->ReadRecord());
   if (!record || record->owner != self_) stands_back_.store(false);
   if (!record) {

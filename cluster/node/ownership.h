@@ -18,10 +18,10 @@
 #include "absl/time/time.h"
 #include "cluster/etcd/etcd_sequencer.h"
 #include "cluster/health/fault_watch.h"
-#include "cluster/health/recovery.h"
-#include "cluster/members.h"
+#include "cluster/health/node_recovery.h"
 #include "cluster/node/node_signal.h"
 #include "cluster/node_options.h"
+#include "cluster/peers/member_directory.h"
 #include "cluster/peers/peer_probe.h"
 #include "storage/base/sync.h"
 #include "txn/store.h"
@@ -42,8 +42,8 @@ inline absl::Duration RoundTime(const NodeOptions& options) {
 class Ownership {
  public:
   Ownership(const NodeOptions& options, wal::NodeName self, txn::Store* store,
-            EtcdSequencer* sequencer, wal::PeerLink* link, Members* members, FaultWatch* faults,
-            Recovery* recovery, NodeSignal* signal);
+            EtcdSequencer* sequencer, wal::PeerLink* link, MemberDirectory* members, FaultWatch* faults,
+            NodeRecovery* recovery, NodeSignal* signal);
 
   const wal::NodeName& self() const { return self_; }
   bool is_owner() const;
@@ -91,9 +91,9 @@ class Ownership {
   txn::Store* const store_;
   EtcdSequencer* const sequencer_;
   wal::PeerLink* const link_;
-  Members* const members_;
+  MemberDirectory* const members_;
   FaultWatch* const faults_;
-  Recovery* const recovery_;
+  NodeRecovery* const recovery_;
   NodeSignal* const signal_;
   PeerProbe probe_;
   std::atomic<bool> is_announced_{false};

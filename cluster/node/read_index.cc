@@ -15,14 +15,15 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "cluster/base/timeouts.h"
-#include "cluster/health/recovery.h"
-#include "services/replica.h"
+#include "cluster/health/node_recovery.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "txn/current_answers.h"
 #include "wal/replicated/replica_rows.h"
+#include "wal/sequencer.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -66,7 +67,7 @@ class ReadIndex::Impl {
   Impl(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
        std::vector<wal::NodeName> nodes, absl::Duration lease, std::function<wal::Lsn()> known)
       : store_(store),
-        replica_(store->replica()),
+        replica_(txn::ReplicaEngine::Of(store)),
         sequencer_(sequencer),
         link_(link),
         nodes_(std::move(nodes)),
@@ -452,7 +453,7 @@ class ReadIndex::Impl {
   }
 
   txn::Store* const store_;
-  txn::Replica* const replica_;
+  txn::ReplicaEngine* const replica_;
   wal::Sequencer* const sequencer_;
   wal::PeerLink* const link_;
   const std::vector<wal::NodeName> nodes_;

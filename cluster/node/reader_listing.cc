@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/base/reader_rows.h"
 #include "cluster/node/ownership.h"
-#include "cluster/node/reader_rows.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -56,7 +56,7 @@ absl::Status ReaderListing::Announce() {
 absl::Status ReaderListing::Withdraw() { return sequencer_->Withdraw(ReaderKey(keys_, self_)); }
 
 absl::Status ReaderListing::PutPositionIfAbsent() {
-  const txn::Replica* const replica = replica_.load();
+  const txn::ReplicaEngine* const replica = replica_.load();
   const wal::LogPosition applied =
       replica != nullptr ? replica->View().applied : wal::LogPosition();
   wal::Proposal proposal;

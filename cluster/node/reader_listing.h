@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/node_options.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "storage/clock.h"
@@ -34,7 +34,7 @@ class ReaderListing {
   // After Stop(), lets the owner forget the node without waiting for it. kUnavailable.
   absl::Status Withdraw();
   // Call it once the store is open. Until then the node is listed at the start of the log.
-  void Attach(const txn::Replica* replica) { replica_.store(replica); }
+  void Attach(const txn::ReplicaEngine* replica) { replica_.store(replica); }
 
   // Confirms that the node is listed, or else writes the missing rows and returns kUnavailable.
   // Other errors are the sequencer's. One call at a time.
@@ -51,7 +51,7 @@ class ReaderListing {
   const wal::ReplicaKeys keys_;
   wal::Sequencer* const sequencer_;
   storage::Clock* const clock_;
-  std::atomic<const txn::Replica*> replica_ = nullptr;
+  std::atomic<const txn::ReplicaEngine*> replica_ = nullptr;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Duration listed_until_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();

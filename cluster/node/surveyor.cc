@@ -52,7 +52,7 @@ wal::DecidingRows RememberedRows(const wal::ReplicaViews& views) {
 
 }  // namespace
 
-Surveyor::Surveyor(txn::Replica* replica, Members* members, const Recovery* recovery,
+Surveyor::Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members, const NodeRecovery* recovery,
                    FaultWatch* faults, wal::Sequencer* sequencer, wal::PeerLink* link,
                    absl::Duration lease, std::function<void(NodeReport*)> describe)
     : replica_(replica),
@@ -88,7 +88,7 @@ absl::StatusOr<ClusterStatus> Surveyor::ReadStatus() {
   REPOTXN_ASSIGN_OR_RETURN(status.record, DecodeIfPresent(record.get(), wal::DecodeRecord));
   REPOTXN_ASSIGN_OR_RETURN(status.head, DecodeIfPresent(head.get(), wal::DecodeHead));
   REPOTXN_ASSIGN_OR_RETURN(status.trim, DecodeIfPresent(trim.get(), wal::DecodeReplicaPosition));
-  REPOTXN_ASSIGN_OR_RETURN(const Members::Positions applied, positions.get());
+  REPOTXN_ASSIGN_OR_RETURN(const MemberDirectory::Positions applied, positions.get());
   status.members = members_->Describe(status.record, applied);
   return status;
 }

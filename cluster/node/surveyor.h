@@ -12,11 +12,11 @@
 #include "absl/time/time.h"
 #include "cluster/base/node_report.h"
 #include "cluster/health/fault_watch.h"
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 #include "cluster/health/risks.h"
-#include "cluster/members.h"
 #include "cluster/node.h"
-#include "services/replica.h"
+#include "cluster/peers/member_directory.h"
+#include "services/replica/replica_engine.h"
 #include "wal/peer_link.h"
 #include "wal/sequencer.h"
 
@@ -29,7 +29,7 @@ class Surveyor {
  public:
   // Answers other nodes until StopServing(). After that `recovery` is not used, unless Run() is
   // called.
-  Surveyor(txn::Replica* replica, Members* members, const Recovery* recovery, FaultWatch* faults,
+  Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members, const NodeRecovery* recovery, FaultWatch* faults,
            wal::Sequencer* sequencer, wal::PeerLink* link, absl::Duration lease,
            std::function<void(NodeReport*)> describe);
   ~Surveyor() { StopServing(); }
@@ -47,9 +47,9 @@ class Surveyor {
   absl::StatusOr<NodeReport> AskForProbe(const wal::NodeName& node);
   absl::StatusOr<std::vector<PayloadRow>> ReadNewestPayload();
 
-  txn::Replica* const replica_;
-  Members* const members_;
-  const Recovery* const recovery_;
+  txn::ReplicaEngine* const replica_;
+  MemberDirectory* const members_;
+  const NodeRecovery* const recovery_;
   FaultWatch* const faults_;
   wal::Sequencer* const sequencer_;
   wal::PeerLink* const link_;

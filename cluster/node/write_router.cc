@@ -1,11 +1,16 @@
 #include "cluster/write_router.h"
 
 #include <algorithm>
+#include <atomic>
 #include <optional>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/cord.h"
+#include "cluster/node/node_parts.h"
+#include "cluster/node/write_drain.h"
+#include "cluster/node/write_gate.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -34,7 +39,7 @@ auto WaitAtMost(absl::Duration timeout) {
   };
 }
 
-std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeName& node) {
+std::optional<NodeAddresses> LookUpAddresses(MemberDirectory& members, const wal::NodeName& node) {
   std::optional<NodeAddresses> known = members.AddressesOf(node);
   if (!known && members.Learn().ok()) known = members.AddressesOf(node);
   return known;
@@ -42,19 +47,31 @@ std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeNa
 
 }  // namespace
 
+struct WriteRouter::Writes {
+  WriteDrain drain;
+  WriteGate gate;
+  std::atomic<bool> is_stopping{false};
+};
+
+WriteRouter::WriteRouter(Node* node) : node_(node), writes_(std::make_unique<Writes>()) {}
+
+WriteRouter::~WriteRouter() = default;
+
+bool WriteRouter::is_handing_over() const { return writes_->drain.is_running(); }
+
 absl::Status WriteRouter::Write(Serve serve, Forward forward) { return Write("", serve, forward); }
 
 absl::Status WriteRouter::Write(absl::string_view key, Serve serve, Forward forward) {
   if (!node_->is_member() && !node_->is_reader()) {
     return absl::FailedPreconditionError("this node is not a cluster member; use another node");
   }
-  const uint64_t ticket = drain_.Enter(key);
-  gate_.Enter();
+  const uint64_t ticket = writes_->drain.Enter(key);
+  writes_->gate.Enter();
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration entered = clock->Monotonic();
   const auto leave = absl::MakeCleanup([&] {
-    drain_.Leave(ticket);
-    gate_.Leave(clock->Monotonic() - entered);
+    writes_->drain.Leave(ticket);
+    writes_->gate.Leave(clock->Monotonic() - entered);
   });
   return RunOnOwner(serve, forward);
 }
@@ -70,7 +87,7 @@ absl::Status WriteRouter::RunOnOwner(Serve serve, Forward forward) {
       serve();
       return absl::OkStatus();
     }
-    const std::optional<NodeAddresses> addresses = LookUpAddresses(*node_->members(), owner);
+    const std::optional<NodeAddresses> addresses = LookUpAddresses(*DirectoryOf(node_), owner);
     if (!addresses) break;
     const ForwardResult result = forward({owner, addresses->url});
     if (result == ForwardResult::kSent) return absl::OkStatus();
@@ -84,7 +101,7 @@ absl::Status WriteRouter::RunOnOwner(Serve serve, Forward forward) {
 absl::StatusOr<wal::NodeName> WriteRouter::ChooseSuccessor(const wal::NodeName& to) {
   if (to.IsNone()) return node_->AwaitSuccessor(to);
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, node_->members()->Find(to));
-  const auto record = node_->store()->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(node_->store())->log()->record();
   if (record && record->IsDrained(member)) {
     return absl::FailedPreconditionError("target replica is drained");
   }
@@ -104,7 +121,7 @@ absl::StatusOr<Handover> WriteRouter::Drain(
   bool has_waited = false;
   const auto may_go_on = [&]() -> absl::Status {
     has_waited = true;
-    if (is_stopping_.load())
+    if (writes_->is_stopping.load())
       return absl::UnavailableError("cannot hand over: the node is stopping");
     return node_->is_owner() ? keep_waiting() : NotTheOwner();
   };
@@ -117,7 +134,7 @@ absl::StatusOr<Handover> WriteRouter::Drain(
       if (!chosen.ok()) return true;
       successor = *chosen;
     }
-    if (!gate_.Close(patience)) return false;
+    if (!writes_->gate.Close(patience)) return false;
     transferred = NotTheOwner();
     if (node_->is_owner()) {
       transferred = node_->Transfer(successor);
@@ -126,11 +143,11 @@ absl::StatusOr<Handover> WriteRouter::Drain(
         transferred.SetPayload(kFailedTransferMark, absl::Cord());  // No effect on OK.
       }
     }
-    pause = drain_.longest_hold();
-    pause += gate_.Open();
+    pause = writes_->drain.longest_hold();
+    pause += writes_->gate.Open();
     return true;
   };
-  REPOTXN_RETURN_IF_ERROR(drain_.Run(may_go_on, attempt));
+  REPOTXN_RETURN_IF_ERROR(writes_->drain.Run(may_go_on, attempt));
   REPOTXN_RETURN_IF_ERROR(transferred);
   return Handover{successor, pause};
 }
@@ -155,7 +172,7 @@ absl::Status WriteRouter::HandOverToDepart(Departure departure) {
 
 absl::Status WriteRouter::HandOverToDepart(Departure departure, KeepWaiting keep_waiting) {
   const auto choose = [&]() -> absl::StatusOr<wal::NodeName> {
-    std::optional<wal::ReplicaRecord> record = node_->store()->replica()->log()->record();
+    std::optional<wal::ReplicaRecord> record = txn::ReplicaEngine::Of(node_->store())->log()->record();
     if (!record) return absl::UnavailableError("ownership has just changed");
     // Check the change as the next owner will see it.
     record->owner = {};
@@ -170,14 +187,14 @@ absl::Status WriteRouter::HandOverToDepart(Departure departure, KeepWaiting keep
 }
 
 absl::Status WriteRouter::HandOverToStop(absl::Duration drain_timeout) {
-  is_stopping_.store(true);
-  const auto end = absl::MakeCleanup([this] { is_stopping_.store(false); });
-  drain_.Interrupt();
+  writes_->is_stopping.store(true);
+  const auto end = absl::MakeCleanup([this] { writes_->is_stopping.store(false); });
+  writes_->drain.Interrupt();
   if (!node_->is_owner()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName successor, node_->AwaitSuccessor(wal::NodeName()));
-  const bool is_closed = gate_.Close(drain_timeout);
+  const bool is_closed = writes_->gate.Close(drain_timeout);
   absl::Status transferred = node_->Transfer(successor);
-  if (is_closed) gate_.Open();
+  if (is_closed) writes_->gate.Open();
   return transferred;
 }
 

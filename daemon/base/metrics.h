@@ -14,7 +14,7 @@
 #include "protocol/result.h"
 #include "services/backup.h"
 #include "services/bucket_cache.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "txn/activity.h"
 #include "txn/store.h"
 

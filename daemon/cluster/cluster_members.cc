@@ -6,6 +6,7 @@
 #include "absl/time/clock.h"
 #include "admin/base/bounded_json.h"
 #include "admin/base/json_fields.h"
+#include "cluster/node/node_parts.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/rerouted_response.h"
@@ -79,7 +80,7 @@ absl::StatusOr<wal::NodeName> ReadTransferTarget(absl::string_view text) {
 }
 
 // Whether the change takes this node out of service. Refuses unknown names before anything changes.
-absl::StatusOr<bool> MakesOwnerLeave(MemberVerb verb, const MemberRequest& request, cluster::Members* members) {
+absl::StatusOr<bool> MakesOwnerLeave(MemberVerb verb, const MemberRequest& request, cluster::MemberDirectory* members) {
   if (verb == MemberVerb::kAdd || verb == MemberVerb::kUndrain || request.node.plain() != members->self().plain()) return false;
   if (verb != MemberVerb::kReplace) {
     REPOTXN_RETURN_IF_ERROR(members->Find(request.node).status());
@@ -125,7 +126,7 @@ void ClusterApi::ChangeMembers(const HttpRequest& request, const BodyReader& bod
   const auto wanted = ReadMemberRequest(kVerb, *text);
   if (!wanted.ok()) return ReplyJsonError(wanted.status(), out);
   ServeOnOwner(request, *text, out, [&]() -> OwnersAnswer {
-    const absl::StatusOr<bool> leaves = MakesOwnerLeave(kVerb, *wanted, node_->members());
+    const absl::StatusOr<bool> leaves = MakesOwnerLeave(kVerb, *wanted, cluster::DirectoryOf(node_));
     if (!leaves.ok()) return leaves.status();
     if (!*leaves) return Change(kVerb, *wanted, node_);
     // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.

@@ -9,12 +9,12 @@
 #include "absl/strings/str_join.h"
 #include "admin/base/call.h"
 #include "admin/base/json_fields.h"
+#include "cluster/node/node_parts.h"
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/cluster_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/current_answers.h"
-#include "wal/format/note_fields.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -46,7 +46,7 @@ absl::StatusOr<Json> Restore(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::NodeName> without, ReadNodes(*node->recovery(), "without", &fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   // This fails on a node that still belongs to another etcd, and only adds addresses that the cluster file lacks.
-  if (const absl::Status learned = node->members()->Learn(); !learned.ok()) {
+  if (const absl::Status learned = cluster::DirectoryOf(node)->Learn(); !learned.ok()) {
     storage::LogInfo(absl::StrCat("restoring with the addresses of the cluster file: ", learned.message()));
   }
   REPOTXN_ASSIGN_OR_RETURN(const txn::RestoredLog restored, node->recovery()->Restore(without));
@@ -140,19 +140,21 @@ absl::StatusOr<Json> Repair(cluster::Node* node, JsonFields fields) {
 
 // What an entry was about, as far as it is known: repositories by their paths, refs behind them.
 // Without `txn`, repositories are named by their ids.
-std::vector<std::string> Subjects(const wal::Manifest& manifest, txn::Transaction* txn) {
-  static_assert(wal::kNoteFields == 9, "Name what is lost with the new field.");
+std::vector<std::string> Subjects(const std::vector<txn::LostEntry::Change>& changes, txn::Transaction* txn) {
   std::vector<std::string> subjects;
   const auto path_of = [txn](const RepositoryId& id) {
     if (txn == nullptr) return id.ToHex();
     const auto info = txn->Describe(id);
     return info.ok() ? info->path : id.ToHex();
   };
-  for (const wal::RefChange& change : manifest.note.ref_changes) subjects.push_back(path_of(change.id) + " " + change.name);
-  for (const wal::Operation& operation : manifest.operations) {
-    if (const auto* created = std::get_if<wal::CreateRepository>(&operation)) subjects.push_back("new " + created->path);
-    if (const auto* removed = std::get_if<wal::RemoveRepository>(&operation)) subjects.push_back("removed " + path_of(removed->id));
-    if (const auto* file = std::get_if<wal::PutFile>(&operation)) subjects.push_back(path_of(file->id) + " " + file->path);
+  for (const txn::LostEntry::Change& change : changes) {
+    if (change.kind == txn::LostEntry::Change::Kind::kCreation) {
+      subjects.push_back("new " + change.name);
+    } else if (change.kind == txn::LostEntry::Change::Kind::kRemoval) {
+      subjects.push_back("removed " + path_of(change.repository));
+    } else {
+      subjects.push_back(path_of(change.repository) + " " + change.name);
+    }
   }
   return subjects;
 }
@@ -169,13 +171,13 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
                                   loss.entries.size() + loss.trimmed_entries, " committed entries\n");
   for (const wal::NodeName& name : loss.nodes) json["nodes"].push_back(name.text());
   for (const txn::LostEntry& lost : loss.entries) {
-    const std::vector<std::string> subjects = lost.manifest ? Subjects(*lost.manifest, reading.get()) : std::vector<std::string>();
+    const std::vector<std::string> subjects = lost.changes ? Subjects(*lost.changes, reading.get()) : std::vector<std::string>();
     json["entries"].push_back({{"lsn", lost.lsn.value()},
                                {"transaction_id", lost.transaction_id.ToHex()},
                                {"subjects", subjects},
                                {"payload_bytes", lost.payload_bytes}});
     absl::StrAppend(&text, "  LSN ", lost.lsn.value(), ", ", lost.payload_bytes, " bytes of payload: ",
-                    lost.manifest ? absl::StrJoin(subjects, ", ") : "contents unknown", "\n");
+                    lost.changes ? absl::StrJoin(subjects, ", ") : "contents unknown", "\n");
   }
   json["trimmed_entries"] = loss.trimmed_entries;
   json["why"] = loss.why;

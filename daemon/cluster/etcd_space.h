@@ -8,8 +8,8 @@
 
 #include "absl/strings/string_view.h"
 #include "admin/base/json_fields.h"
-#include "cluster/etcd/etcd_usage.h"
 #include "cluster/node_options.h"
+#include "cluster/survey.h"
 
 namespace repotxn::daemon {
 

@@ -8,6 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
+#include "cluster/node/node_parts.h"
 #include "daemon/base/routing.h"
 #include "daemon/cluster/tunnel.h"
 #include "daemon/cluster/url_forwarding.h"
@@ -104,7 +105,7 @@ bool Forwarder::IsForwarded(const HttpRequest& request) const {
 
 void Forwarder::ProbeMembers() {
   for (const wal::NodeName& member : node_->reads()->Peers()) {
-    Call call{TunnelCall(node_->link())};
+    Call call{TunnelCall(cluster::GrpcLinkOf(node_))};
     const absl::Status probed = Probe(call, member);
     if (probed.ok() || absl::IsUnimplemented(probed)) continue;
     storage::LogInfo(
@@ -113,7 +114,7 @@ void Forwarder::ProbeMembers() {
 }
 
 void Forwarder::ServeHost() {
-  hosts_.emplace(node_->link(), ForwardProbeTimeout(node_->options().lease));
+  hosts_.emplace(cluster::GrpcLinkOf(node_), ForwardProbeTimeout(node_->options().lease));
 }
 
 absl::Status Forwarder::Reach(Call& call, const wal::NodeName& node, const wal::NodeName& onward,
@@ -136,7 +137,7 @@ HttpRequest Forwarder::NextHop(const HttpRequest& request) {
   bool is_forwarded = IsForwarded(request);
   if (const auto last = wal::NodeName::Parse(LastForwarder(request));
       request.hops == 0 && last.ok()) {
-    Call call{TunnelCall(node_->link())};
+    Call call{TunnelCall(cluster::GrpcLinkOf(node_))};
     // Only old nodes send the header. A silent node is judged by its last answer.
     const absl::Status probed = Probe(call, *last);
     is_forwarded = absl::IsUnimplemented(probed) || (is_forwarded && !probed.ok());
@@ -168,7 +169,7 @@ absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const Http
   if (out.client_state() == ClientState::kGone)
     return absl::FailedPreconditionError("the request was abandoned");
   const bool is_command = request.route != nullptr && request.route->cluster != nullptr;
-  Call call{TunnelCall(node_->link()), node, is_owner, &out, is_command, start_by};
+  Call call{TunnelCall(cluster::GrpcLinkOf(node_)), node, is_owner, &out, is_command, start_by};
   {
     const storage::MutexLock lock(&mutex_);
     calls_.insert(&call);
@@ -220,7 +221,7 @@ absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const B
 absl::Status Forwarder::SendToUrl(Call& call, const wal::NodeName& node, const HttpRequest& request,
                                   const BodyReader& body) {
   const UrlTarget target = {
-      node_->members()->AddressesOf(node).value_or(cluster::NodeAddresses()).url, write_timeout_,
+      cluster::DirectoryOf(node_)->AddressesOf(node).value_or(cluster::NodeAddresses()).url, write_timeout_,
       tls_};
   const ForwardOutcome outcome =
       ForwardToUrl(target, request, body, *call.out, call.tunnel.cancellation());

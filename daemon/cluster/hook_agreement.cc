@@ -9,8 +9,10 @@
 #include "cluster/base/node_report.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/peers/grpc_peer_link.h"
+#include "cluster/peers/member_directory.h"
 #include "daemon/options/config_file.h"
 #include "protocol/hooks/hook_set.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/checksum.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
@@ -99,7 +101,7 @@ absl::Status HookAgreement::Check() {
 }
 
 std::vector<wal::NodeName> HookAgreement::Members() const {
-  const auto record = node_->store()->replica()->log()->record();
+  const auto record = txn::ReplicaEngine::Of(node_->store())->log()->record();
   return record ? record->replicas : node_->options().names();
 }
 

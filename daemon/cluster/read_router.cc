@@ -9,10 +9,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "admin/base/position.h"
+#include "cluster/node/node_parts.h"
 #include "daemon/base/metrics.h"
 #include "protocol/options.h"
 #include "services/bucket_cache.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -154,7 +155,7 @@ bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
   std::stable_partition(peers.begin(), peers.end(),
                         [&](const wal::NodeName& peer) { return peer == read.point.source; });
   if (read.asks_readers) {
-    const cluster::Members& members = *node_->members();
+    const cluster::MemberDirectory& members = *cluster::DirectoryOf(node_);
     const std::vector<wal::NodeName> alive = members.Announced();
     for (const wal::NodeName& reader : members.Readers()) {
       if (reader != members.self() && absl::c_linear_search(alive, reader)) peers.push_back(reader);
@@ -229,7 +230,7 @@ absl::Status ReadRouter::Readiness() {
   // etcd is slow, or an outage has just begun. Reads wait for the outcome.
   if (!point.ok()) return must_be_current ? point.status() : absl::OkStatus();
   if (point->is_confirmed && point->lsn == wal::Lsn::Zero() &&
-      !store_->replica()->log()->record()) {
+      !txn::ReplicaEngine::Of(store_)->log()->record()) {
     return absl::UnavailableError("the cluster is not initialized");
   }
   // Local reads need no member, but a node that reaches nobody is still the last one to ask.

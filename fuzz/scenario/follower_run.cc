@@ -8,7 +8,7 @@
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
@@ -67,7 +67,7 @@ class FollowerRun {
       REPOTXN_ASSIGN_OR_RETURN(node.store, txn::Store::Open(environment, options));
       node.session.emplace(node.store.get(), &node.disk, &recorder_, &ids_, &consumer_);
     }
-    txn::Replica& replica = *owner().store->replica();
+    txn::ReplicaEngine& replica = *txn::ReplicaEngine::Of(owner().store.get());
     REPOTXN_RETURN_IF_ERROR(replica.Found({owner().replication.self, follower().replication.self}));
     REPOTXN_RETURN_IF_ERROR(replica.TakeOver());
     return Follow();
@@ -75,7 +75,7 @@ class FollowerRun {
 
   absl::Status Follow() {
     while (true) {
-      REPOTXN_ASSIGN_OR_RETURN(const int applied, follower().store->replica()->Follow());
+      REPOTXN_ASSIGN_OR_RETURN(const int applied, txn::ReplicaEngine::Of(follower().store.get())->Follow());
       if (applied == 0) return absl::OkStatus();
     }
   }

@@ -16,6 +16,7 @@
 #include "storage/base/guarded_call.h"
 #include "storage/base/thread.h"
 #include "storage/child_process.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

@@ -5,6 +5,7 @@
 #include "protocol/fetch/fetch_relay.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
+#include "storage/os/descriptor.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 

@@ -4,6 +4,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
+#include "storage/os/descriptor.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 

@@ -22,7 +22,7 @@
 #include "services/bucket_cache.h"
 #include "services/cache/bucket_records.h"
 #include "services/cache/bundle_transfer.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "txn/retention/checkpointer.h"
 #include "wal/peer_link.h"
 
@@ -36,7 +36,7 @@ class CachePeers {
     std::function<void()> grant;
   };
 
-  CachePeers(BucketRecords* records, Checkpointer* checkpointer, Replica* replica,
+  CachePeers(BucketRecords* records, Checkpointer* checkpointer, ReplicaEngine* replica,
              wal::PeerLink* link, Hooks hooks)
       : records_(records),
         checkpointer_(checkpointer),
@@ -75,7 +75,7 @@ class CachePeers {
 
   BucketRecords* const records_;
   Checkpointer* const checkpointer_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
   const Hooks hooks_;
 };

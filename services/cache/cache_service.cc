@@ -30,7 +30,7 @@ void DoubtIsWhole(CacheTable& table, const RepositoryId& id) {
 
 CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                            CommitPipeline* pipeline, Checkpointer* checkpointer,
-                           RefPacker* ref_packer, Replica* replica, const Replication* replication,
+                           RefPacker* ref_packer, ReplicaEngine* replica, const Replication* replication,
                            bool was_closed_cleanly)
     : materializer_(materializer),
       pipeline_(pipeline),

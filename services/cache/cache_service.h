@@ -27,7 +27,7 @@ class CacheService final : public BucketCache, public PackGate {
  public:
   CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                CommitPipeline* pipeline, Checkpointer* checkpointer, RefPacker* ref_packer,
-               Replica* replica, const Replication* replication, bool was_closed_cleanly);
+               ReplicaEngine* replica, const Replication* replication, bool was_closed_cleanly);
   ~CacheService() override { Stop(); }
 
   // Call it once the store is open, and then now and again.

@@ -1,6 +1,6 @@
 #include "txn/current_answers.h"
 
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/commit/freshness.h"
@@ -10,7 +10,7 @@ namespace repotxn::txn {
 absl::Status CatchUpWithCluster(Store& store, absl::Time deadline,
                                 const storage::CancellationToken& cancellation) {
   if (store.replica() == nullptr) return absl::OkStatus();
-  return store.replica()
+  return ReplicaEngine::Of(&store)
       ->freshness()
       ->CatchUp({storage::Clock::System(), deadline, cancellation})
       .status();
@@ -19,7 +19,7 @@ absl::Status CatchUpWithCluster(Store& store, absl::Time deadline,
 absl::Status CatchUpForRead(Store& store, absl::Time deadline,
                             const storage::CancellationToken& cancellation) {
   if (store.replica() == nullptr) return absl::OkStatus();
-  return store.replica()->freshness()->CatchUpForRead(
+  return ReplicaEngine::Of(&store)->freshness()->CatchUpForRead(
       {storage::Clock::System(), deadline, cancellation});
 }
 
@@ -27,7 +27,7 @@ bool TryToCatchUpWithCluster(Store& store, absl::Time deadline,
                              const storage::CancellationToken& cancellation) {
   if (store.replica() == nullptr) return true;
   const storage::WaitLimit limit{storage::Clock::System(), deadline, cancellation};
-  return store.replica()->freshness()->CatchUp(limit, /*is_patient=*/false).ok();
+  return ReplicaEngine::Of(&store)->freshness()->CatchUp(limit, /*is_patient=*/false).ok();
 }
 
 absl::StatusOr<std::unique_ptr<Transaction>> BeginDryRun(Store& store, absl::Time deadline) {
@@ -42,7 +42,7 @@ RefusalCheck::RefusalCheck(Store& store, absl::Time deadline,
                            const storage::CancellationToken& cancellation) {
   if (store.replica() == nullptr) return;
   freshness_ = std::make_shared<RequestFreshness>(
-      store.replica()->freshness(),
+      ReplicaEngine::Of(&store)->freshness(),
       storage::WaitLimit{storage::Clock::System(), deadline, cancellation});
 }
 

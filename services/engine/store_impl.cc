@@ -294,7 +294,7 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
   REPOTXN_RETURN_IF_ERROR(
       payloads_->KeepCommittedPayload(*state_->rows(), state_->committed_lsn(), *pipeline_->log(),
                                       wal::LowWaterMark(feed_->table()->positions()).lsn));
-  replica_ = std::make_unique<Replica>(&root_, state_.get(), payloads_.get(), applier_.get(),
+  replica_ = std::make_unique<ReplicaEngine>(&root_, state_.get(), payloads_.get(), applier_.get(),
                                        pipeline_.get(), outcomes_.get(), checkpointer_.get(),
                                        replica_role(), replication.link);
   shared_ = std::make_unique<SharedState>(

@@ -22,8 +22,8 @@
 #include "services/repair/catalogue_checker.h"
 #include "services/repair/inventory_keeper.h"
 #include "services/repair/scrub_worker.h"
-#include "services/replica.h"
 #include "services/replica/held_log.h"
+#include "services/replica/replica_engine.h"
 #include "services/replica/replica_role.h"
 #include "services/shared/consumer_backlog.h"
 #include "services/shared/consumer_claims.h"
@@ -107,7 +107,7 @@ class Store::Impl {
   cache::CacheService& cache() { return *cache_; }
   ExpungeService& expunger() { return *expunger_; }
   // These three are null on a single node.
-  Replica* replica() { return replica_.get(); }
+  ReplicaEngine* replica() { return replica_.get(); }
   SharedState* shared() { return shared_.get(); }
   ConsumerClaims* claims() { return claims_.get(); }
   const RecoveryReport& recovery_report() const { return recovery_report_; }
@@ -162,7 +162,7 @@ class Store::Impl {
   std::unique_ptr<BackupService> backups_;
   std::unique_ptr<Maintenance> maintenance_;
   std::optional<StoredPause> stored_pause_;
-  std::unique_ptr<Replica> replica_;
+  std::unique_ptr<ReplicaEngine> replica_;
   std::unique_ptr<SharedState> shared_;
   std::unique_ptr<ConsumerClaims> claims_;
   std::unique_ptr<BacklogSource> backlog_;

@@ -5,7 +5,7 @@
 #include "services/backup/backup_service.h"
 #include "services/cache/cache_service.h"
 #include "services/housekeeping/housekeeping.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/shared/shared_state.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
@@ -34,7 +34,7 @@ struct StoreParts {
   BackupService* backups = nullptr;
   cache::CacheService* cache = nullptr;
   // These three are null on a single node.
-  Replica* replica = nullptr;
+  ReplicaEngine* replica = nullptr;
   SharedState* shared = nullptr;
   wal::PeerLink* link = nullptr;
 };

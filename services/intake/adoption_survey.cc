@@ -24,6 +24,7 @@
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
+#include "objects/write/closure_walk.h"
 #include "objects/write/pack_limits.h"
 #include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"

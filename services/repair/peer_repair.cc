@@ -123,7 +123,7 @@ struct PeerRepair::Attempt {
 };
 
 PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
-                       SnapshotMaker* snapshots, Publisher* publisher, Replica* replica,
+                       SnapshotMaker* snapshots, Publisher* publisher, ReplicaEngine* replica,
                        wal::PeerLink* link, InventoryKeeper* keeper)
     : root_(root),
       fs_(root->file_system()),

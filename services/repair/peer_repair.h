@@ -39,7 +39,7 @@
 
 #include "services/repair/inventory_keeper.h"
 #include "services/repair/repair_source.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/scan/repository_inspector.h"
 #include "storage/clock.h"
 #include "txn/apply/snapshot_maker.h"
@@ -52,7 +52,7 @@ namespace repotxn::txn {
 class PeerRepair {
  public:
   PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
-             SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link,
+             SnapshotMaker* snapshots, Publisher* publisher, ReplicaEngine* replica, wal::PeerLink* link,
              InventoryKeeper* keeper);
 
   struct Result {
@@ -115,7 +115,7 @@ class PeerRepair {
   SnapshotRegistry* const registry_;
   SnapshotMaker* const snapshots_;
   Publisher* const publisher_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
   InventoryKeeper* const keeper_;
   std::atomic<uint64_t> attempts_{0};

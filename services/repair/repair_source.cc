@@ -31,7 +31,7 @@ std::string EncodeInventory(const Inventory& inventory) {
 
 }  // namespace
 
-RepairSource::RepairSource(StoreRoot* root, RepositoryInspector* inspector, Replica* replica,
+RepairSource::RepairSource(StoreRoot* root, RepositoryInspector* inspector, ReplicaEngine* replica,
                            wal::PeerLink* link)
     : fs_(root->file_system()),
       clock_(root->clock()),

@@ -8,7 +8,7 @@
 
 #include <string>
 
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/scan/repository_inspector.h"
 #include "txn/state/publisher.h"
 #include "txn/state/store_root.h"
@@ -28,7 +28,7 @@ class RepairSource {
  public:
   using Refs = RepositoryInspector::Refs;
 
-  RepairSource(StoreRoot* root, RepositoryInspector* inspector, Replica* replica,
+  RepairSource(StoreRoot* root, RepositoryInspector* inspector, ReplicaEngine* replica,
                wal::PeerLink* link);
   RepairSource(const RepairSource&) = delete;
   RepairSource& operator=(const RepairSource&) = delete;
@@ -51,7 +51,7 @@ class RepairSource {
   storage::Clock* const clock_;
   RepositoryInspector* const inspector_;
   Publisher* const publisher_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
 };
 

@@ -25,6 +25,7 @@
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 #include "wal/format/manifest_codec.h"
+#include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
 namespace {
@@ -33,13 +34,27 @@ constexpr int kHeldRowsAtOnce = 100;
 constexpr absl::Duration kPatience = absl::Seconds(10);
 constexpr size_t kDigestBytes = 8;
 
+std::vector<LostEntry::Change> ChangesOf(const wal::Manifest& manifest) {
+  static_assert(wal::kNoteFields == 9, "Name what is lost with the new field.");
+  using enum LostEntry::Change::Kind;
+  std::vector<LostEntry::Change> changes;
+  for (const wal::RefChange& change : manifest.note.ref_changes) changes.push_back({kRef, change.id, change.name});
+  for (const wal::Operation& operation : manifest.operations) {
+    if (const auto* created = std::get_if<wal::CreateRepository>(&operation)) changes.push_back({kCreation, created->id, created->path});
+    if (const auto* removed = std::get_if<wal::RemoveRepository>(&operation)) changes.push_back({kRemoval, removed->id, ""});
+    if (const auto* file = std::get_if<wal::PutFile>(&operation)) changes.push_back({kFile, file->id, file->path});
+  }
+  return changes;
+}
+
 absl::StatusOr<LostEntry> Describe(const wal::LogRow& row) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(row));
   LostEntry lost{header.lsn, header.transaction_id, std::nullopt, header.payload_size};
   if (header.body_is_payload) return lost;
   const absl::string_view body = absl::string_view(row.entry).substr(static_cast<size_t>(wal::kEntryHeaderBytes), header.body_bytes);
-  REPOTXN_ASSIGN_OR_RETURN(lost.manifest, wal::DecodeManifest(body));
-  for (const wal::PayloadFile& file : wal::PayloadFilesOf(*lost.manifest)) lost.payload_bytes += file.size;
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, wal::DecodeManifest(body));
+  lost.changes = ChangesOf(manifest);
+  for (const wal::PayloadFile& file : wal::PayloadFilesOf(manifest)) lost.payload_bytes += file.size;
   return lost;
 }
 

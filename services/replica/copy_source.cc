@@ -10,7 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/replica/store_copy.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/copy_walk.h"
@@ -112,7 +112,7 @@ absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLeve
 }  // namespace
 
 CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
-                       Replica* replica, wal::PeerLink* link)
+                       ReplicaEngine* replica, wal::PeerLink* link)
     : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
   for (const absl::string_view method : kCopyMethods) {
     link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource& body,

@@ -39,7 +39,7 @@ absl::StatusOr<std::vector<wal::NodeName>> DecodeNodes(const std::string& text) 
 
 }  // namespace
 
-LogRestore::LogRestore(Replica* replica, wal::PeerLink* link) : replica_(replica), link_(link) {
+LogRestore::LogRestore(ReplicaEngine* replica, wal::PeerLink* link) : replica_(replica), link_(link) {
   const auto serve = [this](absl::string_view method, auto answer) {
     link_->Serve(method, [answer](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
       return absl::StatusOr<std::string>(answer(request.header));

@@ -29,9 +29,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/shared/peer_methods.h"
 #include "storage/id128.h"
+#include "txn/replica.h"
 #include "wal/node_name.h"
 #include "wal/operation.h"
 #include "wal/peer_link.h"
@@ -43,32 +44,10 @@ namespace repotxn::txn {
 // Like kLogViewMethod, but after Replica::Hold().
 inline constexpr absl::string_view kLogHoldMethod = "log.hold";
 
-struct RestoredLog {
-  wal::NodeName owner;  // who has put the rows, or won the log since; none: that node could not take the log
-  wal::Lsn before;      // newest entry that the backup had
-  wal::Lsn head;        // newest entry now
-};
-
-// What is given up when nodes are gone for good (services/replica/accepted_loss.cc).
-struct LostEntry {
-  wal::Lsn lsn;
-  TransactionId transaction_id;
-  std::optional<wal::Manifest> manifest;  // what it did; none: that is gone as well
-  int64_t payload_bytes = 0;
-};
-struct AcceptedLoss {
-  std::vector<wal::NodeName> nodes;  // replicas that leave the store
-  std::vector<LostEntry> entries;    // committed ones
-  uint64_t trimmed_entries = 0;      // before those, of which nothing is known any more
-  std::string why;                   // the first of them cannot be had, when there are any
-  std::string digest;                // of all this: 16 hex digits
-  bool is_accepted = false;
-};
-
 class LogRestore {
  public:
   // Answers other nodes from now on.
-  LogRestore(Replica* replica, wal::PeerLink* link);
+  LogRestore(ReplicaEngine* replica, wal::PeerLink* link);
   ~LogRestore();
   // Those that it answers.
   static std::set<std::string> Methods();
@@ -111,7 +90,7 @@ class LogRestore {
   absl::Status Compare(const wal::DecidingRows& rows, const wal::ReplicaViews& views);
   absl::StatusOr<wal::ChainChecksum> ChainAt(const wal::NodeName& node, wal::Lsn lsn);
 
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
 };
 

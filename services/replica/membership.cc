@@ -6,8 +6,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
-#include "services/replica.h"
 #include "services/replica/level_agreement.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/clock.h"
@@ -64,7 +64,7 @@ absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, co
 }
 
 Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
-                       Replica* replica, LevelAgreement* levels, wal::PeerLink* link)
+                       ReplicaEngine* replica, LevelAgreement* levels, wal::PeerLink* link)
     : root_(root),
       state_(state),
       payloads_(payloads),

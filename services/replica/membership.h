@@ -37,7 +37,7 @@ class Checkpointer;
 class CommittedState;
 class LevelAgreement;
 class PayloadManager;
-class Replica;
+class ReplicaEngine;
 class StoreRoot;
 
 // Has another node apply the log up to `position` and take a checkpoint, unless it has one that new. Every release answers this.
@@ -48,7 +48,7 @@ class Membership {
  public:
   // Answers other nodes that ask whether this one counts.
   Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
-             Replica* replica, LevelAgreement* levels, wal::PeerLink* link);
+             ReplicaEngine* replica, LevelAgreement* levels, wal::PeerLink* link);
   ~Membership();
 
   // Of the owner. OK: the replicas are those.
@@ -91,7 +91,7 @@ class Membership {
   CommittedState* const state_;
   PayloadManager* const payloads_;
   Checkpointer* const checkpointer_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   LevelAgreement* const levels_;
   wal::PeerLink* const link_;
   mutable storage::Mutex payload_mutex_{storage::MutexRank::kLeaf};

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "services/scan/copy_stream.h"
 #include "storage/status_macros.h"
 #include "txn/state/committed_state.h"
@@ -68,7 +68,7 @@ void MarkItemAlike(absl::string_view name, std::vector<std::vector<DigestedItem>
 
 }  // namespace
 
-ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link)
+ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link)
     : root_(root), state_(state), replica_(replica), link_(link) {
   for (const absl::string_view method : {kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod}) {
     link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink& reply) {

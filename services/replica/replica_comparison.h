@@ -26,6 +26,7 @@
 #include "services/scan/state_digest.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "txn/replica.h"
 #include "wal/lsn.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
@@ -33,36 +34,14 @@
 namespace repotxn::txn {
 
 class CommittedState;
-class Replica;
+class ReplicaEngine;
 class ScopedSnapshot;
 class StoreRoot;
-
-struct ReplicaDifference {
-  std::optional<RepositoryId> repository;  // none: the catalogue, or keys
-  std::string path;                        // the repository's, when it has one at L
-  std::string item;                        // the first that differs; bytes when it is a row's key
-  // Nodes that have the same stand together; without the item: under "". Nodes whose repository disagrees with its inventory stand
-  // under kDamagedDigest. `item` is then a damaged file of the first of them, and the others stand under the repository's digest.
-  std::map<std::string, std::vector<wal::NodeName>> nodes;
-};
-
-struct ComparedReplicas {
-  wal::Lsn lsn;                       // L
-  std::vector<wal::NodeName> nodes;   // that were compared
-  // The others: how far each is, if it answers, and why it was left out.
-  struct Late {
-    wal::NodeName node;
-    std::optional<wal::Lsn> lsn;
-    absl::Status why;
-  };
-  std::vector<Late> late;
-  std::optional<ReplicaDifference> difference;  // none: they are identical
-};
 
 class ReplicaComparison {
  public:
   // Answers other nodes from now on.
-  ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link);
+  ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link);
   ~ReplicaComparison();
 
   // kUnavailable: fewer than two nodes can be compared, or one went away meanwhile. Call again.
@@ -98,7 +77,7 @@ class ReplicaComparison {
 
   StoreRoot* const root_;
   CommittedState* const state_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<wal::NodeName, Snapshot> snapshots_ ABSL_GUARDED_BY(mutex_);  // by who asked

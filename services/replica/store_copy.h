@@ -59,13 +59,13 @@ class Checkpointer;
 class CommittedState;
 class CopyView;
 class CopyViews;
-class Replica;
+class ReplicaEngine;
 class StoreRoot;
 
 // Answers other nodes while the store is open.
 class CopySource {
  public:
-  CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer, Replica* replica,
+  CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer, ReplicaEngine* replica,
              wal::PeerLink* link);
   ~CopySource();
   // Lets copies go of which nothing was heard for so long. Now and then.
@@ -97,7 +97,7 @@ class CopySource {
   CommittedState* const state_;
   CopyViews* const views_;
   Checkpointer* const checkpointer_;
-  Replica* const replica_;
+  ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
   std::atomic<int64_t> begun_{0};
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};

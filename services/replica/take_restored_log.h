@@ -7,7 +7,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 
@@ -16,7 +16,7 @@ namespace repotxn::txn {
 // Claims the log whose rows were just written in `epoch`, and returns whether some node owns it. A
 // failed claim is no error, because the rows are back, the nodes go on claiming, and a second call
 // would find nothing to do. kAborted, with an unknown outcome: the rows have gone back again.
-inline absl::StatusOr<bool> TakeRestoredLog(Replica& replica, uint64_t epoch) {
+inline absl::StatusOr<bool> TakeRestoredLog(ReplicaEngine& replica, uint64_t epoch) {
   const absl::Status taken = replica.TakeOver();
   if (taken.ok()) return true;
   if (const auto record = replica.log()->ReadRecord(); record.ok()) {

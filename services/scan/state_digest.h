@@ -18,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "storage/id128.h"
+#include "txn/replica.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -27,9 +28,6 @@ class CommittedState;
 // Name and SHA-256 of an item.
 using DigestedItem = std::pair<std::string, std::string>;
 using ItemVisitor = absl::FunctionRef<absl::Status(absl::string_view name, absl::string_view digest)>;
-
-// Stands for the digest of a repository that disagrees with its inventory. Its items are then the damaged files, with this digest too.
-inline constexpr absl::string_view kDamagedDigest("\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 32);
 
 // Names the first item that is not the same in all lists, each in the order of its names; nothing: they are equal.
 std::optional<std::string> FirstDifference(const std::vector<std::vector<DigestedItem>>& lists);

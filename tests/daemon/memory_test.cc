@@ -8,6 +8,7 @@
 #include "gtest/gtest.h"
 #include "protocol/fetch/pinned_snapshots.h"
 #include "protocol/push/recent_changes.h"
+#include "storage/base/time_histogram.h"
 #include "tests/support/scripted_clock.h"
 
 namespace repotxn::daemon {

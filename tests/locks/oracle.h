@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "locks/check_result.h"
 #include "locks/footprint.h"
 #include "locks/lock_key.h"
 #include "locks/verdict.h"

@@ -5,6 +5,7 @@
 
 #include "gtest/gtest.h"
 #include "tests/support/status_matchers.h"
+#include "wal/operation.h"
 
 namespace repotxn::refs {
 namespace {

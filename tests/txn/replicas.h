@@ -9,8 +9,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "services/replica.h"
-#include "services/store_copy.h"
+#include "services/replica/replica_engine.h"
+#include "services/replica/store_copy.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
@@ -125,7 +125,7 @@ class Replicas {
   FaultFileSystem& faulty(size_t node) { return *nodes_[node]->faulty.back(); }
   wal::PeerLink* link(size_t node) { return nodes_[node]->link.get(); }
   World& world(size_t node) { return nodes_[node]->world; }
-  txn::Replica& replica(size_t node) { return *world(node).store().replica(); }
+  txn::ReplicaEngine& replica(size_t node) { return *txn::ReplicaEngine::Of(&world(node).store()); }
   MemoryEngine& engine() { return engine_; }
   MemoryNetwork& network() { return network_; }
   const std::vector<wal::NodeName>& names() const { return names_; }

@@ -43,6 +43,7 @@
 #include "absl/strings/string_view.h"
 #include "storage/id128.h"
 #include "wal/format/format_level.h"
+#include "wal/log_state.h"
 #include "wal/lsn.h"
 #include "wal/operation.h"
 
@@ -52,34 +53,6 @@ inline constexpr uint32_t kEntryFormatLevel = 1;
 inline constexpr int64_t kEntryHeaderBytes = 128;
 // An encoded manifest above this goes out as a payload file.
 inline constexpr int64_t kManifestInlineBytesMax = 256 << 10;
-
-// State of the chain after an entry: two logs with one chain at one LSN hold the same entries up to
-// it. All zero before the first entry.
-struct ChainChecksum {
-  std::array<uint8_t, 16> bytes{};
-
-  // kInvalidArgument unless 16 bytes.
-  static absl::StatusOr<ChainChecksum> FromBytes(absl::string_view bytes);
-  absl::string_view view() const {
-    return absl::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size());
-  }
-  std::string ToHex() const;
-
-  friend auto operator<=>(const ChainChecksum&, const ChainChecksum&) = default;
-  template <typename H>
-  friend H AbslHashValue(H h, const ChainChecksum& chain) {
-    return H::combine(std::move(h), chain.bytes);
-  }
-};
-
-// A place in the log together with the chain there; what is kept durably to find the log's
-// continuation again.
-struct LogPosition {
-  Lsn lsn;
-  ChainChecksum chain;
-
-  friend bool operator==(const LogPosition&, const LogPosition&) = default;
-};
 
 // An entry as readers get it.
 struct DecodedEntry {

@@ -38,34 +38,11 @@
 #include "absl/strings/string_view.h"
 #include "storage/id128.h"
 #include "wal/format/entry_codec.h"
+#include "wal/log_state.h"
 #include "wal/lsn.h"
 #include "wal/node_name.h"
 
 namespace repotxn::wal {
-
-inline constexpr size_t kReplicasMax = 7;
-
-struct ReplicaRecord {
-  uint64_t configuration = 0;      // counts changes of `replicas` and `drained`
-  std::vector<NodeName> replicas;  // sorted, 1 to kReplicasMax
-  NodeName owner;                  // one of the replicas; none: nobody, after a hand-over to nobody
-  uint64_t epoch = 0;              // counts ownerships
-  // Those that take no ownership: somebody wants to stop them. Sorted.
-  std::vector<NodeName> drained = {};
-
-  bool HasReplica(const NodeName& node) const;
-  bool IsDrained(const NodeName& node) const;
-  // How many nodes are a majority.
-  size_t majority() const { return replicas.size() / 2 + 1; }
-  friend bool operator==(const ReplicaRecord&, const ReplicaRecord&) = default;
-};
-
-struct LogHead {
-  LogPosition position;
-  uint64_t epoch = 0;  // of the newest entry
-
-  friend bool operator==(const LogHead&, const LogHead&) = default;
-};
 
 // An entry as the sequencer keeps it.
 struct LogRow {

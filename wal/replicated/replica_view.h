@@ -18,19 +18,10 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "wal/format/entry_codec.h"
+#include "wal/log_state.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::wal {
-
-struct ReplicaView {
-  LogPosition committed;
-  LogPosition applied;
-  LogPosition behind;
-  uint64_t epoch = 0;
-  std::optional<ReplicaRecord> record;
-
-  friend bool operator==(const ReplicaView&, const ReplicaView&) = default;
-};
 
 std::string EncodeReplicaView(const ReplicaView& view);
 // kDataLoss, kUnimplemented.

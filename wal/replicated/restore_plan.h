@@ -19,6 +19,7 @@
 
 #include "absl/status/statusor.h"
 #include "wal/format/entry_codec.h"
+#include "wal/log_state.h"
 #include "wal/node_name.h"
 #include "wal/replicated/replica_proposals.h"
 #include "wal/replicated/replica_rows.h"
@@ -27,17 +28,8 @@
 
 namespace repotxn::wal {
 
-// The rows that decide, as they were read; absent ones are none.
-struct DecidingRows {
-  std::optional<ReplicaRecord> record;
-  std::optional<LogHead> head;
-  std::optional<LogPosition> trim;
-};
-
 // Whether a node knows of something that the sequencer does not: then it was restored. `rows` were read after the node was asked.
 bool IsAheadOf(const DecidingRows& rows, const ReplicaView& view);
-
-using ReplicaViews = std::map<NodeName, ReplicaView>;
 
 // Whether anybody may take the log over, by what he is told and knows himself. `rows` were read after that.
 //

@@ -32,7 +32,7 @@ class EpochPromisesTest : public ::testing::Test {
   }
 
   void Start(size_t node) {
-    txn::Replica& replica = nodes_.replica(node);
+    txn::ReplicaEngine& replica = nodes_.replica(node);
     etcd_[node] = nodes_.engine().Connect(absl::StrCat("voter", node));
     ASSERT_OK(RecallPromise(disk(node), replica.log()));
     promises_[node].emplace(&disk(node), etcd_[node].get(), replica.log(), nodes_.link(node));

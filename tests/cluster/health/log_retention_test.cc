@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/health/stall_watch.h"
-#include "services/log_restore.h"
+#include "services/replica/log_restore.h"
 #include "tests/txn/replicas.h"
 #include "txn/repository_objects.h"
 
@@ -493,7 +493,7 @@ TEST_F(LogRetentionTest, TrimsRowsThatCannotBeMeasured) {
 TEST_F(LogRetentionTest, AFollowerIsIdleOnlyWhileTheLogAndItsOwnerAreUnchanged) {
   const auto owner = nodes_.engine().Connect("test");
   const std::string announcement = nodes_.replica(0).log()->keys().node(Node(0));
-  txn::Replica& follower = nodes_.replica(1);
+  txn::ReplicaEngine& follower = nodes_.replica(1);
   ASSERT_OK(follower.log()->ReadRecord());
   EXPECT_FALSE(follower.IsIdleFollower().value());
   ASSERT_OK(owner->Announce(announcement, "", absl::Seconds(3)));

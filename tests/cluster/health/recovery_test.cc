@@ -1,4 +1,4 @@
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 
 #include <memory>
 #include <vector>
@@ -17,7 +17,7 @@ class RepairTest : public ::testing::Test {
     ASSERT_OK(nodes_.Found());
     ASSERT_OK(nodes_.FollowAll());
     for (size_t i = 0; i < 2; ++i) {
-      recoveries_.push_back(std::make_unique<cluster::Recovery>(
+      recoveries_.push_back(std::make_unique<cluster::NodeRecovery>(
           &nodes_.replica(i), nullptr, nodes_.link(i), &disk_, nodes_.names(),
           [this] { ++repairs_; }, /*binding=*/nullptr));
     }
@@ -26,7 +26,7 @@ class RepairTest : public ::testing::Test {
   Replicas nodes_{3};
   MemoryFileSystem disk_;
   int repairs_ = 0;
-  std::vector<std::unique_ptr<cluster::Recovery>> recoveries_;
+  std::vector<std::unique_ptr<cluster::NodeRecovery>> recoveries_;
 };
 
 TEST_F(RepairTest, HasAnUnknownOutcomeIfTheAnswerIsLost) {

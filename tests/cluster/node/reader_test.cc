@@ -3,10 +3,10 @@
 #include <optional>
 #include <string>
 
-#include "cluster/members.h"
+#include "cluster/base/reader_rows.h"
 #include "cluster/node/reader_listing.h"
-#include "cluster/node/reader_rows.h"
 #include "cluster/node/reader_trim.h"
+#include "cluster/peers/member_directory.h"
 #include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 

@@ -14,6 +14,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/export.h"
+#include "services/replica/replica_engine.h"
 #include "services/shared/peer_methods.h"
 #include "storage/base/errno_status.h"
 #include "tests/runner/labels.h"
@@ -176,7 +177,7 @@ TEST_F(WriteRouterTest, ShowsTheLagOfANodeAndKeepsTheLogFromOneThatIsFarBehind) 
   ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
   // No real node stays at a chosen distance.
   const auto lag_by = [&](uint64_t entries) {
-    wal::ReplicaView view = b->store()->replica()->View();
+    wal::ReplicaView view = txn::ReplicaEngine::Of(b->store())->View();
     view.committed.lsn = wal::Lsn(a->store()->committed_lsn().value() - entries);
     view.behind = view.applied = {};
     b->link()->Serve(txn::kLogViewMethod, [view](const auto&, const auto&, const auto&) {

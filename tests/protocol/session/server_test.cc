@@ -6,6 +6,7 @@
 
 #include "gmock/gmock.h"
 #include "protocol/push/pack_reader.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
 #include "tests/support/current_git.h"

@@ -9,6 +9,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/backup.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"

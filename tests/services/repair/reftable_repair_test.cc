@@ -3,7 +3,7 @@
 #include <set>
 
 #include "refs/ref_backend.h"
-#include "services/replica_comparison.h"
+#include "services/replica/replica_comparison.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/disputes.h"
 #include "storage/base/checksum.h"

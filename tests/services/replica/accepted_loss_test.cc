@@ -2,7 +2,7 @@
 #include <string>
 #include <vector>
 
-#include "services/log_restore.h"
+#include "services/replica/log_restore.h"
 #include "storage/base/unknown_outcome.h"
 #include "tests/txn/replicas.h"
 
@@ -86,7 +86,7 @@ TEST_F(AcceptedLossTest, TellsWhatIsLostAndGoesOnOnceThatIsConfirmed) {
   EXPECT_EQ(told.nodes, (std::vector<wal::NodeName>{nodes_.names()[0], nodes_.names()[1]}));
   ASSERT_EQ(told.entries.size(), 2u);
   EXPECT_EQ(told.entries[0].payload_bytes, 200'000);
-  EXPECT_EQ(told.entries[1].manifest->note.ref_changes[0].name, "refs/heads/on-top");
+  EXPECT_EQ(told.entries[1].changes->at(0).name, "refs/heads/on-top");
   EXPECT_FALSE(nodes_.world(2).Set(id_, Branch("main"), World::At(3)).committed());
   EXPECT_THAT(Accept("0123456789abcdef"), StatusIs(absl::StatusCode::kFailedPrecondition));
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "services/log_restore.h"
-#include "services/replica.h"
+#include "services/replica/log_restore.h"
+#include "services/replica/replica_engine.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {

@@ -1,4 +1,4 @@
-#include "services/log_restore.h"
+#include "services/replica/log_restore.h"
 
 #include <memory>
 #include <string>

@@ -1,4 +1,4 @@
-#include "services/membership.h"
+#include "services/replica/membership.h"
 
 #include <string>
 #include <vector>

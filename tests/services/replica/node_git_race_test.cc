@@ -14,7 +14,7 @@
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 #include "tests/runner/labels.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
@@ -61,7 +61,7 @@ class TwoStores {
 
   static wal::NodeName Name(size_t node) { return *wal::NodeName::Parse(absl::StrCat("n", node)); }
   txn::Store& store(size_t node) { return *members_[node].store; }
-  txn::Replica& replica(size_t node) { return *store(node).replica(); }
+  txn::ReplicaEngine& replica(size_t node) { return *txn::ReplicaEngine::Of(&store(node)); }
   ObjectId Oid(size_t n) const { return *ObjectId::FromHex(commits_[n]); }
 
   void MoveLog(size_t from, size_t to, bool is_planned) {

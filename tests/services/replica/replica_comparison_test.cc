@@ -1,4 +1,4 @@
-#include "services/replica_comparison.h"
+#include "services/replica/replica_comparison.h"
 
 #include <string>
 #include <vector>

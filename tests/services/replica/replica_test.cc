@@ -1,4 +1,4 @@
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 
 #include <cerrno>
 #include <string>

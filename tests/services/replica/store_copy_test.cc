@@ -1,4 +1,4 @@
-#include "services/store_copy.h"
+#include "services/replica/store_copy.h"
 
 #include <string>
 

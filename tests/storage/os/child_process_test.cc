@@ -21,6 +21,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/os/descriptor.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"

@@ -1,4 +1,4 @@
-#include "cluster/health/recovery.h"
+#include "cluster/health/node_recovery.h"
 
 #include <algorithm>
 #include <map>
@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/health/etcd_binding.h"
-#include "services/store_copy.h"
+#include "services/replica/store_copy.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/status_macros.h"
 #include "wal/format/era.h"
@@ -69,7 +69,7 @@ std::set<std::string> RecoveryMethods() {
   return methods;
 }
 
-Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system,
+NodeRecovery::NodeRecovery(txn::ReplicaEngine* replica, const MemberDirectory* members, wal::PeerLink* link, storage::FileSystem* file_system,
                    std::vector<wal::NodeName> configured, std::function<void()> begin_again, EtcdBinding* binding)
     : replica_(replica),
       members_(members),
@@ -95,17 +95,17 @@ Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink*
   link_->Serve(kCopyWithLossMethod, repair);
 }
 
-Recovery::~Recovery() {
+NodeRecovery::~NodeRecovery() {
   link_->Serve(kCopyMethod, nullptr);
   link_->Serve(kCopyWithLossMethod, nullptr);
 }
 
-std::vector<wal::NodeName> Recovery::Nodes() const {
+std::vector<wal::NodeName> NodeRecovery::Nodes() const {
   const auto record = replica_->View().record;
   return record ? record->replicas : configured_;
 }
 
-std::vector<wal::NodeName> Recovery::NodesAndOthers() const {
+std::vector<wal::NodeName> NodeRecovery::NodesAndOthers() const {
   std::vector<wal::NodeName> nodes = Nodes();
   for (const wal::NodeName& node : members_->Announced()) {
     if (std::find(nodes.begin(), nodes.end(), node) == nodes.end()) nodes.push_back(node);
@@ -113,14 +113,14 @@ std::vector<wal::NodeName> Recovery::NodesAndOthers() const {
   return nodes;
 }
 
-absl::StatusOr<wal::NodeName> Recovery::Find(absl::string_view name) const {
+absl::StatusOr<wal::NodeName> NodeRecovery::Find(absl::string_view name) const {
   for (const wal::NodeName& node : NodesAndOthers()) {
     if (node.text() == name || node.plain().text() == name) return node;
   }
   return absl::NotFoundError(absl::StrCat("no such node; the nodes are ", PlainNames(NodesAndOthers())));
 }
 
-wal::ReplicaViews Recovery::Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last) {
+wal::ReplicaViews NodeRecovery::Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last) {
   const wal::NodeName& self = replica_->log()->self();
   std::stable_partition(nodes.begin(), nodes.end(), [&last](const wal::NodeName& node) { return node != last; });
   wal::ReplicaViews views = {{self, replica_->View()}};
@@ -132,7 +132,7 @@ wal::ReplicaViews Recovery::Views(std::vector<wal::NodeName> nodes, size_t wante
   return views;
 }
 
-absl::Status Recovery::CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive) {
+absl::Status NodeRecovery::CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive) {
   std::vector<wal::NodeName> nodes = responsive;
   nodes.insert(nodes.end(), record.replicas.begin(), record.replicas.end());
   const wal::ReplicaViews views = Views(std::move(nodes), record.majority(), record.owner);
@@ -140,7 +140,7 @@ absl::Status Recovery::CheckMayOwn(const wal::ReplicaRecord& record, const std::
   return wal::CheckMayOwn(rows, views);
 }
 
-absl::Status Recovery::CheckMayFound() {
+absl::Status NodeRecovery::CheckMayFound() {
   const wal::ReplicaViews views = Views(configured_, configured_.size(), wal::NodeName());
   if (views.size() <= configured_.size() / 2) {
     return absl::UnavailableError("node cannot reach a majority of the cluster");
@@ -148,7 +148,7 @@ absl::Status Recovery::CheckMayFound() {
   return wal::CheckMayFound(replica_->log()->self(), views);
 }
 
-absl::Status Recovery::CheckStillOwns() {
+absl::Status NodeRecovery::CheckStillOwns() {
   const wal::ReplicaView known = replica_->View();
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
   if (!wal::IsAheadOf(rows, known)) return absl::OkStatus();
@@ -156,7 +156,7 @@ absl::Status Recovery::CheckStillOwns() {
   return wal::CheckMayOwn(rows, {{replica_->log()->self(), known}});
 }
 
-std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> Recovery::FindMembers() {
+std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> NodeRecovery::FindMembers() {
   std::optional<wal::ReplicaRecord> newest = replica_->View().record;
   std::vector<wal::NodeName> nodes = Nodes();
   std::set<wal::NodeName> asked;
@@ -184,7 +184,7 @@ std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> Recovery::FindMembers()
   return {std::move(nodes), std::move(views)};
 }
 
-absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeName>& without) {
+absl::StatusOr<txn::RestoredLog> NodeRecovery::Restore(const std::vector<wal::NodeName>& without) {
   const auto [nodes, views] = FindMembers();
   std::vector<wal::NodeName> left_out;
   for (const wal::NodeName& node : nodes) {
@@ -214,25 +214,25 @@ absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeNa
   return txn::RestoredLog{rows.record->owner, rows.head->position.lsn, rows.head->position.lsn};
 }
 
-bool Recovery::WasGivenUp() {
+bool NodeRecovery::WasGivenUp() {
   const wal::ReplicaMemory memory = replica_->log()->memory();
   return memory.record && !memory.record->HasReplica(replica_->log()->self()) && wal::EraOfEpoch(memory.record->epoch) > memory.era;
 }
 
-absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {
+absl::Status NodeRecovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/false);
   if (node == from) return absl::InvalidArgumentError("a node cannot copy its own store");
   return AskToRepair(link_, node, kCopyMethod, from);
 }
 
-absl::Status Recovery::RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) {
+absl::Status NodeRecovery::RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/true);
   const absl::Status asked = AskToRepair(link_, node, kCopyWithLossMethod, from);
   // An earlier release never refuses.
   return absl::IsUnimplemented(asked) ? Repair(node, from) : asked;
 }
 
-absl::Status Recovery::RepairHere(const wal::NodeName& from, bool accepts_loss) {
+absl::Status NodeRecovery::RepairHere(const wal::NodeName& from, bool accepts_loss) {
   const wal::NodeName& self = replica_->log()->self();
   if (self == from) return absl::InvalidArgumentError("a node cannot copy its own store");
   if (replica_->log()->is_owner()) return absl::FailedPreconditionError("node owns the log: transfer ownership first");
@@ -251,7 +251,7 @@ absl::Status Recovery::RepairHere(const wal::NodeName& from, bool accepts_loss) 
   return absl::OkStatus();
 }
 
-absl::Status Recovery::AskToCatchUp() {
+absl::Status NodeRecovery::AskToCatchUp() {
   if (WasGivenUp()) return txn::AskForCopy(file_system_);
   // Another node that lags may have the same lost entries.
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, replica_->log()->ReadTrim());

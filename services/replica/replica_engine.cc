@@ -1,4 +1,4 @@
-#include "services/replica.h"
+#include "services/replica/replica_engine.h"
 
 #include <algorithm>
 #include <utility>
@@ -30,7 +30,7 @@ absl::Status AsPartialRestore(const absl::Status& written) {
 
 }  // namespace
 
-Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
+ReplicaEngine::ReplicaEngine(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
                  CommitPipeline* pipeline, OutcomeTable* outcomes, Checkpointer* checkpointer, ReplicaRole* role,
                  wal::PeerLink* link)
     : root_(root),
@@ -51,11 +51,11 @@ Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payload
   freshness()->SetSource([this](const storage::WaitLimit& limit, bool /*is_patient*/) { return AwaitHead(limit); });
 }
 
-Replica::~Replica() = default;
+ReplicaEngine::~ReplicaEngine() = default;
 
-Freshness* Replica::freshness() { return pipeline_->freshness(); }
+Freshness* ReplicaEngine::freshness() { return pipeline_->freshness(); }
 
-absl::StatusOr<wal::Lsn> Replica::AwaitHead(const storage::WaitLimit& limit) {
+absl::StatusOr<wal::Lsn> ReplicaEngine::AwaitHead(const storage::WaitLimit& limit) {
   constexpr absl::Duration kHeadPatience = absl::Seconds(3);
   constexpr absl::Duration kStep = absl::Milliseconds(10);
   REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn head, log_->ConfirmHead());
@@ -72,27 +72,27 @@ absl::StatusOr<wal::Lsn> Replica::AwaitHead(const storage::WaitLimit& limit) {
   return head;
 }
 
-absl::Status Replica::ConfirmMemberChange(const absl::Status& changed) {
+absl::Status ReplicaEngine::ConfirmMemberChange(const absl::Status& changed) {
   if (changed.ok() || absl::IsUnavailable(changed)) return changed;
   const absl::Status owned = log_->ReadBarrier();
   return absl::IsUnavailable(owned) ? owned : changed;
 }
 
-wal::Lsn Replica::trimmed_lsn() const { return role_->trimmed_lsn(); }
+wal::Lsn ReplicaEngine::trimmed_lsn() const { return role_->trimmed_lsn(); }
 
-void Replica::EndSilentSessions() {
+void ReplicaEngine::EndSilentSessions() {
   copy_source_->EndSilent();
   comparison_->EndSilent();
 }
 
-absl::Status Replica::Found(std::vector<wal::NodeName> replicas) {
+absl::Status ReplicaEngine::Found(std::vector<wal::NodeName> replicas) {
   REPOTXN_RETURN_IF_ERROR(role_->levels()->Found(replicas));
   // Where it stands durably: the others begin with a copy of that.
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   return log_->Found(std::move(replicas), state_->publisher()->committed_position());
 }
 
-void Replica::StepAside() {
+void ReplicaEngine::StepAside() {
   if (!has_committed_) return;
   if (pipeline_->refusal().ok()) pipeline_->Suspend(log_->lost_because());
   pipeline_->committer()->AwaitNoneUnderWay();
@@ -101,14 +101,14 @@ void Replica::StepAside() {
   lost_.fetch_add(1, std::memory_order_relaxed);
 }
 
-absl::StatusOr<int> Replica::Follow() {
+absl::StatusOr<int> ReplicaEngine::Follow() {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
   if (log_->is_owner() || root_->clock()->Monotonic() < paused_until_) return 0;
   return FollowOnce(kFollowedMax);
 }
 
-absl::StatusOr<bool> Replica::IsIdleFollower() {
+absl::StatusOr<bool> ReplicaEngine::IsIdleFollower() {
   const storage::MutexLock role(&role_mutex_);
   if (has_committed_ || !pulled_.empty() || !pipeline_->poison().ok()) return false;
   REPOTXN_ASSIGN_OR_RETURN(const bool is_idle, log_->IsIdleFollower());
@@ -117,7 +117,7 @@ absl::StatusOr<bool> Replica::IsIdleFollower() {
   return is_idle;
 }
 
-absl::StatusOr<bool> Replica::FollowRows(absl::Span<const wal::SequencerRow> rows) {
+absl::StatusOr<bool> ReplicaEngine::FollowRows(absl::Span<const wal::SequencerRow> rows) {
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner() || root_->clock()->Monotonic() < paused_until_ || !pulled_.empty()) return false;
   REPOTXN_RETURN_IF_ERROR(pipeline_->poison());
@@ -128,13 +128,13 @@ absl::StatusOr<bool> Replica::FollowRows(absl::Span<const wal::SequencerRow> row
   return rows.empty() || rows.back().key <= log_->keys().log(state_->committed_lsn());
 }
 
-wal::Lsn Replica::PauseFollowing(absl::Duration duration) {
+wal::Lsn ReplicaEngine::PauseFollowing(absl::Duration duration) {
   const storage::MutexLock role(&role_mutex_);
   if (!log_->is_owner()) paused_until_ = root_->clock()->Monotonic() + duration;
   return state_->committed_lsn();
 }
 
-absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
+absl::Status ReplicaEngine::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
   const storage::MutexLock role(&role_mutex_);
   paused_until_ = absl::ZeroDuration();
   if (log_->is_owner()) return absl::AbortedError("this node owns the log");
@@ -152,7 +152,7 @@ absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
+absl::StatusOr<int> ReplicaEngine::FollowOnce(int entries_max) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->poison());
   StepAside();
   if (pulled_.empty()) {
@@ -164,7 +164,7 @@ absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
   return ApplyPulled(entries_max);
 }
 
-absl::StatusOr<int> Replica::ApplyPulled(int entries_max) {
+absl::StatusOr<int> ReplicaEngine::ApplyPulled(int entries_max) {
   int applied = 0;
   for (; applied < entries_max && !pulled_.empty(); ++applied) {
     REPOTXN_RETURN_IF_ERROR(Apply(pulled_.front()));
@@ -174,7 +174,7 @@ absl::StatusOr<int> Replica::ApplyPulled(int entries_max) {
   return applied;
 }
 
-absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
+absl::Status ReplicaEngine::Apply(const wal::DecodedEntry& entry) {
   // The last attempt may have failed on a damaged payload file.
   if (is_stalled()) REPOTXN_RETURN_IF_ERROR(log_->BringPayload(entry));
   role_->SharePacks(*state_, entry.manifest);
@@ -189,12 +189,12 @@ absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
   return applied;
 }
 
-void Replica::SetClaimCheck(ClaimCheck callback) {
+void ReplicaEngine::SetClaimCheck(ClaimCheck callback) {
   const storage::MutexLock role(&role_mutex_);
   claim_check_ = std::move(callback);
 }
 
-absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaRecord>& judged) {
+absl::StatusOr<wal::LogHead> ReplicaEngine::Claim(const std::optional<wal::ReplicaRecord>& judged) {
   // The claim compares the record, so reading it again would only cost a round trip.
   std::optional<wal::ReplicaRecord> record = judged;
   if (!record) {
@@ -221,7 +221,7 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
   return absl::AbortedError("cannot take over: ownership keeps changing");
 }
 
-absl::Status Replica::FollowBeforeClaim(const std::optional<wal::ReplicaRecord>& judged) {
+absl::Status ReplicaEngine::FollowBeforeClaim(const std::optional<wal::ReplicaRecord>& judged) {
   // What was pulled before says nothing about the present head.
   REPOTXN_RETURN_IF_ERROR(ApplyPulled(static_cast<int>(pulled_.size())).status());
   REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
@@ -242,7 +242,7 @@ absl::Status Replica::FollowBeforeClaim(const std::optional<wal::ReplicaRecord>&
   return absl::OkStatus();
 }
 
-absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
+absl::Status ReplicaEngine::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
   if (log_->is_owner() && pipeline_->refusal().ok()) return absl::OkStatus();
@@ -270,7 +270,7 @@ absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) 
   return absl::OkStatus();
 }
 
-absl::Status Replica::HandOver(const wal::NodeName& to) {
+absl::Status ReplicaEngine::HandOver(const wal::NodeName& to) {
   const storage::MutexLock role(&role_mutex_);
   const auto record = log_->record();
   if (!log_->is_owner() || !record) return absl::FailedPreconditionError("this node does not own the store");
@@ -281,7 +281,7 @@ absl::Status Replica::HandOver(const wal::NodeName& to) {
   return log_->HandOver(to);
 }
 
-absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
+absl::Status ReplicaEngine::ReportAndTrim(uint64_t entries_max) {
   REPOTXN_RETURN_IF_ERROR(kept_payload_->FindOldEntries().status());
   const wal::LogPosition applied = checkpointer_->AppliedPosition();
   {
@@ -310,7 +310,7 @@ absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
   return absl::OkStatus();
 }
 
-absl::Status Replica::RemoveDeadPayload() {
+absl::Status ReplicaEngine::RemoveDeadPayload() {
   log_->RepeatDiscards();
   REPOTXN_ASSIGN_OR_RETURN(const bool knows_old_entries, kept_payload_->FindOldEntries());
   if (!knows_old_entries) return absl::OkStatus();
@@ -335,13 +335,13 @@ absl::Status Replica::RemoveDeadPayload() {
   return absl::OkStatus();
 }
 
-wal::ReplicaView Replica::View() const {
+wal::ReplicaView ReplicaEngine::View() const {
   wal::ReplicaView view = log_->View();
   view.applied = checkpointer_->AppliedPosition();
   return view;
 }
 
-wal::ReplicaView Replica::Hold() {
+wal::ReplicaView ReplicaEngine::Hold() {
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner()) {
     const absl::Status why = absl::UnavailableError("the etcd sequencer is being restored");
@@ -352,9 +352,9 @@ wal::ReplicaView Replica::Hold() {
   return View();
 }
 
-absl::Status Replica::PrepareCut(const wal::LogPosition& last) { return AsPartialRestore(before_cut_(last)); }
+absl::Status ReplicaEngine::PrepareCut(const wal::LogPosition& last) { return AsPartialRestore(before_cut_(last)); }
 
-absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) {
+absl::Status ReplicaEngine::Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) {
   // This comes first, because a restore that has put the log back cannot be repeated.
   std::vector<wal::NodeName> present;
   for (const wal::ReplicaPosition& told : plan.positions) present.push_back(told.node);
@@ -364,11 +364,11 @@ absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestoreP
   return AsPartialRestore(log_->Restore(seen, plan));
 }
 
-absl::StatusOr<ComparedReplicas> Replica::Compare(const std::vector<wal::NodeName>& nodes) {
+absl::StatusOr<ComparedReplicas> ReplicaEngine::Compare(const std::vector<wal::NodeName>& nodes) {
   return comparison_->Run(nodes);
 }
 
-ReplicaStatus Replica::Status() const {
+ReplicaStatus ReplicaEngine::Status() const {
   ReplicaStatus status;
   status.is_owner = log_->is_owner();
   status.refusal = pipeline_->refusal();
@@ -378,7 +378,7 @@ ReplicaStatus Replica::Status() const {
   return status;
 }
 
-ReplicaMetrics Replica::Metrics() const {
+ReplicaMetrics ReplicaEngine::Metrics() const {
   ReplicaMetrics metrics;
   metrics.taken_over = taken_over_.load(std::memory_order_relaxed);
   metrics.lost = lost_.load(std::memory_order_relaxed);
@@ -391,10 +391,10 @@ ReplicaMetrics Replica::Metrics() const {
   return metrics;
 }
 
-absl::Status Replica::ChangeMembers(const wal::MemberChange& change) { return ConfirmMemberChange(membership_->Change(change)); }
-absl::Status Replica::SetDrained(const wal::NodeName& node, bool is_drained) {
+absl::Status ReplicaEngine::ChangeMembers(const wal::MemberChange& change) { return ConfirmMemberChange(membership_->Change(change)); }
+absl::Status ReplicaEngine::SetDrained(const wal::NodeName& node, bool is_drained) {
   return ConfirmMemberChange(membership_->SetDrained(node, is_drained));
 }
-absl::Status Replica::CheckCanDoWithout(const wal::NodeName& node) { return membership_->CheckCanDoWithout(node); }
+absl::Status ReplicaEngine::CheckCanDoWithout(const wal::NodeName& node) { return membership_->CheckCanDoWithout(node); }
 
 }  // namespace repotxn::txn

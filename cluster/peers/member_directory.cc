@@ -1,4 +1,4 @@
-#include "cluster/members.h"
+#include "cluster/peers/member_directory.h"
 
 #include <algorithm>
 #include <set>
@@ -9,7 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "cluster/node/reader_rows.h"
+#include "cluster/base/reader_rows.h"
 #include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/kv/metadata_store.h"
@@ -43,26 +43,26 @@ std::string PlainNames(const std::vector<wal::NodeName>& nodes) {
   return absl::StrJoin(names, ", ");
 }
 
-Members::Members(const NodeOptions& options, wal::NodeName self, wal::Sequencer* sequencer, GrpcPeerLink* link)
+MemberDirectory::MemberDirectory(const NodeOptions& options, wal::NodeName self, wal::Sequencer* sequencer, GrpcPeerLink* link)
     : options_(options), self_(std::move(self)), keys_(options.store), sequencer_(sequencer), link_(link) {}
 
-absl::Status Members::Announce() {
+absl::Status MemberDirectory::Announce() {
   const NodeAddresses& own = options_.nodes.at(options_.self);
   return sequencer_->Announce(keys_.node(self_), absl::StrCat(own.peer, " ", own.url), options_.lease);
 }
 
-absl::Status Members::Withdraw() { return sequencer_->Withdraw(keys_.node(self_)); }
+absl::Status MemberDirectory::Withdraw() { return sequencer_->Withdraw(keys_.node(self_)); }
 
-absl::StatusOr<std::map<std::string, std::string>> Members::RowsBelow(const std::string& prefix, absl::Duration timeout) {
+absl::StatusOr<std::map<std::string, std::string>> MemberDirectory::RowsBelow(const std::string& prefix, absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, timeout));
   std::map<std::string, std::string> named;
   for (const wal::SequencerRow& row : rows) named[row.key.substr(prefix.size())] = row.value;
   return named;
 }
 
-absl::Status Members::Learn() { return Learn(kMemberTimeout); }
+absl::Status MemberDirectory::Learn() { return Learn(kMemberTimeout); }
 
-absl::Status Members::Learn(absl::Duration timeout) {
+absl::Status MemberDirectory::Learn(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes(), timeout));
   std::map<wal::NodeName, NodeAddresses> announced, readers;
   for (const auto& [key, value] : rows) {
@@ -80,7 +80,7 @@ absl::Status Members::Learn(absl::Duration timeout) {
   return UpdateLink();
 }
 
-void Members::Remember(std::map<wal::NodeName, NodeAddresses> addresses) {
+void MemberDirectory::Remember(std::map<wal::NodeName, NodeAddresses> addresses) {
   {
     const storage::MutexLock lock(&mutex_);
     remembered_ = std::move(addresses);
@@ -90,7 +90,7 @@ void Members::Remember(std::map<wal::NodeName, NodeAddresses> addresses) {
   REPOTXN_DCHECK(updated.ok());
 }
 
-absl::Status Members::UpdateLink() {
+absl::Status MemberDirectory::UpdateLink() {
   GrpcPeerLink::Addresses peers;
   {
     const storage::MutexLock lock(&mutex_);
@@ -104,7 +104,7 @@ absl::Status Members::UpdateLink() {
   return link_->SetPeers(peers).ok() ? absl::OkStatus() : link_->SetPeers(configured);
 }
 
-std::optional<NodeAddresses> Members::AddressesOf(const wal::NodeName& node) const {
+std::optional<NodeAddresses> MemberDirectory::AddressesOf(const wal::NodeName& node) const {
   if (const auto known = options_.nodes.find(node.plain()); known != options_.nodes.end()) return known->second;
   const storage::MutexLock lock(&mutex_);
   if (const auto told = announced_.find(node); told != announced_.end()) return told->second;
@@ -113,36 +113,36 @@ std::optional<NodeAddresses> Members::AddressesOf(const wal::NodeName& node) con
   return last == remembered_.end() ? std::nullopt : std::make_optional(last->second);
 }
 
-std::vector<wal::NodeName> Members::Announced() const {
+std::vector<wal::NodeName> MemberDirectory::Announced() const {
   const storage::MutexLock lock(&mutex_);
   std::vector<wal::NodeName> names;
   for (const auto& [name, addresses] : announced_) names.push_back(name);
   return names;
 }
 
-std::vector<wal::NodeName> Members::Readers() const {
+std::vector<wal::NodeName> MemberDirectory::Readers() const {
   const storage::MutexLock lock(&mutex_);
   std::vector<wal::NodeName> names;
   for (const auto& [name, addresses] : readers_) names.push_back(name);
   return names;
 }
 
-bool Members::NamesReader(const wal::NodeName& node) const {
+bool MemberDirectory::NamesReader(const wal::NodeName& node) const {
   return absl::c_any_of(Readers(), [&node](const wal::NodeName& name) { return name == node || name.plain() == node; });
 }
 
-bool Members::IsAlive(const wal::NodeName& node) const {
+bool MemberDirectory::IsAlive(const wal::NodeName& node) const {
   const storage::MutexLock lock(&mutex_);
   return announced_.contains(node);
 }
 
-absl::StatusOr<std::vector<MemberStatus>> Members::List(const std::optional<wal::ReplicaRecord>& record) {
+absl::StatusOr<std::vector<MemberStatus>> MemberDirectory::List(const std::optional<wal::ReplicaRecord>& record) {
   REPOTXN_RETURN_IF_ERROR(Learn());
   REPOTXN_ASSIGN_OR_RETURN(const Positions positions, ReadPositions(kMemberTimeout));
   return Describe(record, positions);
 }
 
-absl::StatusOr<Members::Positions> Members::ReadPositions(absl::Duration timeout) {
+absl::StatusOr<MemberDirectory::Positions> MemberDirectory::ReadPositions(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.positions(), timeout));
   Positions positions;
   for (const auto& [name, value] : rows) {
@@ -152,7 +152,7 @@ absl::StatusOr<Members::Positions> Members::ReadPositions(absl::Duration timeout
   return positions;
 }
 
-std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const {
+std::vector<MemberStatus> MemberDirectory::Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const {
   std::vector<wal::NodeName> names;
   if (record) names = record->replicas;
   {
@@ -183,19 +183,19 @@ std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaReco
   return members;
 }
 
-absl::StatusOr<wal::ReplicaRecord> Members::Record() {
+absl::StatusOr<wal::ReplicaRecord> MemberDirectory::Record() {
   REPOTXN_RETURN_IF_ERROR(Learn());
   REPOTXN_ASSIGN_OR_RETURN(auto record, replica_->log()->ReadRecord());
   if (!record) return absl::UnavailableError("cluster is not initialized yet");
   return *std::move(record);
 }
 
-absl::StatusOr<wal::NodeName> Members::Find(const wal::NodeName& node) {
+absl::StatusOr<wal::NodeName> MemberDirectory::Find(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   return FindIn(record, node);
 }
 
-std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
+std::optional<wal::NodeName> MemberDirectory::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
   const storage::MutexLock lock(&mutex_);
   for (const auto& [name, addresses] : announced_) {
     if ((name == node || name.plain() == node) && !record.HasReplica(name) && !readers_.contains(name)) return name;
@@ -203,7 +203,7 @@ std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& reco
   return std::nullopt;
 }
 
-absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expected) {
+absl::Status MemberDirectory::Add(const wal::NodeName& node, const NodeAddresses& expected) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const auto joining = FindJoining(record, node);
   const auto member = FindIn(record, node);
@@ -223,7 +223,7 @@ absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expect
   return member.ok() ? absl::OkStatus() : DoneOr(replica_->ChangeMembers({*joining, {}}));
 }
 
-absl::Status Members::NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const {
+absl::Status MemberDirectory::NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const {
   if (NamesReader(node)) return Refused(node, "is a reader: restart it without \"reader\" in its cluster file first");
   std::vector<wal::NodeName> joining = Announced();
   std::erase_if(joining, [&](const wal::NodeName& name) { return record.HasReplica(name) || NamesReader(name); });
@@ -231,24 +231,24 @@ absl::Status Members::NotRunning(const wal::ReplicaRecord& record, const wal::No
                                     joining.empty() ? "" : "; waiting to join: ", PlainNames(joining)));
 }
 
-std::string Members::FormerKey(const wal::NodeName& node) const {
+std::string MemberDirectory::FormerKey(const wal::NodeName& node) const {
   return absl::StrCat(absl::StripSuffix(keys_.nodes(), "node/"), "former/", node.plain().text());
 }
 
-absl::StatusOr<std::optional<std::string>> Members::SuccessorOf(const wal::NodeName& node) {
+absl::StatusOr<std::optional<std::string>> MemberDirectory::SuccessorOf(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({FormerKey(node), "", 0}, kMemberTimeout));
   if (rows.empty()) return std::optional<std::string>();
   return std::optional(rows.front().value);
 }
 
-absl::StatusOr<bool> Members::IsFormer(const wal::NodeName& node) {
+absl::StatusOr<bool> MemberDirectory::IsFormer(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   if (FindIn(record, node.plain()).ok()) return false;
   REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
   return successor.has_value();
 }
 
-absl::Status Members::Dismiss(const wal::MemberChange& change) {
+absl::Status MemberDirectory::Dismiss(const wal::MemberChange& change) {
   // The row is ignored while the node is a member, so it may stay if the change fails.
   wal::Proposal note;
   note.changes = {{FormerKey(change.leaves), change.joins.plain().text(), ""}};
@@ -256,7 +256,7 @@ absl::Status Members::Dismiss(const wal::MemberChange& change) {
   return DoneOr(replica_->ChangeMembers(change));
 }
 
-absl::StatusOr<bool> Members::Forget(const wal::ReplicaRecord& record, const wal::NodeName& node, bool is_removed) {
+absl::StatusOr<bool> MemberDirectory::Forget(const wal::ReplicaRecord& record, const wal::NodeName& node, bool is_removed) {
   REPOTXN_DCHECK(!record.HasReplica(node));
   wal::Proposal proposal;
   proposal.expectations = {{keys_.record(), wal::EncodeRecord(record)}, {keys_.node(node), std::nullopt}};
@@ -273,7 +273,7 @@ absl::StatusOr<bool> Members::Forget(const wal::ReplicaRecord& record, const wal
   return decision->is_applied;
 }
 
-absl::Status Members::RemoveReader(const wal::ReplicaRecord& record, const wal::NodeName& node) {
+absl::Status MemberDirectory::RemoveReader(const wal::ReplicaRecord& record, const wal::NodeName& node) {
   bool is_removed = false;
   for (const wal::NodeName& name : Readers()) {
     if ((name != node && name.plain() != node) || IsAlive(name)) continue;
@@ -283,7 +283,7 @@ absl::Status Members::RemoveReader(const wal::ReplicaRecord& record, const wal::
   return is_removed ? absl::OkStatus() : Refused(node, "is a reader that still runs: stop it, or wait a lease if it has just died");
 }
 
-absl::Status Members::Remove(const wal::NodeName& node) {
+absl::Status MemberDirectory::Remove(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const auto member = FindIn(record, node);
   if (member.ok()) return Dismiss({{}, *member});
@@ -293,7 +293,7 @@ absl::Status Members::Remove(const wal::NodeName& node) {
   return successor ? absl::OkStatus() : member.status();
 }
 
-absl::StatusOr<std::optional<wal::MemberChange>> Members::PlanReplace(const wal::NodeName& node, const wal::NodeName& by) {
+absl::StatusOr<std::optional<wal::MemberChange>> MemberDirectory::PlanReplace(const wal::NodeName& node, const wal::NodeName& by) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const std::optional<wal::MemberChange> done;
   const auto joining = FindJoining(record, by);
@@ -318,22 +318,22 @@ absl::StatusOr<std::optional<wal::MemberChange>> Members::PlanReplace(const wal:
   return std::optional(wal::MemberChange{*joining, *member});
 }
 
-absl::Status Members::Replace(const wal::NodeName& node, const wal::NodeName& by) {
+absl::Status MemberDirectory::Replace(const wal::NodeName& node, const wal::NodeName& by) {
   REPOTXN_ASSIGN_OR_RETURN(const auto change, PlanReplace(node, by));
   return change ? Dismiss(*change) : absl::OkStatus();
 }
 
-absl::Status Members::SetDrained(const wal::NodeName& node, bool is_drained) {
+absl::Status MemberDirectory::SetDrained(const wal::NodeName& node, bool is_drained) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, Find(node));
   return DoneOr(replica_->SetDrained(member, is_drained));
 }
 
-absl::Status Members::CheckMayStop(const wal::NodeName& node) {
+absl::Status MemberDirectory::CheckMayStop(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, Find(node));
   return replica_->CheckCanDoWithout(member);
 }
 
-absl::Status Members::TidyUp() {
+absl::Status MemberDirectory::TidyUp() {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   for (const wal::NodeName& member : record.replicas) {
     const auto reborn = IsAlive(member) ? std::nullopt : FindJoining(record, member.plain());

@@ -2,8 +2,8 @@
 // out what an operator decides.
 //
 // Thread-safe. Lifetime: replica, link and file system must outlive it.
-#ifndef REPOTXN_CLUSTER_RECOVERY_H_
-#define REPOTXN_CLUSTER_RECOVERY_H_
+#ifndef REPOTXN_CLUSTER_HEALTH_NODE_RECOVERY_H_
+#define REPOTXN_CLUSTER_HEALTH_NODE_RECOVERY_H_
 
 #include <functional>
 #include <optional>
@@ -16,10 +16,11 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "cluster/health/risks.h"
-#include "cluster/members.h"
-#include "services/log_restore.h"
-#include "services/replica.h"
-#include "services/replica_comparison.h"
+#include "cluster/peers/member_directory.h"
+#include "cluster/recovery.h"
+#include "services/replica/log_restore.h"
+#include "services/replica/replica_comparison.h"
+#include "services/replica/replica_engine.h"
 #include "storage/file_system.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
@@ -45,14 +46,14 @@ class EtcdBinding;
 // The methods that are needed while the nodes belong to different etcd clusters.
 std::set<std::string> RecoveryMethods();
 
-class Recovery {
+class NodeRecovery final : public Recovery {
  public:
   // Answers other nodes from now on. `configured`: the nodes of the store when nobody remembers any others. `begin_again`: the node is
   // to be stopped and opened again, with a copy of another one's store.
   // Unless `binding` is null, Restore() also moves the nodes to another etcd.
-  Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
+  NodeRecovery(txn::ReplicaEngine* replica, const MemberDirectory* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
            std::function<void()> begin_again, EtcdBinding* binding);
-  ~Recovery();
+  ~NodeRecovery() override;
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
   // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
@@ -64,26 +65,20 @@ class Recovery {
   // was, and this node owns the log no more.
   absl::Status CheckStillOwns();
 
-  // What an operator does; the contracts are those of txn/.
-  absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without);
-  absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone, absl::string_view confirmed) {
+  absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) override;
+  absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone, absl::string_view confirmed) override {
     return restore_.AcceptLoss(Nodes(), gone, confirmed);
   }
-  absl::StatusOr<txn::ComparedReplicas> Compare() { return replica_->Compare(Nodes()); }
-  // Has `node` begin again with a copy of the store of `from`, or of the node that has the newest; only what differs travels. Returns
-  // when it knows of that. kFailedPrecondition: it owns the log, or may have entries that no other log has and whose loss was not
-  // accepted. kUnavailable: it does not answer.
-  absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from);
-  // The same, but such entries are given up. The node keeps its old log in lost-found/.
-  absl::Status RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from);
+  absl::StatusOr<txn::ComparedReplicas> Compare() override { return replica_->Compare(Nodes()); }
+  absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from) override;
+  absl::Status RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) override;
   // Call it when the entries that this node needs are trimmed. OK: it will copy the store at its next start.
   // Errors: kDataLoss its log has diverged, which is for an operator to decide; kUnavailable no source answers; those of the disk.
   absl::Status AskToCatchUp();
 
   // The newest replicas that this node remembers, and the nodes that run and are no members.
   std::vector<wal::NodeName> NodesAndOthers() const;
-  // The node that an operator means. kNotFound, with the known names.
-  absl::StatusOr<wal::NodeName> Find(absl::string_view name) const;
+  absl::StatusOr<wal::NodeName> Find(absl::string_view name) const override;
 
  private:
   absl::Status RepairHere(const wal::NodeName& from, bool accepts_loss);
@@ -96,8 +91,8 @@ class Recovery {
   // Those that answer, this node among them, until there are `wanted`; `last` is asked last.
   wal::ReplicaViews Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last);
 
-  txn::Replica* const replica_;
-  const Members* const members_;
+  txn::ReplicaEngine* const replica_;
+  const MemberDirectory* const members_;
   wal::PeerLink* const link_;
   storage::FileSystem* const file_system_;
   const std::vector<wal::NodeName> configured_;
@@ -108,4 +103,4 @@ class Recovery {
 
 }  // namespace repotxn::cluster
 
-#endif  // REPOTXN_CLUSTER_RECOVERY_H_
+#endif  // REPOTXN_CLUSTER_HEALTH_NODE_RECOVERY_H_

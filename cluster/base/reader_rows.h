@@ -2,8 +2,8 @@
 // the same addresses, which outlasts the first. Its position row stays for as long as either does.
 //
 // Thread-safe.
-#ifndef REPOTXN_CLUSTER_NODE_READER_ROWS_H_
-#define REPOTXN_CLUSTER_NODE_READER_ROWS_H_
+#ifndef REPOTXN_CLUSTER_BASE_READER_ROWS_H_
+#define REPOTXN_CLUSTER_BASE_READER_ROWS_H_
 
 #include <string>
 
@@ -27,4 +27,4 @@ inline absl::Duration ReaderPatience(absl::Duration lease) { return 20 * lease; 
 
 }  // namespace repotxn::cluster
 
-#endif  // REPOTXN_CLUSTER_NODE_READER_ROWS_H_
+#endif  // REPOTXN_CLUSTER_BASE_READER_ROWS_H_

@@ -1,8 +1,8 @@
 // This node's part in a store that several nodes have: it follows what the others commit, and may own the log.
 //
-//   store->replica()->Follow()       again and again: applies the next committed entries, as recovery and the commit path do
-//   store->replica()->TakeOver()     when the owner is gone: the log is completed here, then this node commits
-//   store->replica()->HandOver(to)   planned: nothing is under way, and the next owner goes on at once
+//   Follow()       again and again: applies the next committed entries, as recovery and the commit path do
+//   TakeOver()     when the owner is gone: the log is completed here, then this node commits
+//   HandOver(to)   planned: nothing is under way, and the next owner goes on at once
 //
 // Who decides when is the embedder (cluster/node.h). Reads are served in every state, at the newest entry that is here; commits
 // only by the owner, others get kUnavailable.
@@ -16,8 +16,8 @@
 //       begins again (kAborted).
 //
 // Thread-safe. Calls that change the role wait for one another.
-#ifndef REPOTXN_TXN_REPLICA_H_
-#define REPOTXN_TXN_REPLICA_H_
+#ifndef REPOTXN_SERVICES_REPLICA_REPLICA_ENGINE_H_
+#define REPOTXN_SERVICES_REPLICA_REPLICA_ENGINE_H_
 
 #include <atomic>
 #include <cstdint>
@@ -38,6 +38,8 @@
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
+#include "txn/replica.h"
+#include "txn/store.h"
 #include "wal/replicated/sequenced_replicator.h"
 
 namespace repotxn::txn {
@@ -55,28 +57,16 @@ class PayloadManager;
 class ReplicaRole;
 class StoreRoot;
 
-struct ReplicaStatus {
-  bool is_owner = false;
-  absl::Status refusal;                         // why this node commits nothing, or OK
-  std::optional<wal::ReplicaRecord> record;     // as it was known last
-  wal::Lsn committed_lsn, applied_lsn;          // here; applied: durable outside the log
-};
-
-// Counted since the store was opened.
-struct ReplicaMetrics {
-  int64_t taken_over = 0, lost = 0;  // how often this node became the owner, and ceased to be it
-  absl::Duration behind;             // since it had everything that was committed; zero for the owner
-  int64_t payload_bytes_sent = 0, payload_bytes_fetched = 0;
-  int64_t copies_served = 0;         // of the whole store, begun by other nodes
-};
-
-class Replica {
+class ReplicaEngine final : public Replica {
  public:
+  // Null for a single store.
+  static ReplicaEngine* Of(Store* store) { return static_cast<ReplicaEngine*>(store->replica()); }
+
   // Constructed by the store. Answers other nodes through `link` until it is destroyed.
-  Replica(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
+  ReplicaEngine(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
           CommitPipeline* pipeline, OutcomeTable* outcomes, Checkpointer* checkpointer, ReplicaRole* role,
           wal::PeerLink* link);
-  ~Replica();
+  ~ReplicaEngine() override;
 
   // Gives a new store its replicas, this node among them, which begin where this node stands. kAlreadyExists: it has them.
   // A store above the base format level needs all of them to be open (kUnavailable) and to read that level (kFailedPrecondition).
@@ -153,10 +143,9 @@ class Replica {
   // Ends copies and comparisons whose peer has gone silent. The store calls it periodically.
   void EndSilentSessions();
 
-  ReplicaStatus Status() const;
-  ReplicaMetrics Metrics() const;
+  ReplicaStatus Status() const override;
+  ReplicaMetrics Metrics() const override;
   wal::SequencedReplicator* log() { return log_; }
-  // For cluster::Node. Their headers are not installed.
   Freshness* freshness();
   KeptPayload* kept_payload() { return kept_payload_.get(); }
 
@@ -210,4 +199,4 @@ class Replica {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_REPLICA_H_
+#endif  // REPOTXN_SERVICES_REPLICA_REPLICA_ENGINE_H_
