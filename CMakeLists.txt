@@ -49,7 +49,6 @@ if((repotxn_tests OR REPOTXN_FUZZ OR REPOTXN_BENCH) AND NOT (REPOTXN_CLUSTER AND
 endif()
 
 include(cmake/unity.cmake)
-include(cmake/headers.cmake)
 include(cmake/repotxn.cmake)
 
 repotxn_library(storage WITHOUT storage/s3

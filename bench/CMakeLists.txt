@@ -57,7 +57,7 @@ add_dependencies(connections_bench repotxnd)
 # The peer links no part of repotxn, so that it can have a newer libgit2.
 set(REPOTXN_CURRENT_LIBGIT2 "" CACHE PATH "The prefix of the libgit2 to compare with; empty for the system's")
 add_executable(libgit2_peer libgit2/peer_main.cc libgit2/peer_host.cc libgit2/host.cc libgit2/workload.cc support/load.cc)
-target_include_directories(libgit2_peer PRIVATE ${PROJECT_SOURCE_DIR})
+target_include_directories(libgit2_peer PRIVATE ${repotxn_internal_dirs})
 target_link_libraries(libgit2_peer PRIVATE absl::statusor absl::strings absl::synchronization absl::time
   benchmark::benchmark xxhash::xxhash repotxn_flags)
 if(REPOTXN_CURRENT_LIBGIT2)

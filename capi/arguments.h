@@ -12,9 +12,9 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "capi/c.h"
 #include "objects/git_objects.h"
 #include "refs/ref_value.h"
+#include "repotxn/c.h"
 #include "storage/ref_format.h"
 #include "txn/git_operations.h"
 

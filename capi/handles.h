@@ -8,8 +8,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "capi/c.h"
 #include "protocol/server.h"
+#include "repotxn/c.h"
 #include "storage/wait_limit.h"
 #include "txn/store.h"
 

@@ -7,6 +7,7 @@
 #include "capi/arguments.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "txn/backup.h"
 
 #if REPOTXN_DAEMON
 #include "capi/host_exchange.h"
@@ -16,7 +17,6 @@
 #include "daemon/routes/git_routes.h"
 #include "daemon/routes/placement.h"
 #include "daemon/routes/rest.h"
-#include "services/backup.h"
 #endif
 
 namespace repotxn::capi {

@@ -12,8 +12,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "capi/c.h"
 #include "refs/ref_value.h"
+#include "repotxn/c.h"
 #include "storage/base/check.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"

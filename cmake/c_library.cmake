@@ -13,7 +13,8 @@ set(repotxn_exports ${PROJECT_SOURCE_DIR}/capi/exports.map)
 add_library(repotxn_c SHARED $<TARGET_OBJECTS:repotxn_capi>)
 add_library(repotxn::c ALIAS repotxn_c)
 target_link_libraries(repotxn_c PRIVATE $<BUILD_INTERFACE:repotxn_capi>)
-target_include_directories(repotxn_c SYSTEM INTERFACE $<BUILD_INTERFACE:${repotxn_include_dir}>)
+target_include_directories(repotxn_c SYSTEM INTERFACE $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>
+  $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>)
 # The thread that starts Git never ends, so dlclose() must not unmap the library.
 target_link_options(repotxn_c PRIVATE LINKER:--version-script=${repotxn_exports} LINKER:-z,nodelete)
 if(REPOTXN_SANITIZE)

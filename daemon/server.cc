@@ -23,7 +23,6 @@
 #include "daemon/options/config_file.h"
 #include "daemon/routes/request_handler.h"
 #include "objects/git_child.h"
-#include "services/backup.h"
 #include "services/backup/directory_session.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/thread.h"
@@ -40,6 +39,7 @@
 #include "storage/os/lock_holders.h"
 #include "storage/os/port_probe.h"
 #include "storage/status_macros.h"
+#include "txn/backup.h"
 #include "txn/store.h"
 
 #if REPOTXN_CLUSTER

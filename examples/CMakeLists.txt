@@ -1,6 +1,6 @@
 # Each NAME.cc is the program example_NAME, and the script tests/examples/NAME runs it.
 
-# The examples see only the installed headers: see cmake/public_headers.txt.
+# The examples see only the public headers.
 set(REPOTXN_INTERNAL OFF)
 set(CMAKE_UNITY_BUILD OFF)
 

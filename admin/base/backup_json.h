@@ -1,4 +1,4 @@
-// The results of services/backup.h as the HTTP API shows them. Times and positions are exact, so
+// The results of txn/backup.h as the HTTP API shows them. Times and positions are exact, so
 // that each can be given back as the point to restore.
 //
 // Pure and thread-safe.
@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "admin/base/call.h"
-#include "services/backup.h"
-#include "services/restore_repository.h"
+#include "txn/backup.h"
+#include "txn/restore_repository.h"
 
 namespace repotxn::admin {
 

@@ -12,9 +12,9 @@
 #include "admin/base/bucket_json.h"
 #include "admin/routes/hidden_refs.h"
 #include "admin/routes/routes.h"
-#include "services/backup.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 
 namespace repotxn::admin {
 namespace {

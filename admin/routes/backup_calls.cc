@@ -14,14 +14,14 @@
 #include "admin/base/position.h"
 #include "admin/routes/routes.h"
 #include "objects/error_detail.h"
-#include "services/backup.h"
-#include "services/restore_repository.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/bucket.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
+#include "txn/backup.h"
 #include "txn/current_answers.h"
+#include "txn/restore_repository.h"
 
 namespace repotxn::admin {
 namespace {

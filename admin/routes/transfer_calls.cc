@@ -11,8 +11,8 @@
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
-#include "services/export.h"
 #include "storage/status_macros.h"
+#include "txn/export.h"
 
 namespace repotxn::admin {
 namespace {

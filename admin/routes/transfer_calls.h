@@ -4,7 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "admin/base/call.h"
-#include "services/import.h"
+#include "txn/import.h"
 
 namespace repotxn::admin {
 

@@ -1,5 +1,4 @@
-// The command `rebuild-catalogue` (services/rebuild_catalogue.h).
-#include "services/rebuild_catalogue.h"
+// The command `rebuild-catalogue` (txn/rebuild_catalogue.h).
 
 #include "absl/strings/str_cat.h"
 #include "admin/base/retention_record.h"
@@ -7,6 +6,7 @@
 #include "cli/verbs/store_verbs.h"
 #include "storage/log.h"
 #include "storage/os/host_checks.h"
+#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {
 

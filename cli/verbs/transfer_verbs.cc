@@ -11,10 +11,10 @@
 #include "cli/base/answer.h"
 #include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
-#include "services/export.h"
-#include "services/import.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/export.h"
+#include "txn/import.h"
 
 namespace repotxn::cli {
 namespace {

@@ -12,10 +12,10 @@
 
 #include "absl/time/time.h"
 #include "protocol/result.h"
-#include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "services/replica/replica_engine.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {

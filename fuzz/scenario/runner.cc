@@ -23,13 +23,13 @@
 #include "fuzz/scenario/store/run_body.h"
 #include "fuzz/scenario/store/settings.h"
 #include "locks/prefix_hash.h"
-#include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "tests/support/intact_store.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/seeded_random.h"
+#include "txn/backup.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::scenario {

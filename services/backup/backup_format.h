@@ -59,10 +59,10 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "services/backup.h"
 #include "services/scan/copy_stream.h"
 #include "storage/id128.h"
 #include "storage/store_path.h"
+#include "txn/backup.h"
 #include "wal/format/entry_codec.h"
 
 namespace repotxn::txn::backup {

@@ -4,10 +4,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup.h"
 #include "services/intake/scratch_directory.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/backup.h"
 #include "txn/verify.h"
 
 namespace repotxn::txn {

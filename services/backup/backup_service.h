@@ -9,12 +9,12 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/backup_watch.h"
 #include "services/backup/log_archiver.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn {
 

@@ -9,12 +9,12 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/repair/rebuild_mark.h"
 #include "services/scan/repository_inspector.h"
 #include "storage/base/sync.h"
 #include "txn/apply/copy_view.h"
+#include "txn/backup.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/retention/checkpointer.h"
 #include "txn/retention/consumer_table.h"

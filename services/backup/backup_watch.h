@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/directory.h"
 #include "services/backup/own_history.h"
 #include "storage/base/sync.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

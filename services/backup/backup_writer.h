@@ -3,10 +3,10 @@
 #define REPOTXN_TXN_BACKUP_BACKUP_WRITER_H_
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/directory.h"
 #include "services/backup/own_history.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

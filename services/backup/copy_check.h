@@ -16,10 +16,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "services/backup.h"
 #include "services/scan/repository_inspector.h"
 #include "services/scan/scrub_records.h"
 #include "txn/apply/copy_view.h"
+#include "txn/backup.h"
 #include "txn/format/inventory.h"
 #include "txn/state/committed_state.h"
 

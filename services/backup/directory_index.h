@@ -11,10 +11,10 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/backup_format.h"
 #include "services/backup/directory.h"
 #include "services/backup/history_claims.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/backup/frame_io.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

@@ -8,7 +8,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "services/backup.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/history_tree.h"
@@ -16,6 +15,7 @@
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn {
 namespace backup {

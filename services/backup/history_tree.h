@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory_index.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

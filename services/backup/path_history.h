@@ -9,7 +9,7 @@
 #include "services/backup/directory.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/restore_plan.h"
-#include "services/restore_repository.h"
+#include "txn/restore_repository.h"
 
 namespace repotxn::txn::backup {
 

@@ -7,10 +7,10 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/frame_io.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

@@ -1,4 +1,4 @@
-#include "services/restore_repository.h"
+#include "txn/restore_repository.h"
 
 #include <utility>
 

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/backup/restore_filter.h"
 #include "services/backup/restore_plan.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

@@ -8,7 +8,6 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "services/backup.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/history_tree.h"
 #include "services/backup/restore_plan.h"
@@ -20,6 +19,7 @@
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn {
 namespace backup {

@@ -8,12 +8,12 @@
 #include <set>
 
 #include "absl/status/statusor.h"
-#include "services/backup.h"
 #include "services/backup/directory.h"
 #include "services/backup/restore_filter.h"
 #include "services/backup/restore_plan.h"
 #include "services/cache/offloader.h"
 #include "storage/file_system.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn::backup {
 

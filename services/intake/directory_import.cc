@@ -12,13 +12,13 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "services/import.h"
 #include "services/intake/incremental_pack.h"
 #include "services/intake/repository_finder.h"
 #include "services/intake/source_directory.h"
 #include "services/intake/stream_format.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
+#include "txn/import.h"
 
 namespace repotxn::txn {
 namespace {

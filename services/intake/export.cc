@@ -1,4 +1,4 @@
-#include "services/export.h"
+#include "txn/export.h"
 
 #include <algorithm>
 #include <optional>

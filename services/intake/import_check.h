@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "services/import.h"
 #include "services/intake/unpacked_repository.h"
 #include "txn/adoption.h"
 #include "txn/format/entry_effects.h"
+#include "txn/import.h"
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {

@@ -13,8 +13,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "objects/config/parsed_config.h"
-#include "services/import.h"
 #include "services/intake/unpacked_repository.h"
+#include "txn/import.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {

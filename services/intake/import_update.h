@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/import.h"
 #include "services/intake/import_record.h"
 #include "services/intake/unpacked_repository.h"
+#include "txn/import.h"
 
 namespace repotxn::txn {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/import.h"
+#include "txn/import.h"
 
 namespace repotxn::txn {
 

@@ -1,4 +1,4 @@
-// The keys at the start of the stream of a BackedUpRepository (services/restore_repository.h).
+// The keys at the start of the stream of a BackedUpRepository (txn/restore_repository.h).
 //
 // Thread-safe.
 #ifndef REPOTXN_SERVICES_INTAKE_RESTORED_KEYS_H_

@@ -1,12 +1,12 @@
-// Imports repository streams into a store. The contract is in services/import.h.
+// Imports repository streams into a store. The contract is in txn/import.h.
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_TRANSFER_STORE_IMPORTS_H_
 #define REPOTXN_TXN_TRANSFER_STORE_IMPORTS_H_
 
 #include "absl/status/statusor.h"
-#include "services/import.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/commit/outcome_table.h"
+#include "txn/import.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"

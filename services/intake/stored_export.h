@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "services/export.h"
+#include "txn/export.h"
 
 namespace repotxn::txn {
 

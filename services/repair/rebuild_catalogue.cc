@@ -6,7 +6,6 @@
 //      place. Until the second rename, the next run starts over.
 //   4  Open and close the store, and remove the notes. While they exist, the next run does only
 //   this.
-#include "services/rebuild_catalogue.h"
 
 #include <algorithm>
 #include <memory>
@@ -30,6 +29,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/format/transaction_id.h"
+#include "txn/rebuild_catalogue.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/evictable_file_system.h"
 #include "txn/state/open_checks.h"

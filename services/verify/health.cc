@@ -9,11 +9,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/base/check.h"
 #include "storage/base/thread.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 #include "txn/calls/job_room.h"
 #include "txn/store.h"
 

@@ -5,11 +5,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "services/rebuild_catalogue.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
 #include "txn/format/layout.h"
+#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::txn::verify {
 namespace {

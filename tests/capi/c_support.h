@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "capi/c.h"
+#include "repotxn/c.h"
 
 namespace repotxn::testing {
 

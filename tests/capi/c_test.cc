@@ -1,4 +1,3 @@
-#include "capi/c.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,6 +9,7 @@
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
+#include "repotxn/c.h"
 #include "tests/capi/c_support.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/temp_directory.h"

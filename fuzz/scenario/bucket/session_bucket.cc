@@ -3,11 +3,11 @@
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
 #include "fuzz/scenario/store/settings.h"
-#include "services/backup.h"
 #include "services/bucket_cache.h"
 #include "storage/status_macros.h"
 #include "tests/support/intact_store.h"
 #include "tests/support/memory_file_system.h"
+#include "txn/backup.h"
 #include "txn/verify.h"
 
 namespace repotxn::scenario {

@@ -1,4 +1,4 @@
-#include "services/rebuild_catalogue.h"
+#include "txn/rebuild_catalogue.h"
 
 #include <algorithm>
 #include <iterator>

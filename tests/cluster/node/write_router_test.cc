@@ -13,7 +13,6 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/export.h"
 #include "services/replica/replica_engine.h"
 #include "services/shared/peer_methods.h"
 #include "storage/base/errno_status.h"
@@ -21,6 +20,7 @@
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
+#include "txn/export.h"
 #include "txn/ref_history.h"
 
 REPOTXN_LABEL("*", kThreads);

@@ -14,12 +14,12 @@
 #include "daemon/events/event_file.h"
 #include "daemon/events/webhook.h"
 #include "daemon/http/http_server.h"
-#include "services/backup.h"
 #include "storage/base/check.h"
 #include "tests/daemon/served_store.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/txn/world.h"
+#include "txn/backup.h"
 
 namespace repotxn::daemon {
 namespace {

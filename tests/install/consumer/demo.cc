@@ -5,7 +5,6 @@
 #include <string_view>
 
 #include "storage/clock.h"
-#include "txn/layout.h"  // A forwarding header.
 #include "txn/store.h"
 
 namespace txn = repotxn::txn;

@@ -11,12 +11,12 @@
 
 #include "absl/strings/str_format.h"
 #include "protocol/server.h"
-#include "services/export.h"
-#include "services/import.h"
 #include "storage/os/descriptor.h"
 #include "tests/txn/slow_peer_world.h"
 #include "txn/activity.h"
+#include "txn/export.h"
 #include "txn/git_operations.h"
+#include "txn/import.h"
 
 namespace repotxn::testing {
 namespace {

@@ -4,12 +4,12 @@
 #include <atomic>
 #include <barrier>
 
-#include "services/backup.h"
 #include "storage/status_macros.h"
 #include "tests/protocol/session/protocol_fixture.h"
 #include "tests/runner/labels.h"
 #include "tests/support/prune_all.h"
 #include "tests/txn/replicas.h"
+#include "txn/backup.h"
 
 REPOTXN_LABEL("*.ConcurrentPushesShareItWithoutConflicts", kThreads);
 

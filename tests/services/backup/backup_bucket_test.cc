@@ -13,9 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "services/backup/bucket_lease.h"
-#include "services/restore_repository.h"
 #include "storage/bucket/open_bucket.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -23,6 +21,8 @@
 #include "tests/support/sampling.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
+#include "txn/backup.h"
+#include "txn/restore_repository.h"
 
 namespace repotxn::txn {
 namespace backup_bucket_test {

@@ -3,9 +3,9 @@
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
+#include "txn/backup.h"
 
 namespace repotxn::testing {
 namespace {

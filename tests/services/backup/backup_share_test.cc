@@ -14,13 +14,13 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "services/backup/directory_session.h"
-#include "services/export.h"
 #include "storage/bucket.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
+#include "txn/backup.h"
+#include "txn/export.h"
 
 REPOTXN_LABEL("*.BackupsAndExportsNeedNoChmod", kThreads);
 

@@ -1,5 +1,4 @@
 // Backups, the archive and restores, compared with states that were read from the live store.
-#include "services/backup.h"
 
 #include <cerrno>
 #include <cstdlib>
@@ -21,6 +20,7 @@
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
+#include "txn/backup.h"
 #include "txn/ref_history.h"
 
 namespace repotxn::txn {

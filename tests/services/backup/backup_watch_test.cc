@@ -9,14 +9,14 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/child/git_program.h"
-#include "services/backup.h"
-#include "services/rebuild_catalogue.h"
 #include "services/scan/copy_walk.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
+#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::txn {
 namespace backup_watch_test {

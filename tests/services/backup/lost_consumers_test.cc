@@ -1,11 +1,11 @@
 // What a consumer learns after a restore, a rebuild of the catalogue and a node's copy of the
 // store.
 #include "gmock/gmock.h"
-#include "services/backup.h"
-#include "services/rebuild_catalogue.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
+#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::testing {
 namespace lost_consumers_test {

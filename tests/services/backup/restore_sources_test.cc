@@ -5,12 +5,12 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "services/backup/backup_format.h"
 #include "services/backup/directory_index.h"
 #include "tests/support/current_git.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn {
 namespace restore_sources_test {

@@ -6,12 +6,12 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "services/scan/twin_packs.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/seeded_random.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
+#include "txn/backup.h"
 
 namespace repotxn::txn {
 namespace shared_packs_test {

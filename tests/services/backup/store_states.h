@@ -8,9 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
-#include "services/backup.h"
 #include "storage/base/checksum.h"
 #include "tests/txn/world.h"
+#include "txn/backup.h"
 #include "txn/ref_history.h"
 
 namespace repotxn::txn::backup_test {

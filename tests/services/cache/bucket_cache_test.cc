@@ -6,7 +6,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "services/backup.h"
 #include "storage/base/check.h"
 #include "storage/bucket/long_command.h"
 #include "tests/runner/labels.h"
@@ -14,6 +13,7 @@
 #include "tests/support/notification.h"
 #include "tests/support/sampling.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 #include "txn/format/layout.h"
 
 REPOTXN_LABEL("BucketCacheTest.*", kThreads);

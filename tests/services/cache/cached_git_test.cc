@@ -6,11 +6,11 @@
 
 #include "absl/strings/match.h"
 #include "services/expunge.h"
-#include "services/rebuild_catalogue.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
 #include "tests/txn/repack_world.h"
+#include "txn/rebuild_catalogue.h"
 
 REPOTXN_LABEL("*", kThreads);
 REPOTXN_LABEL("*/0", kNoSanitizer);

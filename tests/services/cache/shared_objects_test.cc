@@ -4,10 +4,10 @@
 #include <thread>
 #include <vector>
 
-#include "services/backup.h"
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
 #include "tests/services/cache/cached_store.h"
+#include "txn/backup.h"
 #include "txn/state/stored_level.h"
 
 REPOTXN_LABEL("*", kThreads);

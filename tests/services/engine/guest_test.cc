@@ -10,12 +10,12 @@
 #include <thread>
 
 #include "objects/git_stream.h"
-#include "services/backup.h"
 #include "tests/runner/labels.h"
 #include "tests/support/in_fork.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/git_world.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 
 REPOTXN_LABEL("*", kThreads);
 

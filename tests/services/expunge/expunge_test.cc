@@ -9,12 +9,12 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "storage/posix_file_system.h"
 #include "tests/refs/read_hook_file_system.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
+#include "txn/backup.h"
 #include "txn/format/layout.h"
 #include "txn/verify.h"
 

@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/export.h"
 #include "tests/txn/git_store.h"
 #include "txn/calls/transaction_parts.h"
+#include "txn/export.h"
 
 namespace repotxn::txn {
 namespace {

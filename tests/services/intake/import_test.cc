@@ -1,6 +1,5 @@
 // Imports from an in-memory directory into in-memory stores. tests/e2e/server/import_export covers
 // what needs Git.
-#include "services/import.h"
 
 #include <cstdlib>
 #include <functional>
@@ -12,7 +11,6 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/git_child.h"
-#include "services/export.h"
 #include "services/intake/stream_format.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
@@ -20,6 +18,8 @@
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
+#include "txn/export.h"
+#include "txn/import.h"
 
 namespace repotxn::testing {
 namespace {

@@ -13,13 +13,13 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "refs/reftable/table_writer.h"
-#include "services/import.h"
-#include "services/rebuild_catalogue.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/current_git.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
+#include "txn/import.h"
+#include "txn/rebuild_catalogue.h"
 #include "txn/state/stored_level.h"
 
 namespace repotxn::testing {

@@ -1,12 +1,12 @@
 // On one node, the inventory follows the log, and blocks a repository whose disk disagrees with it.
 #include "txn/format/inventory.h"
 
-#include "services/backup.h"
 #include "storage/base/client_message.h"
 #include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
+#include "txn/backup.h"
 #include "txn/state/inventory_table.h"
 #include "txn/state/stored_level.h"
 

@@ -3,16 +3,16 @@
 #include <utility>
 #include <vector>
 
-#include "services/backup.h"
 #include "services/bucket_cache.h"
-#include "services/rebuild_catalogue.h"
 #include "services/scan/offline_options.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
+#include "txn/backup.h"
 #include "txn/commit/feature_level.h"
 #include "txn/format/outcome_block.h"
 #include "txn/read_only.h"
+#include "txn/rebuild_catalogue.h"
 #include "txn/state/stored_level.h"
 #include "wal/format/manifest_codec.h"
 

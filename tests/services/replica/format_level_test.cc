@@ -5,12 +5,12 @@
 #include <utility>
 #include <vector>
 
-#include "services/rebuild_catalogue.h"
 #include "services/scan/copy_stream.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
 #include "txn/format/store_file.h"
+#include "txn/rebuild_catalogue.h"
 #include "wal/format/manifest_codec.h"
 
 namespace repotxn::testing {

@@ -15,16 +15,16 @@
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
-#include "services/backup.h"
 #include "services/replica/copy_session.h"
-#include "services/restore_repository.h"
 #include "services/scan/disputes.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
+#include "txn/backup.h"
 #include "txn/replication.h"
+#include "txn/restore_repository.h"
 #include "txn/state/stored_level.h"
 
 namespace repotxn::testing {

@@ -2,12 +2,12 @@
 
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_reader.h"
-#include "services/backup.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/hooked_random.h"
 #include "tests/txn/world.h"
 #include "txn/apply/materializer.h"
+#include "txn/backup.h"
 #include "txn/staging/staged_objects.h"
 
 REPOTXN_LABEL("*", kThreads);

@@ -5,9 +5,9 @@
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/crash_sweep.h"
+#include "txn/backup.h"
 #include "txn/repository_objects.h"
 
 REPOTXN_LABEL("ShortLivedPacksSweep.*", kSlow | kNoSanitizer);

@@ -1,0 +1,564 @@
+// A store: one root directory with one log, holding many bare Git repositories whose every change is a transaction.
+//
+// The critical section of a commit is short and does no I/O; durability is one shared sync of the write-ahead log. Refs
+// and files reach the repositories later, written by a background materializer; reads through transactions see them at
+// once, and Git children get snapshot directories that are current.
+//
+// Durability: see Transaction::Commit. Opening recovers: every acknowledged transaction is there, no other is half there.
+//
+// Invariants
+//   I1  committed_lsn() never decreases, and every entry up to it is durable and visible to a transaction begun later.
+//   I2  Nothing touches a live repository before its entry is durable.
+//   I3  After a failed sync (of the log, of a checkpoint, of a materialized file) the store takes no more writes until it is
+//       opened again. It recovers from any other I/O error by itself; see Readiness().
+//   I4  An answer "not committed" is never followed by the transaction appearing.
+//
+// Caveats: one process per root (LOCK). While a store is open, or after it was not closed cleanly, repositories on disk
+// lag behind; stock Git may read them directly only after Close() or `repotxn recover`, and must never write them.
+// Storage that reports a sync it did not do is beyond what can be promised.
+//
+// Thread-safe.
+#ifndef REPOTXN_TXN_STORE_H_
+#define REPOTXN_TXN_STORE_H_
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "../storage/clock.h"
+#include "../storage/file_system.h"
+#include "../storage/random.h"
+#include "../storage/time_counts.h"
+#include "../storage/wait_limit.h"
+#include "../txn/adoption.h"
+#include "../txn/bucket_options.h"
+#include "../txn/consumers.h"
+#include "../txn/housekeeping_status.h"
+#include "../txn/inventory.h"
+#include "../txn/object_staging.h"
+#include "../txn/outcome.h"
+#include "../txn/reconciler.h"
+#include "../txn/repository_path.h"
+#include "../txn/scrub.h"
+#include "../txn/snapshot.h"
+#include "../txn/transaction.h"
+#include "../txn/verify.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+
+namespace repotxn::storage {
+class MetadataStore;
+}  // namespace repotxn::storage
+
+namespace repotxn::txn {
+
+class Activity;
+class Backups;
+class BucketCache;
+class Expunger;
+class Imports;
+class RefHistory;
+class Replica;
+struct Replication;
+
+struct StoreOptions {
+  // Make a new store in an empty (or absent) root; otherwise opening one that is not there is kNotFound.
+  bool create_if_missing = false;
+  // Bytes of a log segment. [64 KiB, 1 GiB]. An entry may fill a quarter, so below 4 MiB all nodes need the same value.
+  int64_t segment_bytes = 64 << 20;
+  // A checkpoint is taken after this many bytes of log and payload, or after this time. It is also taken when the log and the
+  // files written reach overlay_bytes_high, because recovery keeps them in memory.
+  int64_t checkpoint_log_bytes = 256 << 20;
+  absl::Duration checkpoint_interval = absl::Minutes(5);
+  // Pause between rounds of the background materializer. After a long round it is up to four times as long.
+  absl::Duration materialize_interval = absl::Milliseconds(50);
+  // A repository with more loose refs than this in its newest state is packed. If its packed-refs exceeds 1 MiB, the
+  // background first waits a while for more of them (docs/internals/packs.md).
+  int loose_refs_max = 16;
+  // After so many packs were added to a repository its packs are merged (Transaction::MergePacks) in the background;
+  // 0: never. With it a repository has about twice as many packs at most. In a flood of pushes, four times as
+  // many or more are merged at once.
+  int packs_added_max = 16;
+  // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/write/small_pack.h).
+  // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged
+  // without a child as well (objects/repack/pack_copy.h). [0, 2^24]; 0: children do all of it.
+  int64_t small_pack_bytes_max = 1 << 20;
+  // What the background keeps in order, and when; rules in txn/housekeeping_plan.h. Period of the rounds over all
+  // repositories, the first one after the opening; zero: none.
+  absl::Duration housekeeping_interval = absl::Hours(1);
+  // Repositories on which the background works at once. [1, 64].
+  int housekeeping_concurrency = 1;
+  // A repack removes objects that have been unreachable for longer. gc.pruneExpire can extend it for a repository.
+  absl::Duration unreachable_grace = absl::Hours(14 * 24);
+  // Least time between two repacks of a repository; and that packs may be younger than its indexes.
+  absl::Duration repack_interval = absl::Hours(24);
+  absl::Duration indexes_interval = absl::Hours(24);
+  // A transaction with more ref changes than this in a repository writes them straight to packed-refs.
+  int direct_pack_refs_min = 64;
+  // Commits between admission and their answers; who comes later waits in the queues of his partitions, in the order of
+  // coming, and partitions take turns. [1, 65535].
+  int commits_in_flight_max = 4096;
+  // Commits that may wait so for one partition; beyond it kResourceExhausted at once. 0: nobody waits.
+  int admission_queue_max = 4096;
+  // Writers of a key on which one of them has lost line up in Run (locks/intent_queue.h) instead of racing. Off, results
+  // are the same; hot keys burn more retries, and may run out of them.
+  bool intent_queue = true;
+  // Bytes of unmaterialized versions: past the first bound batches run back to back, past the second commits are
+  // refused with kResourceExhausted. A quarter of the first also bounds the small packs that wait in memory.
+  int64_t overlay_bytes_high = 256 << 20;
+  int64_t overlay_bytes_max = 1 << 30;
+  // Bytes that are kept only for the snapshots of open transactions: versions that are on disk already, and the
+  // conflict history. Past one of these bounds the transactions with the oldest snapshot are ended (kAborted, "too
+  // old"), so that one that was forgotten does not fill the memory of all. Checked by the background work.
+  int64_t old_versions_bytes_max = 512 << 20;
+  int64_t history_bytes_max = 512 << 20;
+  // A transaction that nobody has called for so long, and for which no Git child works, is ended (kAborted) by the
+  // background work. Its id is fenced. InfiniteDuration: never.
+  absl::Duration idle_lease = absl::Minutes(10);
+  // What is kept in memory of a repository that nobody has used for so long, or up to twice as long, is dropped: its refs above
+  // all. Whoever asks next reads them again.
+  absl::Duration unused_repositories_kept = absl::Seconds(30);
+  // How long outcomes of transactions and request ids can be asked for.
+  absl::Duration outcome_retention = absl::Hours(24);
+  // Period of reconciliation in the background (txn/reconciler.h); zero: none.
+  absl::Duration reconcile_interval = absl::Minutes(10);
+  // How long a deleted repository can be brought back. Its files take space until then.
+  absl::Duration undelete_retention = absl::Hours(24);
+  // Bytes of log and large manifests that one consumer may hold back; a consumer that lags further is dropped.
+  int64_t consumer_bytes_max = 1 << 30;
+  // How long opening waits for the LOCK of a process (or its children) that is going away.
+  absl::Duration lock_wait = absl::Seconds(10);
+  // Without background threads the embedder calls RunBackgroundWork() and RunHousekeeping(); for deterministic tests.
+  bool background_thread = true;
+  // Disk space that is held back so that reads, deletions and checkpoints work on a full disk. At most a quarter of the free
+  // space is taken. 0: none, and writes are attempted until they fail.
+  int64_t reserve_bytes = 32 << 20;
+  // The background verifies every repository once in this time (docs/server/housekeeping.md); zero: only Store::Scrub() does.
+  absl::Duration scrub_interval = absl::Hours(7 * 24);
+  // The most that it reads. Positive.
+  int64_t scrub_bytes_per_second = 16 << 20;
+  // How long changes of refs stay in the ref history (txn/ref_history.h); zero: none are recorded.
+  absl::Duration ref_history_retention = absl::Hours(90 * 24);
+  // How long after such a change housekeeping keeps the objects that it names. Unset: unreachable_grace.
+  std::optional<absl::Duration> ref_history_objects_kept{};
+  // The absolute path of a backup directory to which every log entry is copied (txn/backup.h); empty: none.
+  std::string archive_directory{};
+  // The longest that a committed entry waits for that copy while the directory is writable. Positive.
+  absl::Duration archive_interval = absl::Seconds(10);
+  // Bytes of log and payload that are kept for the archive. Beyond this the archive gets a gap.
+  int64_t archive_lag_bytes_max = int64_t{16} << 30;
+  // Whether repositories get an inventory (txn/inventory.h). One that has it keeps it in any case. Logging one, for an existing
+  // or adopted repository or in a cluster, raises the format level to 4.
+  bool keep_inventories = true;
+  // Period in which the background looks whether a repository lacks its inventory; zero: only EstablishInventories() does.
+  absl::Duration inventory_interval = absl::Seconds(5);
+  // Packs in object storage, with this disk as their cache. Needs inventories.
+  BucketCacheOptions bucket{};
+  // Memory for inflated objects, which all repositories share. Zero: none are kept.
+  int64_t object_cache_bytes = 32 << 20;
+  // Whether the first commit raises the format level to 7, which makes commits cheaper, and which release 0.7.0 cannot read.
+  // Needs keep_inventories. A store that has the level uses it in any case.
+  bool take_compact_format = true;
+};
+
+// Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.
+struct Environment {
+  storage::FileSystem* file_system = nullptr;  // rooted at the store
+  storage::Clock* clock = nullptr;
+  storage::Random* random = nullptr;
+  // For cluster::Node.
+  const Replication* replication = nullptr;
+  // Opens the metadata store; called once, after the root is locked. Unset: RocksDB in meta/.
+  std::function<absl::StatusOr<std::unique_ptr<storage::MetadataStore>>()> open_metadata = nullptr;
+  // The caller has written the log for Open() to replay, as a restore does, so its tail is no sign of a crash.
+  bool has_prepared_log = false;
+};
+
+struct BeginOptions {
+  // Opened at begin; kNotFound when one is absent.
+  std::vector<RepositoryPath> repositories;
+  Access access = Access::kReadWrite;
+  // A commit that is not admitted by then is kDeadlineExceeded, not committed. One that is admitted goes on whatever
+  // happens; its caller may get kDeadlineExceeded with outcome *unknown*, and OutcomeOf() tells (pending, then what it
+  // became). A committer that just writes the log for others and itself answers when that is done.
+  absl::Time deadline = absl::InfiniteFuture();
+  // The same with kCancelled, from the moment in which its source is told to stop.
+  storage::CancellationToken cancellation;
+  // At most 200 bytes. A second commit with it finds the first and returns its outcome.
+  std::string request_id;
+  // Begins when this entry is visible here, for who was told of it by another node; bounded by `deadline`.
+  wal::Lsn at_least;
+  // From Store::NewTransactionId; zero: drawn at begin. kFailedPrecondition for an id that committed, that OutcomeOf() has
+  // answered for, or that is older than both outcome_retention and an hour. After an abort the id may be used again.
+  TransactionId transaction_id;
+  // As in ReadOptions, for a read-only transaction.
+  bool allows_stale_reads = false;
+};
+
+// On a cluster node, a read first waits until the node shows every write that was acknowledged before the call. While no node
+// reaches etcd, that takes an answer from every member. kUnavailable: the node cannot catch up, or lacks such an answer.
+struct ReadOptions {
+  // Reads what this node has, at once.
+  bool allows_stale_reads = false;
+};
+
+struct RunOptions {
+  BeginOptions begin;
+  // Replays of the body after kAborted.
+  int retries_max = 3;
+  // Promises that no earlier call has used `begin.transaction_id`. Otherwise a node that cannot reach etcd reports a failure
+  // as kUnknown, because it cannot tell whether that call has committed.
+  bool is_id_new = false;
+};
+
+// Counters since open, and levels now; all for /metrics.
+struct StoreMetrics {
+  int64_t commits = 0;
+  int64_t conflicts = 0;
+  storage::TimeCounts critical_section;  // how long each commit held the mutexes of its partitions
+  // How long the stages of commits took: payload brought to enough nodes, waiting for the group that an entry went with, a group
+  // made durable (by the disk, or by the sequencer of several nodes), directory work and publication.
+  storage::TimeCounts payload_staged, group_awaited, group_appended, entry_applied;
+  int64_t retries = 0;
+  int64_t log_syncs = 0;
+  int64_t materialized_batches = 0;
+  int64_t pack_merges = 0;
+  int64_t packs_condemned = 0;  // removed, and kept on disk for older readers
+  int64_t condemned_bytes = 0;   // of them
+  // Tasks of housekeeping that ended, by HousekeepingTask and TaskOutcome.
+  std::array<std::array<int64_t, kTaskOutcomes>, kHousekeepingTasks> housekeeping_results = {};
+  int64_t repositories_needing_housekeeping = 0;  // as far as somebody has looked
+  absl::Duration housekeeping_oldest_need;        // how long one of them has been waiting
+  bool housekeeping_is_paused = false;
+  int64_t ref_packings = 0;
+  int64_t checkpoints = 0;
+  int64_t discrepancies = 0;  // that the last round of reconciliation found
+  int64_t reconciled = 0;     // acts of reconciliation
+  int64_t snapshots_made = 0;
+  int64_t snapshots_shared = 0;
+  int64_t snapshots_live = 0;
+  int64_t writers_in_line = 0;    // for hot keys
+  int64_t commits_waiting = 0;    // in admission queues
+  int64_t commits_in_flight = 0;  // admitted, without an outcome yet
+  int64_t commits_detached = 0;   // of them, asynchronous or given up by their callers
+  int64_t open_transactions = 0;
+  int64_t transactions_ended_idle = 0;
+  int64_t transactions_ended_too_old = 0;
+  int64_t overlay_bytes = 0;
+  int64_t history_bytes = 0;
+  int64_t repositories = 0;
+  uint64_t committed_lsn = 0;
+  uint64_t materialized_lsn = 0;
+  uint64_t applied_lsn = 0;
+  uint64_t oldest_snapshot_lsn = 0;
+  int64_t repositories_set_aside = 0;  // whose directories cannot be written
+  bool poisoned = false;
+  bool disk_is_full = false;
+  bool background_is_failing = false;
+  int64_t retries_exhausted = 0;  // calls of Run() that gave up after a conflict
+  // Committed packs that are only in memory and in the log, and the disk space that they will take.
+  int64_t waiting_packs = 0;
+  int64_t waiting_bytes = 0;
+  // As in RecoveryReport.
+  bool follows_crash = false;
+  uint64_t entries_redone = 0;
+};
+
+// What opening found and did.
+struct RecoveryReport {
+  bool was_clean = false;
+  uint64_t entries_redone = 0;
+  int64_t torn_bytes_cut = 0;
+  // Unknown files that were in the way of a write since the opening, each as "PLACE -> NEW PLACE". Refs and files are written
+  // after Open() has returned, so call Materialize() first for a complete list.
+  std::vector<std::string> lost_found;
+  // Pack files of replayed entries that have no intact copy.
+  std::vector<std::string> damage = {};
+  // The last process that had the store open did not close it, which Open() also logs as a warning. A directory that was never
+  // open, such as a new store or a copy, has neither this nor `was_clean`.
+  bool follows_crash = false;
+};
+
+class Store {
+ public:
+  // Opens the store at an absolute directory of the machine.
+  //
+  // Errors
+  //   kNotFound            no store there and create_if_missing is off.
+  //   kUnavailable         another process holds it after lock_wait (detail "pid"), or a sync failed.
+  //   kDataLoss            STORE, CLEAN, meta/ or the log is missing or damaged; nothing was changed but the note in LOCK.
+  //   kPermissionDenied    the process runs as root and the store belongs to another user.
+  //   kUnimplemented       written by a newer format level.
+  //   kFailedPrecondition  the kernel is older than Linux 5.8, or libgit2 does not detect SHA-1 collisions.
+  // `replication` is for cluster::Node, which opens the store of a cluster.
+  static absl::StatusOr<std::unique_ptr<Store>> Open(const std::string& root, const StoreOptions& options,
+                                                     const Replication* replication = nullptr);
+  // The same over given seams.
+  static absl::StatusOr<std::unique_ptr<Store>> Open(const Environment& environment, const StoreOptions& options);
+  // Closes when Close() was not called; errors are logged. It may run during the destruction of global variables.
+  // Handles (transactions, stagings, snapshot directories and holds on files) may be destroyed later, and behave as
+  // after Close() until then. They keep the store's memory, and its LOCK if closing failed.
+  // In a process that was forked after Open(), the destructor does nothing, and Begin(), Run() and Close() fail with
+  // kFailedPrecondition. Nothing else of the store or its handles may be used there.
+  ~Store();
+
+  // On a cluster node, a read-only transaction first catches up as ReadOptions says. Any other one tries to, unless the node owns
+  // the log.
+  absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options);
+
+  // Runs `body` in a transaction and commits, replaying the body against a fresh snapshot on kAborted: retries_max
+  // times, after 10, 20, 40 ms with jitter, each when the conflicting entry is committed or failed. A body that returns
+  // an error ends the call: not committed, with that status. But if the memory limit has ended an attempt that opened a write
+  // snapshot, Git may have missed packs there, so the body is replayed. The transaction id is the same in every attempt. Deadline
+  // and cancellation of `options.begin` hold for the whole call, its pauses included.
+  // With a transaction id that was used before, the body does not run and the result is the outcome of that transaction:
+  // kPending while it lives, and kUnknown if the outcome has expired or cannot be read.
+  // An exception from `body` aborts the transaction, unless the body has committed it, and reaches the caller.
+  CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
+
+  // Asks for the outcome of a transaction or request. kPending while it lives. kNotCommitted only after the id was
+  // fenced, so that a late commit is refused. kOutOfRange status (outcome unknown) beyond the retention time.
+  //
+  // The answer is final: for an id without a log entry the call writes one, and is kUnknown when it cannot. A commit that
+  // changed nothing is kCommitted at LSN zero. Until somebody asks, only its node knows it, durably from the next checkpoint or
+  // Close() on; give it a request id if it has to survive a crash or a fail-over.
+  CommitResult OutcomeOf(const TransactionId& id);
+  // `issued_at`: when the caller used the request id; it decides whether the outcome can still be known. The fence of a
+  // request id is durable.
+  CommitResult OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at);
+
+  TransactionId NewTransactionId();
+  // Staging for new objects of transaction `id` for a repository at `path`; when there is none, for a new one of
+  // `format_if_absent` that the same transaction creates.
+  absl::StatusOr<std::shared_ptr<ObjectStaging>> StageObjects(const TransactionId& id, const RepositoryPath& path,
+                                                              ObjectFormat format_if_absent);
+
+  // A shared directory that shows the repository at the newest committed LSN or later. kNotFound when absent.
+  // While the pointer is held, the files of the repository and its pools stay on disk as with KeepFilesOf().
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
+  // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
+  // held and the store is open.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
+  // The same for one repository and its pools. kNotFound when absent. Unlike KeepFiles() and the pins below, this call and
+  // ReadSnapshot() download evicted packs and keep them from eviction (services/bucket_cache.h).
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path, const ReadOptions& options = {});
+  // The same by id, also for a repository that is deleted. For one that does not exist it keeps nothing.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesById(const RepositoryId& id);
+  // As ReadSnapshot() and KeepFilesOf(), but they keep the objects and not the files: a pack that was only merged may go. On a
+  // busy repository that is thousands of packs a minute. Use them between requests, and add KeepFilesOf() while Git reads.
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path, const ReadOptions& options = {});
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path, const ReadOptions& options = {});
+
+  // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
+  absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,
+                                                              int limit, const ReadOptions& options = {});
+  // Deleted repositories that are not purged yet, oldest first, each with the path it had. Their directories still exist.
+  absl::StatusOr<std::vector<RepositoryInfo>> ListDeletedRepositories(const ReadOptions& options = {});
+  // Removes a deleted repository for good, without waiting for undelete_retention, and frees its space. Durable when it returns
+  // OK. Works on a full disk. Transactions that still read it are aborted.
+  //
+  // Errors
+  //   kNotFound            no repository has this id.
+  //   kFailedPrecondition  it is not deleted, or another deleted repository borrows from it.
+  //   kAborted             it was undeleted meanwhile.
+  // After any other error it may have been purged.
+  absl::Status PurgeRepository(const RepositoryId& id);
+
+  // Consumers of committed entries: txn/consumers.h has the contract.
+  //
+  // Makes a consumer, durably. Errors: kAlreadyExists, also while a dropped one of this name waits for DropConsumer();
+  // kOutOfRange its first entry is trimmed; kInvalidArgument its first entry lies in the future, or the name is bad;
+  // kResourceExhausted too many. With `is_replicated` in a cluster, the first call on each node succeeds and an existing
+  // consumer keeps its position. A local consumer of this name gives kAlreadyExists, and is replicated from then on.
+  absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
+  // All of them, by name, the dropped ones too.
+  std::vector<ConsumerInfo> ListConsumers() const;
+  // The entries behind what the consumer has acknowledged, in LSN order without gaps; waits for the first one. Empty when
+  // options.wait passed first. One call at a time for each consumer.
+  //
+  // Errors
+  //   kOutOfRange          it lagged too far or was lost, and is dropped; payload "acknowledged_lsn" tells where it stood.
+  //   kNotFound            no such consumer, or removed meanwhile.
+  //   kCancelled           InterruptConsumer().
+  //   kUnavailable         the store closes, or takes no more entries after a fault, or only another node has the next one.
+  //   kFailedPrecondition  another call for it is under way.
+  //   kDataLoss            the log, or the content of a large file, is damaged there.
+  absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name, const NextOptions& options);
+  // The owner has done with every entry up to `lsn`. Durable at the next checkpoint at the latest; until then a crash may
+  // bring entries again. Errors: kFailedPrecondition not delivered since the store was opened; kNotFound; kOutOfRange
+  // dropped; kUnavailable closing.
+  absl::Status AcknowledgeEntries(absl::string_view name, wal::Lsn lsn);
+  // Removes a consumer, durably, whatever its state: the owner's word that it knows of a drop as well. kNotFound.
+  absl::Status DropConsumer(absl::string_view name);
+  // Ends the wait of NextEntries() that is under way for this consumer, or else the next call, once. kNotFound.
+  absl::Status InterruptConsumer(absl::string_view name);
+  // Makes sure that the consumer `name` exists, durably. In a cluster it shares its position with the consumers that join
+  // `group` on other nodes; the rest list it as `group`. An existing consumer skips no entry, and leaves its previous group.
+  // While this store is open, DropConsumer() on another node does not end the group. Nor does a node that leaves it, even
+  // while this store is closed. kInvalidArgument for a bad name.
+  absl::Status JoinConsumer(absl::string_view name, absl::string_view group);
+  // Whether this node is the one to read a replicated consumer. Call it before handling each entry, and every 250 ms or so
+  // after an error. The node keeps its claim until ReleaseConsumer(), or until it has been unreachable, stalled or without the
+  // sequencer for `lease`, which must be positive. It also loses the claim if entries wait and its reader has made no call for
+  // `lease`, plus twice the time of its slowest recent entry. Always OK for a consumer that is not replicated.
+  // Errors: kFailedPrecondition another node reads it; kUnavailable this node cannot now.
+  absl::Status ClaimConsumer(absl::string_view name, absl::Duration lease);
+  // Publishes the position, and lets another node claim the consumer at once.
+  void ReleaseConsumer(absl::string_view name);
+  // Takes the bare repository at `source` (below the root, relative to it or absolute) into the store, by a rename; see
+  // txn/adoption.h. Checkpointed when it returns OK.
+  //
+  // Errors
+  //   kInvalidArgument     `source` is outside the root, or one of the store's own directories.
+  //   kNotFound            there is no such directory.
+  //   kFailedPrecondition  it cannot be adopted; the message names the first reason and their number, a dry run all.
+  //   kAlreadyExists       `path` is taken.
+  // After these the repository is untouched. After any other the adoption may have happened: look `path` up.
+  absl::StatusOr<AdoptionReport> Adopt(absl::string_view source, const RepositoryPath& path,
+                                       const AdoptOptions& options);
+  // The same for every bare repository at or below `root`; each gets its path below `root`, behind `prefix` (empty, or a
+  // group). One report each, by source: those with refusals, and all that borrow from one another with them, are
+  // untouched. An error ends the work; what was adopted by then stays.
+  absl::StatusOr<std::vector<AdoptionReport>> AdoptTree(absl::string_view root, absl::string_view prefix,
+                                                        const AdoptOptions& options);
+
+  // Gives a repository back: it leaves the store, and its directory, with what its adoption set aside, is moved to `target`
+  // (below the root, not there yet). Atomic, also across a crash, and durable when it returns OK. It does not wait for
+  // readers: older transactions get kAborted when they need the directory, and Git children that read it fail.
+  //
+  // Errors
+  //   kNotFound            no such repository.
+  //   kAlreadyExists       something stands at `target`.
+  //   kFailedPrecondition  it borrows or lends objects: unlink first. Or it lends to a deleted repository: purge that.
+  //   kUnavailable         it is being written or is set aside, or it is deleted and an older snapshot is open: call again.
+  // After these nothing has changed. After a disk failure the move may still follow: look the repository up.
+  absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
+
+  // One round of making the catalogue and the disk agree; see txn/reconciler.h.
+  absl::StatusOr<ReconcileReport> Reconcile(const ReconcileOptions& options);
+
+  // This node's part in a store of several nodes; null for one that is on this node alone.
+  Replica* replica();
+  // Parts of the store with headers of their own. Never null; they live as long as the store.
+  Activity* activity();       // txn/activity.h
+  Backups* backups();         // txn/backup.h
+  BucketCache* cache();       // services/bucket_cache.h
+  Expunger* expunger();       // services/expunge.h
+  Imports* imports();         // txn/import.h
+  RefHistory* ref_history();  // txn/ref_history.h
+
+  wal::Lsn committed_lsn() const;
+  // For a reader who must not miss anything that was acknowledged before he asked, by whichever node: an entry that is not older
+  // (BeginOptions::at_least, here or on another node). Readers share the question to the sequencer; on one node there is none.
+  // kUnavailable: this node does not own the log, or the sequencer does not answer.
+  absl::StatusOr<wal::Lsn> ReadBarrier();
+  // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
+  // that changes something is refused with this status.
+  absl::Status CheckNotOutsideCluster() const;
+  // LSNs of different incarnations do not compare. A store restored from a backup (txn/backup.h) has a new one; a
+  // plain copy of the directory keeps it. A cluster that accepts a loss gets a new one while it is open.
+  StoreId incarnation() const;
+  StoreMetrics Metrics() const;
+  RecoveryReport recovery_report() const;
+  // Descriptor of LOCK, which Git children inherit; -1 in memory. Close() kills those that the library has started.
+  int lock_descriptor() const;
+  // Not OK once the store takes no more writes (I3).
+  absl::Status Health() const;
+  // Why writes would fail now, or OK. Beyond Health() it reports conditions that clear by themselves: a full or read-only disk,
+  // and failing background work. A repository that is set aside does not count. Writes a small probe file.
+  absl::Status Readiness();
+  // Describes each file of a repository, outside objects/, that is missing or differs from what was committed. Files that the
+  // store has not written are compared from the first call on. With `accept` their present state counts as right afterwards,
+  // durably from the next checkpoint. Refs and files that disagree with the inventory are accepted as by AcceptDamage().
+  // Always empty on a replica, which repairs itself instead. kNotFound.
+  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept = false);
+
+  // The size of a repository according to its newest inventory. Reads no file of the repository, so it works on a damaged one.
+  // Errors: kNotFound; kFailedPrecondition it has no inventory yet.
+  absl::StatusOr<InventorySummary> Inventory(const RepositoryPath& path);
+  // Logs an inventory for each repository that has none, as the background does: after the deepest scan passes and, in a cluster,
+  // a majority agrees. Returns the first error, after trying all: kDataLoss damage; kUnavailable this node does not own the log,
+  // or another does not answer; kFailedPrecondition another node is too old, or keep_inventories is off; kAborted constant writes.
+  absl::Status EstablishInventories();
+  // Logs what this node's disk holds as the inventory, which unblocks the repository, and returns the differences. Durable on
+  // success. Open transactions that use the repository are aborted, other nodes adopt the state, and the log archive needs a new
+  // backup. Errors: kNotFound; kDataLoss the refs cannot be read; otherwise as above.
+  absl::StatusOr<std::vector<FileDamage>> AcceptDamage(const RepositoryId& id, Accepted what);
+
+  // Writes everything committed into the repositories (not synced).
+  absl::Status Materialize();
+  // Materializes, syncs, advances the applied LSN and trims the log.
+  absl::Status Checkpoint();
+  // One round of what the background thread does.
+  absl::Status RunBackgroundWork();
+
+  // Housekeeping (txn/housekeeping_plan.h, txn/housekeeping_status.h); what is remembered is since opening. kNotFound: no
+  // repository is at `path`.
+  //
+  // One round over all repositories, as the background does, paused or not: what each needs. The first task that failed;
+  // one that something stood in the way of is told by HousekeepingStatus() alone.
+  absl::Status RunHousekeeping();
+  // Looks what a repository needs.
+  absl::StatusOr<HousekeepingPlan> PlanHousekeeping(const RepositoryPath& path);
+  // Does tasks here and now, paused or not, and returns a result for each. If one does not succeed, the others still run, and
+  // the call fails with its status. A task that is under way already is kAborted; other tasks of the repository may run beside
+  // this. kInvalidArgument: the run contradicts itself.
+  absl::StatusOr<std::vector<TaskResult>> RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run);
+  absl::StatusOr<RepositoryHousekeeping> HousekeepingStatus(const RepositoryPath& path);
+  HousekeepingOverview HousekeepingStatus();
+  // While paused the background begins no task. It holds until it is changed, also across a restart, and in a cluster for
+  // all nodes; if the sequencer does not take it, it is made here and on the nodes that answer, and published later.
+  void PauseHousekeeping(bool is_paused);
+  // The same, but in a cluster it fails instead: kResourceExhausted the sequencer is full, and nothing has changed;
+  // kUnavailable it does not answer, and the change may still take effect. If a single node cannot store the change, it
+  // returns the error, and the change holds until a restart. kFailedPrecondition: see CheckNotOutsideCluster().
+  absl::Status SetHousekeepingPaused(bool is_paused);
+  // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
+  void StopHousekeeping();
+
+  // Verifies this node's log, catalogue and repositories with stock Git, while commits and reads go on (txn/verify.h).
+  // Damage is a finding, not an error. Repairs nothing.
+  //
+  // Errors: kNotFound no such repository; kInvalidArgument accepting without a repository; kCancelled;
+  // kUnavailable the store closes or its log has stopped;
+  // kResourceExhausted; kAborted a repository's alternates kept changing; those of the file system and the metadata store.
+  absl::StatusOr<VerifyReport> Verify(const VerifyOptions& options);
+
+  // Verifies this node's files now, without the rate limit, and on a replica repairs them from the other nodes. Commits and reads
+  // go on. Damage is part of the report, not an error. The results are durable on return, unless the disk is full.
+  //
+  // Errors: kNotFound no such repository; kCancelled or kUnavailable once StopHousekeeping() or Close() was called;
+  // kResourceExhausted.
+  absl::StatusOr<ScrubReport> Scrub(const ScrubRequest& request);
+  // The results of earlier scrubs, including those before the store was opened. kNotFound.
+  absl::StatusOr<RepositoryScrub> ScrubStatus(const RepositoryPath& path);
+  ScrubOverview ScrubStatus();
+  // After a failed read: has the background scrub the repository and its pools soon. Does not wait.
+  void SuspectDamage(const RepositoryPath& path);
+  // After a fetch that seemed to succeed. Git sends packed objects unchecked, so the background spends up to 1 % of a core on
+  // scrubbing what was fetched last. Does not wait.
+  void NoteFetched(const RepositoryPath& path);
+
+  // Admits nothing more, ends open transactions and Git children, materializes, checkpoints, writes CLEAN and
+  // lets go of LOCK: once it returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is
+  // kept until the store is destroyed, and the status says what is left. Idempotent. Afterwards every call but Metrics(),
+  // Health(), committed_lsn() and recovery_report() fails with kUnavailable, reads of transactions still open included.
+  // Waits for the callbacks of Transaction::CommitAsync().
+  absl::Status Close();
+
+ private:
+  class Impl;
+  friend absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesInProcess(Store& store, const RepositoryPath& path);
+  explicit Store(std::unique_ptr<Impl> impl);
+  std::shared_ptr<Impl> impl_;  // shared with the handles that were given out
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STORE_H_
