@@ -3,17 +3,17 @@
 //
 // What it does by itself:
 //   * announces its addresses under a lease, and learns those of new nodes (cluster/members.h);
-//   * replaces an owner whose announcement has lapsed, when it comes first; one whose process is gone at once (cluster/peers/owner_watch.h);
+//   * replaces an owner whose announcement has lapsed, when it comes first; one whose process is gone at once;
 //   * follows what the owner commits; after it has lost ownership, or the sequencer was away, it follows again, and takes the log
 //     back when nobody else has it;
 //   * founds the store's rows when there are none: the first of `nodes` by name does, once all are there;
 //   * gives the log up when it can call, or be called by, no majority of the replicas for a lease, and takes it only when it can: who
 //     can talk to the sequencer alone could commit nothing that has payload, and nobody could forward writes to it;
-//   * believes only the etcd cluster that it belongs to (cluster/health/etcd_binding.h), and stops writing when a replica knows of a
+//   * believes only the etcd cluster that it belongs to, and stops writing when a replica knows of a
 //     newer epoch than that etcd shows;
-//   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes (cluster/health/fault_watch.h);
+//   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes;
 //   * asks to be restarted when its store has stopped after an I/O error and the disk works again;
-//   * bounds its use of etcd (cluster/health/etcd_upkeep.h), and removes payload that nobody will commit;
+//   * bounds its use of etcd, and removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
 //   * follows also when it is no member of the store, or not yet; it says so, and takes no writes unless it is a reader.

@@ -16,7 +16,7 @@
 // from them, and addresses that stand here hold (cluster/members.h).
 //
 // Without certificates everything is on loopback. Unknown and duplicate fields are refused. Comments and other
-// encodings are accepted (cluster/base/json_file.h), field names ignore letter case, and a FILE may start with ~. A relative FILE
+// encodings are accepted, field names ignore letter case, and a FILE may start with ~. A relative FILE
 // that is not in the working directory is looked for beside the configuration file.
 //
 // Thread-compatible.

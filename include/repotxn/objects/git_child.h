@@ -6,8 +6,7 @@
 // configuration must not decide (hooks path, file system monitor, ssh command, automatic gc,
 // reflogs, fsync) go on the command line as `-c`, which wins over the repository. Live refs are not
 // advertised through alternates (`core.alternateRefsPrefixes=refs/none`). A configuration file that
-// includes others is refused: the included file is outside the snapshot
-// and outside the log.
+// includes others is refused: the included file is outside the snapshot and outside the log.
 //
 // RunGit() is for children whose output is small.
 //

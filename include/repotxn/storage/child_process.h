@@ -4,8 +4,8 @@
 // All children are started by one thread that lives as long as the process: the kernel ties "die
 // with the parent" to the parent *thread*. A child gets exactly the environment and descriptors of
 // its options, default signal handling, umask 022 and a process group of its own. The whole group
-// dies with this process, and with the work that it belongs to (storage/os/child_group.h). The host
-// gets no SIGCHLD for a child and does not see it in waitpid(-1) (storage/os/child_spawner.h).
+// dies with this process, and with the work that it belongs to. The host
+// gets no SIGCHLD for a child and does not see it in waitpid(-1).
 //
 //   ChildOptions options;
 //   options.argv = {"git", "index-pack", "--stdin"};

@@ -10,7 +10,7 @@
 //     (or SyncAll); a rename is atomic: old or new, never half;
 //   * syncing a file does not make its name durable, syncing a directory does not make file contents durable.
 //
-// Errors, for every call: errno is translated at the call site (storage/base/errno_status.h) with operation and StorePath,
+// Errors, for every call: errno is translated at the call site with operation and StorePath,
 // never the absolute path. kNotFound ENOENT; kAlreadyExists EEXIST; kResourceExhausted ENOSPC EDQUOT EMFILE ENFILE
 // EMLINK; kFailedPrecondition ENOTEMPTY ENOTDIR EISDIR EXDEV; kInvalidArgument ELOOP (a symlink in the way) ENAMETOOLONG;
 // kPermissionDenied EACCES EPERM EROFS; everything else kUnavailable. EINTR and short transfers are handled inside.
@@ -174,7 +174,7 @@ class FileSystem {
   }
 };
 
-// Whole small files and trees, composed of the calls above (storage/fs/file_util.cc).
+// Whole small files and trees, composed of the calls above.
 
 // kOutOfRange when larger than `bytes_max`.
 absl::StatusOr<std::string> ReadFile(FileSystem& fs, const StorePath& path, int64_t bytes_max = 1 << 30);

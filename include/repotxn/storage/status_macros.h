@@ -5,6 +5,11 @@
 #ifndef REPOTXN_STORAGE_STATUS_MACROS_H_
 #define REPOTXN_STORAGE_STATUS_MACROS_H_
 
+// Clang would otherwise warn of __COUNTER__ in the code of a user who compiles with -Wpedantic.
+#ifdef __clang__
+#pragma clang system_header
+#endif
+
 #include <utility>
 
 #include "absl/base/optimization.h"

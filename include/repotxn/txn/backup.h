@@ -2,7 +2,7 @@
 //
 // A backup directory holds the backups and the archived log of one store, and of the stores that
 // were restored from it. Each of these has its own incarnation, and so its own history. The files
-// are immutable and checksummed; services/backup/backup_format.h describes them.
+// are immutable and checksummed.
 //
 // Every function has two forms: one takes the path of the directory, the other a file system that
 // is rooted at it. All are thread-safe, and several processes may use one directory at once.

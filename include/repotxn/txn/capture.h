@@ -1,13 +1,13 @@
 // What the children of a write snapshot did, as changes of a repository: a pure difference of two states.
 //
-// Compared are values, not layout: a ref that moved from its own file into packed-refs is no change [hard case B6],
+// Compared are values, not layout: a ref that moved from its own file into packed-refs is no change,
 // and neither is a file that was written again as it was. Directories below refs/ are nobody's.
 //
 // What a transaction can say
 //   refs                 created, updated, deleted, symbolic or not; HEAD set. From loose files, packed-refs or reftables.
 //   files                put with their permission bits, removed
 //   directories          made, removed when empty
-//   objects              new loose objects and packs; see txn/staging/captured_objects.h
+//   objects              new loose objects and packs
 // What Git leaves for its own use and nobody misses, ignored at the top of the repository: FETCH_HEAD, COMMIT_EDITMSG,
 // TAG_EDITMSG, NOTES_EDITMSG, EDIT_DESCRIPTION (scratch files); FETCH_HEAD is written in place, so snapshots have none.
 // Reflog records inside reftables are ignored too, and so are commit-graphs, multi-pack indexes and bitmaps.

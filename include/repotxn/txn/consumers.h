@@ -3,7 +3,7 @@
 // A commit may be followed by work outside the store: a webhook, a search index, a mirror. Done by the committer it is
 // lost when the process dies between commit and effect; done in the body it happens for transactions that never commit.
 // A consumer reads the log instead. Whatever was committed reaches it, in LSN order, at least once, over restarts and
-// crashes [hard case B23].
+// crashes.
 //
 //   store->CreateConsumer("mail", {});                      // once; what is committed from now on
 //   while (true) {
@@ -19,10 +19,10 @@
 // are durable when they return.
 //
 // Retention. The log and large manifests are kept until every consumer has acknowledged them. The low-water mark is
-// computed from positions that are synced before anything is removed [hard case B15]. A consumer that lags by more than
+// computed from positions that are synced before anything is removed. A consumer that lags by more than
 // StoreOptions::consumer_bytes_max is dropped and marked, durably: it holds nothing any more, and NextEntries() tells it
 // so (kOutOfRange) until its owner takes note with DropConsumer(). One that is stuck or fails delays no other consumer,
-// no commit and no checkpoint [B14].
+// no commit and no checkpoint.
 //
 // Loss. A restore from a backup, a rebuild of the catalogue and a node's new copy of the store keep no entries for a local consumer.
 // It is then dropped in the same way, and marked as lost. A restore or a rebuild cannot know all names, so for a week
@@ -40,7 +40,7 @@
 // them, and a consumer that pinned one for each entry it has yet to read would hold back memory and the removal of
 // files, which a slow consumer must not.
 //
-// LSNs mean something within one incarnation of a store only: tell Store::incarnation() with them [hard case B25].
+// LSNs mean something within one incarnation of a store only: tell Store::incarnation() with them.
 #ifndef REPOTXN_TXN_CONSUMERS_H_
 #define REPOTXN_TXN_CONSUMERS_H_
 

@@ -1,6 +1,6 @@
 // Copies a repository out of a store while it serves.
 //
-// OpenExport() gives a repository stream (services/intake/stream_format.h). ExportDirectory turns
+// OpenExport() gives a repository stream. ExportDirectory turns
 // it into a plain bare repository, possibly on another machine; Imports::Import() takes it as well.
 // The stream has the refs and files at one LSN and exactly the objects that the refs and HEAD
 // reach, borrowed ones included. Keys, the ref history and the read-only switch are not part of it.

@@ -1,6 +1,6 @@
 // Copies repositories into a store while it serves, on one node or in a cluster.
 //
-// A repository travels as a repository stream (services/intake/stream_format.h). Imports::Import()
+// A repository travels as a repository stream. Imports::Import()
 // takes one stream; ImportDirectory() and ImportTree() make the streams from a file system, and may
 // run on another machine. To copy a repository between two stores:
 //

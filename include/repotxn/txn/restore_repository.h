@@ -77,8 +77,8 @@ absl::StatusOr<RestoreRepositoryReport> RestoreRepository(Store& store,
 
 // The two halves of RestoreRepository(), for a backup directory and a store on different machines.
 //
-// The stream between them is a little-endian length of 4 bytes, that many bytes of keys as rows
-// (services/scan/copy_stream.h), and a repository stream. Thread-compatible.
+// The stream between them is a little-endian length of 4 bytes, that many bytes of keys as rows,
+// and a repository stream. Thread-compatible.
 class BackedUpRepository {
  public:
   // Errors: kInvalidArgument without a valid `only_repository`; kResourceExhausted for more than

@@ -7,11 +7,11 @@
 // Durability: see Transaction::Commit. Opening recovers: every acknowledged transaction is there, no other is half there.
 //
 // Invariants
-//   I1  committed_lsn() never decreases, and every entry up to it is durable and visible to a transaction begun later.
-//   I2  Nothing touches a live repository before its entry is durable.
-//   I3  After a failed sync (of the log, of a checkpoint, of a materialized file) the store takes no more writes until it is
-//       opened again. It recovers from any other I/O error by itself; see Readiness().
-//   I4  An answer "not committed" is never followed by the transaction appearing.
+//   * committed_lsn() never decreases, and every entry up to it is durable and visible to a transaction begun later.
+//   * Nothing touches a live repository before its entry is durable.
+//   * After a failed sync (of the log, of a checkpoint, of a materialized file) the store takes no more writes until it is
+//     opened again. It recovers from any other I/O error by itself; see Readiness().
+//   * An answer "not committed" is never followed by the transaction appearing.
 //
 // Caveats: one process per root (LOCK). While a store is open, or after it was not closed cleanly, repositories on disk
 // lag behind; stock Git may read them directly only after Close() or `repotxn recover`, and must never write them.
@@ -85,9 +85,9 @@ struct StoreOptions {
   // 0: never. With it a repository has about twice as many packs at most. In a flood of pushes, four times as
   // many or more are merged at once.
   int packs_added_max = 16;
-  // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/write/small_pack.h).
+  // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain.
   // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged
-  // without a child as well (objects/repack/pack_copy.h). [0, 2^24]; 0: children do all of it.
+  // without a child as well. [0, 2^24]; 0: children do all of it.
   int64_t small_pack_bytes_max = 1 << 20;
   // What the background keeps in order, and when; rules in txn/housekeeping_plan.h. Period of the rounds over all
   // repositories, the first one after the opening; zero: none.
@@ -106,7 +106,7 @@ struct StoreOptions {
   int commits_in_flight_max = 4096;
   // Commits that may wait so for one partition; beyond it kResourceExhausted at once. 0: nobody waits.
   int admission_queue_max = 4096;
-  // Writers of a key on which one of them has lost line up in Run (locks/intent_queue.h) instead of racing. Off, results
+  // Writers of a key on which one of them has lost line up in Run instead of racing. Off, results
   // are the same; hot keys burn more retries, and may run out of them.
   bool intent_queue = true;
   // Bytes of unmaterialized versions: past the first bound batches run back to back, past the second commits are
@@ -468,7 +468,7 @@ class Store {
   RecoveryReport recovery_report() const;
   // Descriptor of LOCK, which Git children inherit; -1 in memory. Close() kills those that the library has started.
   int lock_descriptor() const;
-  // Not OK once the store takes no more writes (I3).
+  // Not OK once the store takes no more writes, after a failed sync.
   absl::Status Health() const;
   // Why writes would fail now, or OK. Beyond Health() it reports conditions that clear by themselves: a full or read-only disk,
   // and failing background work. A repository that is set aside does not count. Writes a small probe file.

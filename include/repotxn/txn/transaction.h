@@ -453,7 +453,7 @@ class Transaction {
   Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
               ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
   template <typename Body>
-  auto Call(Body body);  // Defined in txn/calls/call_runner.h.
+  auto Call(Body body);
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // See RefHistory::KeepObjects().
   absl::Status KeepObjectsOfHistory(const RepositoryId& id);

@@ -2,7 +2,7 @@
 //
 // An operator gives a node 1 to 23 of [a-z0-9-]: "c". That is also the name of the disk with which it was founded. Every other disk
 // that the node gets has a number behind a dot, drawn when it is empty: "c.1f3a9c2e". So nobody takes what one disk has
-// acknowledged for what another one holds: a node that has lost its disk is a new member [hard case A21].
+// acknowledged for what another one holds: a node that has lost its disk is a new member.
 //
 // Value type. Thread-compatible.
 #ifndef REPOTXN_WAL_NODE_NAME_H_

@@ -1,7 +1,7 @@
 // Calls between the nodes of a replicated store: a request and a reply, each with a stream of bytes behind it.
 //
 // The network stands behind this seam alone: gRPC with certificates on both sides in cluster/, function calls with
-// faults in tests. What is said over it belongs to its users: copies of payload files (wal/transfer/payload_transport.h), copies
+// faults in tests. What is said over it belongs to its users: copies of payload files, copies
 // of whole stores.
 //
 // Nothing is trusted because it came over a link: who is at the other end is a node of ours by its certificate, what it
