@@ -18,6 +18,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/replication.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -187,10 +188,10 @@ absl::Status CatchUp::CopyFromAnyNode() {
     absl::Status copied = CopyFrom(name, std::move(witnesses));
     if (copied.ok()) return copied;
     // A node answers calls before its store is open, and after that is closed.
-    if (absl::IsUnimplemented(copied)) {
+    if (wal::IsStartingOrStopping(copied)) {
       is_source_starting_ = true;
-      failure = absl::UnavailableError(absl::StrCat(
-          "node ", name.plain().text(), " is starting or stopping: ", copied.message()));
+      failure = absl::UnavailableError(
+          absl::StrCat("node ", name.plain().text(), " is starting or stopping"));
     }
     // A source that may come back is worth waiting for, whatever is wrong with the others.
     if (!absl::IsUnavailable(failure) || LocalErrnoOf(copied) != 0) failure = copied;

@@ -140,6 +140,8 @@ class Node::Impl {
         profile_.WarnOfExpiry(storage::Clock::System()->Now());
       } while (expiry_watch_.Wait(absl::Hours(1)));
     });
+    for (const std::string& method : options_.embedder_methods) link_->Serve(method, nullptr);
+    link_->EndStart();
     return absl::OkStatus();
   }
 

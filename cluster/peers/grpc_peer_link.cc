@@ -16,6 +16,7 @@
 #include "absl/strings/str_format.h"
 #include "cluster/base/pem.h"
 #include "cluster/peer.grpc.pb.h"
+#include "cluster/peers/last_release.h"
 #include "cluster/peers/server_certificates.h"
 #include "storage/base/sync.h"
 #include "storage/os/address_probe.h"
@@ -40,6 +41,7 @@ constexpr int kReconnectMsMin = 50;
 constexpr int kReconnectMsMax = 250;
 // Threads that stay after a call to wait for the next. With only one, gRPC would start a thread for each call.
 constexpr int kIdleThreadsMax = 8;
+constexpr uint32_t kProtocol = 1;
 
 bool IsLoopback(absl::string_view address) {
   return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
@@ -75,6 +77,7 @@ class Belonging {
     head->set_store(options_.store);
     head->set_etcd(own.etcd);
     head->set_epoch(own.epoch);
+    head->set_protocol(kProtocol);
   }
 
   void Hear(const NodeName& node, const pb::CallHead& head) const {
@@ -105,6 +108,12 @@ class Belonging {
 
 // --- A call to another node, driven by its caller's thread ---
 
+bool SaysStartingOrStopping(const pb::CallHead& answer, absl::string_view method) {
+  if (answer.protocol() != 0) return answer.is_starting_or_stopping();
+  return answer.code() == static_cast<int>(absl::StatusCode::kUnimplemented) && answer.message() == kNoHandlerMessage &&
+         LastReleaseHas(method);
+}
+
 class OutgoingCall {
  public:
   OutgoingCall(const ByteSource& body, const ByteSink& reply, absl::Duration timeout)
@@ -122,6 +131,7 @@ class OutgoingCall {
     context_.set_initial_metadata_corked(true);
     stream_ = stub->PrepareAsyncCall(&context_, &queue_);
     stream_->StartCall(nullptr);
+    method_ = head.method();
     *sent_.mutable_head() = std::move(head);
     Send(std::move(first_chunk_));
     Read();
@@ -202,12 +212,14 @@ class OutgoingCall {
     if (!error_.ok()) return error_;
     if (!answer_.has_value()) return absl::UnavailableError(status_.error_message());
     if (answer_->code() == 0) return std::move(*answer_->mutable_header());
+    if (SaysStartingOrStopping(*answer_, method_)) return wal::StartingOrStoppingError();
     return absl::Status(static_cast<absl::StatusCode>(answer_->code()), answer_->message());
   }
 
   const ByteSource& body_;
   const ByteSink& reply_;
   absl::Duration timeout_;
+  std::string method_;
   bool has_timed_out_ = false;
   grpc::ClientContext context_;
   grpc::CompletionQueue queue_;
@@ -256,7 +268,8 @@ class Answering final : public pb::Peer::Service {
       belonging_->Describe(&head);
       REPOTXN_TSAN_RELEASE(&OrderOfCallsTo(name_).reply);
     });
-    head.set_code(static_cast<int>(answer.status().code()));
+    head.set_is_starting_or_stopping(wal::IsStartingOrStopping(answer.status()));
+    head.set_code(static_cast<int>(head.is_starting_or_stopping() ? absl::StatusCode::kUnimplemented : answer.status().code()));
     if (answer.ok()) {
       head.set_header(*answer);
     } else {
@@ -540,6 +553,7 @@ GrpcPeerLink::~GrpcPeerLink() { impl_->Stop(); }
 
 int GrpcPeerLink::port() const { return impl_->port(); }
 absl::Status GrpcPeerLink::SetPeers(const Addresses& peers) { return impl_->SetPeers(peers); }
+void GrpcPeerLink::EndStart() { impl_->handlers().EndStart(); }
 void GrpcPeerLink::Stop() { impl_->Stop(); }
 
 absl::Status GrpcPeerLink::ReplaceCertificates(const Certificates& certificates) {

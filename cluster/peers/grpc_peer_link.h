@@ -37,9 +37,7 @@
 
 namespace repotxn::cluster {
 
-// Succeeds for as long as a link listens. Release 0.1.0 lacks it, which tells such a node from one that does not serve
-// another method because it is starting or stopping. The answer is the node's name with its disk, whatever disk the caller meant;
-// release 0.2.0 answers with nothing.
+// Succeeds for as long as a link listens. The answer is the node's name with its disk, whatever disk the caller meant.
 inline constexpr absl::string_view kLinkHelloMethod = "link.hello";
 
 class GrpcPeerLink final : public wal::PeerLink {
@@ -102,6 +100,10 @@ class GrpcPeerLink final : public wal::PeerLink {
 
   // Whether calls to `node` get through. It calls the node only if the last call was not answered.
   bool CanReach(const wal::NodeName& node, absl::Duration timeout);
+
+  // Until this is called, a caller of any method without a handler is told that the node is starting. From then on it gets
+  // kUnimplemented, unless Serve() has named the method, with or without a handler.
+  void EndStart();
 
   // Ends all calls in both directions and waits for the handlers, whose streams fail at once. Every later call gives
   // kUnavailable.

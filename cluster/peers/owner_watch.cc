@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "storage/base/check.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -38,7 +39,7 @@ OwnerWatch::Finding OwnerWatch::Look(const wal::ReplicaRecord& record) {
 
 bool OwnerWatch::IsGone(const wal::NodeName& owner, const absl::Status& answer) {
   // It listens again, and does not know yet what it knew before: a new process, which opens its store.
-  if (absl::IsUnimplemented(answer)) return true;
+  if (wal::IsStartingOrStopping(answer)) return true;
   const absl::Duration now = clock_->Monotonic();
   if (unrefused_ == kQuickProbesMax && now < probed_at_ + kProbePeriod) return false;
   probed_at_ = now;

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -73,7 +74,7 @@ bool ConsumerClaims::IsVacant(const std::string& key, const SharedRow& row, absl
   const auto answer = link_->Call(row.reader, kIsReadingMethod, key, {}, {}, timeout);
   uint64_t lsn = 0;
   if (answer.ok() && !absl::SimpleAtoi(*answer, &lsn)) return true;
-  if (absl::IsUnimplemented(answer.status())) return true;
+  if (wal::IsStartingOrStopping(answer.status())) return true;
   if (!answer.ok() && link_->IsGone(row.reader, kIsReadingTimeoutMin)) return true;
   const absl::Duration now = clock_->Monotonic();
   const storage::MutexLock lock(&mutex_);

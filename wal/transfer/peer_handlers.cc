@@ -2,7 +2,22 @@
 
 #include <utility>
 
+#include "absl/strings/cord.h"
+
 namespace repotxn::wal {
+namespace {
+
+constexpr absl::string_view kStartingOrStoppingMark = "repotxn/starting-or-stopping";
+
+}  // namespace
+
+absl::Status StartingOrStoppingError() {
+  absl::Status status = absl::UnavailableError("the node is starting or stopping");
+  status.SetPayload(kStartingOrStoppingMark, absl::Cord());
+  return status;
+}
+
+bool IsStartingOrStopping(const absl::Status& status) { return status.GetPayload(kStartingOrStoppingMark).has_value(); }
 
 void PeerHandlers::Set(absl::string_view method, PeerLink::Handler handler) {
   std::shared_ptr<Served> next;
@@ -11,15 +26,15 @@ void PeerHandlers::Set(absl::string_view method, PeerLink::Handler handler) {
   std::shared_ptr<Served> previous;
 
   const storage::MutexLock lock(&mutex_);
-  const auto at = served_.find(method);
-  if (at != served_.end()) {
-    previous = std::move(at->second);
-    served_.erase(at);
-  }
-  if (next != nullptr) served_.emplace(std::string(method), std::move(next));
+  previous = std::exchange(served_[std::string(method)], std::move(next));
   if (previous == nullptr) return;
   for (const std::function<void()>* call_off : previous->running) (*call_off)();
   while (!previous->running.empty()) ended_.Wait(&mutex_);
+}
+
+void PeerHandlers::EndStart() {
+  const storage::MutexLock lock(&mutex_);
+  is_starting_ = false;
 }
 
 absl::StatusOr<std::string> PeerHandlers::Answer(const PeerRequest& request, const ByteSource& body,
@@ -28,13 +43,16 @@ absl::StatusOr<std::string> PeerHandlers::Answer(const PeerRequest& request, con
   {
     const storage::MutexLock lock(&mutex_);
     const auto at = served_.find(request.method);
-    if (at == served_.end()) {
+    if (at == served_.end() && !is_starting_) {
       return absl::UnimplementedError("the node does not support this method");
     }
+    if (at == served_.end() || at->second == nullptr) return StartingOrStoppingError();
     served = at->second;
     served->running.insert(&call_off);
   }
   absl::StatusOr<std::string> answer = served->handler(request, body, reply);
+  // The handler has passed on what a third node said of itself.
+  if (IsStartingOrStopping(answer.status())) answer = absl::UnavailableError(answer.status().message());
 
   const storage::MutexLock lock(&mutex_);
   served->running.erase(&call_off);

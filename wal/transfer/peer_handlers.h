@@ -18,13 +18,21 @@
 
 namespace repotxn::wal {
 
+// The error of a call to a node that has the method, or may have it, but does not serve it now. It is kUnavailable, and the node has
+// done nothing. A process that answers so has lost what it kept in memory, or is about to.
+absl::Status StartingOrStoppingError();
+bool IsStartingOrStopping(const absl::Status& status);
+
 class PeerHandlers {
  public:
   // As PeerLink::Serve(). Calls of the handler that was there are called off, then waited for.
   void Set(absl::string_view method, PeerLink::Handler handler) ABSL_LOCKS_EXCLUDED(mutex_);
+  // From now on the node lacks every method that Set() has never named, with or without a handler.
+  void EndStart() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Runs the handler on this thread. `call_off` may be called meanwhile, from another thread and more than once, and
-  // must not come back here: from then on `body` and `reply` have to fail. kUnimplemented: nobody answers the method.
+  // must not come back here: from then on `body` and `reply` have to fail. Without a handler: kUnimplemented if the node
+  // lacks the method, and otherwise StartingOrStoppingError().
   absl::StatusOr<std::string> Answer(const PeerRequest& request, const ByteSource& body, const ByteSink& reply,
                                      const std::function<void()>& call_off) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -38,6 +46,8 @@ class PeerHandlers {
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar ended_;
+  bool is_starting_ ABSL_GUARDED_BY(mutex_) = true;
+  // Null for a method without a handler.
   std::map<std::string, std::shared_ptr<Served>, std::less<>> served_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -99,6 +99,10 @@ struct NodeOptions {
   // members' `nodes` do not have it.
   bool is_reader = false;
 
+  // The methods that the embedder will serve on the node's link once Open() has returned. Until it does, their callers are told that
+  // the node is starting, and not that it lacks them. The file does not have this.
+  std::vector<std::string> embedder_methods{};
+
   std::vector<wal::NodeName> names() const;
 };
 

@@ -52,9 +52,9 @@ class PeerLink {
   // comes is an error. `timeout` bounds the time without a byte in either direction, not the whole call. `body` and
   // `reply` are never called two at a time, so neither may wait for the other.
   //
-  // Errors: kUnavailable the node cannot be reached or went away: it may have done what was asked; kNotFound no node of
-  // this name is known here; kUnimplemented the node does not know the method; kInvalidArgument the header is too long;
-  // that of `body` or `reply`; else what its handler returned.
+  // Errors: kUnavailable the node cannot be reached, is starting or stopping, or went away: it may have done what was asked;
+  // kNotFound no node of this name is known here; kUnimplemented the node will not serve the method however long it runs;
+  // kInvalidArgument the header is too long; that of `body` or `reply`; else what its handler returned.
   virtual absl::StatusOr<std::string> Call(const NodeName& node, absl::string_view method, absl::string_view header,
                                            const ByteSource& body, const ByteSink& reply, absl::Duration timeout) = 0;
 

@@ -15,6 +15,7 @@
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 REPOTXN_LABEL("*", kThreads);
 
@@ -261,7 +262,8 @@ TEST_P(PeerLinkContractTest, RefusalNeedsNotWaitForTheBody) {
 }
 
 TEST_P(PeerLinkContractTest, UnknownNodesAndMethodsAreToldApart) {
-  EXPECT_THAT(Call("nothing"), StatusIs(absl::StatusCode::kUnimplemented));
+  EXPECT_THAT(Call("nothing"), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_TRUE(wal::IsStartingOrStopping(Call("nothing").status()));
   EXPECT_THAT(nodes_->a().Call(*NodeName::Parse("stranger"), "nothing", "", nullptr, nullptr, kLinkPatience),
               StatusIs(absl::StatusCode::kNotFound));
 }
@@ -394,7 +396,18 @@ TEST_P(PeerLinkContractTest, ReplacedHandlerIsLeftBeforeItsSuccessorIsTold) {
   caller.join();
   EXPECT_THAT(Call("take"), IsOkAndHolds(std::string("new")));
   nodes_->b().Serve("take", nullptr);
-  EXPECT_THAT(Call("take"), StatusIs(absl::StatusCode::kUnimplemented));
+  EXPECT_TRUE(wal::IsStartingOrStopping(Call("take").status()));
+}
+
+TEST_P(PeerLinkContractTest, ANodeThatPassesOnAnErrorIsNotTakenForStarting) {
+  nodes_->b().Serve("relay", [this](const PeerRequest& request, const ByteSource&, const ByteSink&) {
+    return nodes_->b().Call(request.from, "nothing", "", nullptr, nullptr, kLinkPatience);
+  });
+
+  const absl::Status relayed = Call("relay").status();
+
+  EXPECT_THAT(relayed, StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_FALSE(wal::IsStartingOrStopping(relayed));
 }
 
 TEST_P(PeerLinkContractTest, NodesCallEachOtherInsideACall) {
