@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "cluster/base/node_certificate.h"
+#include "cluster/peers/release_check.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -36,6 +37,12 @@ std::string CopyOf(const Survey& survey, const wal::NodeName& node) {
 
 bool Answers(const Survey& survey, const wal::NodeName& node) {
   return survey.views.contains(node) || (survey.reports.contains(node) && CopyOf(survey, node).empty());
+}
+
+// `role` is "node" or "reader".
+std::string SilenceOf(const Survey& survey, absl::string_view role, const wal::NodeName& node) {
+  if (absl::c_linear_search(survey.too_old, node)) return std::string(TooOldError(node).message());
+  return absl::StrCat(role, " ", node.text(), " does not answer");
 }
 
 // Nodes of earlier releases make no probes, and do not tell whether they own the log.
@@ -105,7 +112,7 @@ void AddNodeRisks(const Survey& survey, const wal::NodeName& node, std::vector<s
 // No data depends on a reader, so what would be a risk on a member is a warning.
 void AddReaderWarnings(const Survey& survey, const wal::NodeName& node, std::vector<std::string>* warnings) {
   if (!CopyOf(survey, node).empty()) return;
-  if (!Answers(survey, node)) warnings->push_back(absl::StrCat("reader ", node.text(), " does not answer"));
+  if (!Answers(survey, node)) warnings->push_back(SilenceOf(survey, "reader", node));
   if (const NodeReport* const report = FindReport(survey, node)) AddEtcdLinkRisks(survey, node, *report, warnings);
   AddNodeRisks(survey, node, warnings);
 }
@@ -116,7 +123,7 @@ void AddRisksWithoutRecord(const Survey& survey, std::vector<std::string>* risks
                                                  : "the cluster is not initialized: the store has no replicas yet, or the sequencer has lost them (the sequencer is etcd)");
   for (const MemberStatus& member : survey.members) {
     if (member.is_reader) continue;
-    if (!Answers(survey, member.name)) risks->push_back(absl::StrCat("node ", member.name.text(), " does not answer"));
+    if (!Answers(survey, member.name)) risks->push_back(SilenceOf(survey, "node", member.name));
     AddNodeRisks(survey, member.name, risks);
   }
 }
@@ -164,7 +171,7 @@ std::vector<std::string> RisksOf(const Survey& survey) {
     if (std::string copy = CopyOf(survey, node); !copy.empty()) {
       risks.push_back(std::move(copy));
     } else if (view == survey.views.end()) {
-      risks.push_back(absl::StrCat("node ", node.text(), " does not answer"));
+      risks.push_back(SilenceOf(survey, "node", node));
     } else if (view->second.committed.lsn < trim) {
       risks.push_back(absl::StrCat("node ", node.text(), " was away for longer than the log is kept, and needs a copy"));
     }

@@ -9,6 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "cluster/peers/owner_watch.h"
+#include "cluster/peers/release_check.h"
 #include "storage/base/thread.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -165,7 +166,9 @@ Survey Surveyor::RunWith(const std::vector<wal::NodeName>& nodes) {
   auto payload = storage::StartOrDefer([this] { return ReadNewestPayload(); });
   absl::StatusOr<ClusterStatus> status = ReadStatus();
   for (auto& [node, answer] : reports) {
-    if (auto report = answer.get(); report.ok()) survey.reports[node] = *std::move(report);
+    absl::StatusOr<NodeReport> report = answer.get();
+    if (IsTooOld(report.status())) survey.too_old.push_back(node);
+    if (report.ok()) survey.reports[node] = *std::move(report);
   }
   if (!status.ok()) {
     survey.are_rows_remembered = true;

@@ -17,6 +17,7 @@
 #include "cluster/base/pem.h"
 #include "cluster/peer.grpc.pb.h"
 #include "cluster/peers/last_release.h"
+#include "cluster/peers/release_check.h"
 #include "cluster/peers/server_certificates.h"
 #include "storage/base/sync.h"
 #include "storage/os/address_probe.h"
@@ -249,9 +250,9 @@ void RunVisiblyToTsan(const Work& work) {
 
 class Answering final : public pb::Peer::Service {
  public:
-  // `is_proved`: callers have certificates.
-  Answering(NodeName name, bool is_proved, const Belonging* belonging)
-      : name_(std::move(name)), is_proved_(is_proved), belonging_(belonging) {}
+  // `is_proved`: callers have certificates. `check_release` may refuse a caller that sends no protocol number.
+  Answering(NodeName name, bool is_proved, const Belonging* belonging, std::function<absl::Status(const NodeName&)> check_release)
+      : name_(std::move(name)), is_proved_(is_proved), belonging_(belonging), check_release_(std::move(check_release)) {}
 
   wal::PeerHandlers& handlers() { return handlers_; }
 
@@ -289,6 +290,7 @@ class Answering final : public pb::Peer::Service {
       return absl::UnavailableError("the node's disk has been replaced");
     }
     belonging_->Hear(request.from, part->head());
+    if (part->head().protocol() == 0) REPOTXN_RETURN_IF_ERROR(check_release_(request.from));
     REPOTXN_RETURN_IF_ERROR(belonging_->CheckCaller(part->head()));
     request.method = std::move(*part->mutable_head()->mutable_method());
     request.header = std::move(*part->mutable_head()->mutable_header());
@@ -326,6 +328,7 @@ class Answering final : public pb::Peer::Service {
   const NodeName name_;
   const bool is_proved_;
   const Belonging* const belonging_;
+  const std::function<absl::Status(const NodeName&)> check_release_;
   wal::PeerHandlers handlers_;
 };
 
@@ -338,7 +341,9 @@ class GrpcPeerLink::Impl {
         is_proved_(!options.certificates.is_empty()),
         timeouts_(options.lease),
         belonging_(options),
-        answering_(name_, is_proved_, &belonging_) {}
+        answering_(name_, is_proved_, &belonging_, [this](const NodeName& node) {
+          return releases_.Recheck(node, std::bind_front(&Impl::Ask, this, node, kRoundTripTimeout, storage::CancellationToken()));
+        }) {}
 
   absl::Status Listen(const Options& options) {
     REPOTXN_RETURN_IF_ERROR(storage::CheckCanListen(options.listen_address));
@@ -404,8 +409,29 @@ class GrpcPeerLink::Impl {
     return absl::OkStatus();
   }
 
-  absl::StatusOr<std::string> Call(const NodeName& to, pb::CallHead head, OutgoingCall* call)
-      ABSL_LOCKS_EXCLUDED(mutex_) {
+  // The answer shows whether the node may be too old, so other nodes cost no further call.
+  absl::StatusOr<std::string> Call(const NodeName& to, pb::CallHead head, OutgoingCall* call, absl::Duration timeout,
+                                   const storage::CancellationToken& cancellation) {
+    const auto ask = [&](absl::string_view method) { return Ask(to, std::min(timeout, kRoundTripTimeout), cancellation, method); };
+    REPOTXN_RETURN_IF_ERROR(releases_.Recheck(to, ask));
+    absl::StatusOr<std::string> answer = Exchange(to, std::move(head), call, cancellation);
+    if (call->was_answered() && call->answer().protocol() == 0) REPOTXN_RETURN_IF_ERROR(releases_.Check(to, ask));
+    return answer;
+  }
+
+  absl::StatusOr<std::string> Ask(const NodeName& to, absl::Duration timeout, const storage::CancellationToken& cancellation,
+                                  absl::string_view method) {
+    pb::CallHead head;
+    head.set_method(std::string(method));
+    const ByteSource no_body;
+    const ByteSink no_reply;
+    OutgoingCall call(no_body, no_reply, timeout);
+    return Exchange(to, std::move(head), &call, cancellation);
+  }
+
+  absl::StatusOr<std::string> Exchange(const NodeName& to, pb::CallHead head, OutgoingCall* call,
+                                       const storage::CancellationToken& cancellation) ABSL_LOCKS_EXCLUDED(mutex_) {
+    const std::stop_callback cancel(cancellation, [call] { call->CallOff(); });
     std::shared_ptr<Node> node;
     {
       const storage::MutexLock lock(&mutex_);
@@ -516,6 +542,7 @@ class GrpcPeerLink::Impl {
   const Timeouts timeouts_;
   const Belonging belonging_;
   ServerCertificates server_certificates_;
+  ReleaseCheck releases_{storage::Clock::System()};
   Answering answering_;
   int port_ = 0;
   std::unique_ptr<grpc::Server> server_;
@@ -585,8 +612,7 @@ absl::StatusOr<std::string> GrpcPeerLink::CallUnlessCancelled(const NodeName& no
   head.set_method(std::string(method));
   head.set_header(std::string(header));
   OutgoingCall call(body, reply, timeout);
-  const std::stop_callback cancel(cancellation, [&call] { call.CallOff(); });
-  return impl_->Call(node, std::move(head), &call);
+  return impl_->Call(node, std::move(head), &call, timeout, cancellation);
 }
 
 bool GrpcPeerLink::IsGone(const NodeName& node, absl::Duration timeout) { return impl_->IsGone(node, timeout); }

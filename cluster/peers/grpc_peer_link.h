@@ -5,6 +5,7 @@
 // name it means. The CA must sign nothing but nodes: whoever has a certificate of it may read and stage payload.
 //
 // Both ends of each call also say which store, etcd cluster and epoch they belong to. A node of another store or etcd is refused.
+// So is one whose release is too old (cluster/peers/release_check.h).
 //
 // Without certificates anybody on the machine may say that he is a node. The link then listens on and talks to loopback
 // only, 127.0.0.1 and [::1]. For trials.

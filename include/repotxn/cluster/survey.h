@@ -94,6 +94,7 @@ struct Survey {
   bool are_rows_remembered = false;
   std::vector<MemberStatus> members;
   NodeReports reports;  // Of the nodes that answer.
+  std::vector<wal::NodeName> too_old;  // The nodes that are refused because of their release.
 };
 
 // What is at risk, a sentence each, the worst first; none: every committed entry would outlive the loss of any minority of the nodes.

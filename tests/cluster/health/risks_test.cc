@@ -76,6 +76,8 @@ TEST_F(RisksTest, WarnsOfExpiryAndOfSettingsThatDifferWithoutShowingHiddenOnes) 
 TEST_F(RisksTest, NodesAreNamedThatAreAwayOrWereForTooLong) {
   survey_.views.erase(b_);
   EXPECT_THAT(RisksOf(survey_), ElementsAre("node b does not answer"));
+  survey_.too_old = {b_};
+  EXPECT_THAT(RisksOf(survey_), ElementsAre("node b is refused because its release is before 0.8.0: upgrade it"));
   survey_.views[b_] = wal::ReplicaView();
   EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("node b was away")));
   survey_.views.erase(b_);
