@@ -163,6 +163,7 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions
   StartingServer starting(options.http, host, node_options.self.text());
   node_options.on_progress = [&starting](const std::string& progress) { starting.Show(progress); };
   node_options.cancellation = host.cancellation;
+  if (!node_options.is_reader) node_options.embedder_methods.emplace_back(kHooksMethod);
   REPOTXN_ASSIGN_OR_RETURN(
       std::unique_ptr<cluster::Node> node,
       cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), host.restart));

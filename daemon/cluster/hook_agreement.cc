@@ -21,7 +21,6 @@
 namespace repotxn::daemon {
 namespace {
 
-constexpr absl::string_view kHooksMethod = "server.hooks";
 constexpr absl::Duration kHooksPeriod = absl::Milliseconds(500);
 
 std::string DigestOfHooks(const std::string& directory) {
@@ -39,6 +38,10 @@ std::string DigestOfHooks(const std::string& directory) {
 
 size_t MajorityOf(const HookVotes& votes) {
   return (votes.digests.size() + votes.unknown + votes.abstaining) / 2 + 1;
+}
+
+bool HasHeardMajority(const HookVotes& votes) {
+  return votes.digests.size() + votes.abstaining >= MajorityOf(votes);
 }
 
 }  // namespace
@@ -86,16 +89,11 @@ void HookAgreement::Stop() {
 
 absl::Status HookAgreement::Check() {
   const std::string own = DigestOfHooks(directory_);
-  HookVotes votes = Count(own);
-  if (votes.abstaining > 0 && votes.digests.size() < MajorityOf(votes)) {
-    // They may have been starting.
-    AskOthers(/*only_abstaining=*/true);
-    votes = Count(own);
-  }
-  const bool has_heard_enough = votes.digests.size() + votes.abstaining >= MajorityOf(votes);
-  if (has_heard_enough && OutvotedBy(votes, own).empty()) return absl::OkStatus();
-  const std::string fault = Judge();
-  if (fault.empty()) return absl::OkStatus();
+  const HookVotes votes = Count(own);
+  if (HasHeardMajority(votes) && OutvotedBy(votes, own).empty()) return absl::OkStatus();
+  std::string fault = Judge();
+  if (fault.empty() && HasHeardMajority(Count(own))) return absl::OkStatus();
+  if (fault.empty()) fault = "takes no pushes until a majority of the members has told its hooks";
   worker_.Wake();
   return absl::UnavailableError(absl::StrCat("node ", node_->options().self.text(), " ", fault));
 }
@@ -105,17 +103,10 @@ std::vector<wal::NodeName> HookAgreement::Members() const {
   return record ? record->replicas : node_->options().names();
 }
 
-bool HookAgreement::Abstains(const wal::NodeName& member) {
-  const storage::MutexLock lock(&mutex_);
-  const auto answer = answers_.find(member.plain());
-  return answer != answers_.end() && !answer->second;
-}
-
-void HookAgreement::AskOthers(bool only_abstaining) {
+void HookAgreement::AskOthers() {
   std::map<wal::NodeName, std::future<absl::StatusOr<std::string>>> calls;
   for (const wal::NodeName& member : Members()) {
     if (member.plain() == node_->options().self) continue;
-    if (only_abstaining && !Abstains(member)) continue;
     calls[member.plain()] = storage::StartOrDefer([this, member] {
       return node_->link()->Call(member, kHooksMethod, "", {}, {}, cluster::kRoundTripTimeout);
     });
@@ -123,10 +114,14 @@ void HookAgreement::AskOthers(bool only_abstaining) {
   for (auto& [member, call] : calls) {
     const absl::StatusOr<std::string> answer = call.get();
     const storage::MutexLock lock(&mutex_);
-    // A node that is down or starting keeps the digest that it had.
-    std::optional<std::string>& digest = answers_[member];
-    if (answer.ok()) digest = *answer;
-    if (!digest && !absl::IsUnimplemented(answer.status())) answers_.erase(member);
+    if (answer.ok()) {
+      answers_[member] = *answer;
+    } else if (absl::IsUnimplemented(answer.status())) {
+      answers_[member] = std::nullopt;
+    } else if (!answers_[member]) {
+      // A node that is down or starting keeps its digest. One that had none may come back with any.
+      answers_.erase(member);
+    }
   }
 }
 
@@ -149,7 +144,7 @@ HookVotes HookAgreement::Count(const std::string& own) {
 }
 
 std::string HookAgreement::Judge() {
-  AskOthers(/*only_abstaining=*/false);
+  AskOthers();
   const std::string own = DigestOfHooks(directory_);
   node_->DeclareSetting("hooks", absl::StrCat(cluster::kHiddenSetting, own));
   const std::vector<wal::NodeName> others = OutvotedBy(Count(own), own);

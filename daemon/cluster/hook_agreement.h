@@ -17,6 +17,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 #include "cluster/node.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
@@ -24,11 +25,15 @@
 
 namespace repotxn::daemon {
 
+// A node that will have a HookAgreement must name this in NodeOptions::embedder_methods. Otherwise
+// the others take it for one that abstains while it starts.
+inline constexpr absl::string_view kHooksMethod = "server.hooks";
+
 // The digest of each member's hooks, which is empty if it has none.
 struct HookVotes {
   std::map<wal::NodeName, std::string> digests = {};
   size_t unknown = 0;     // Members that have never answered, and may have any hooks.
-  size_t abstaining = 0;  // Members that cannot tell, such as those of an earlier release.
+  size_t abstaining = 0;  // Members that never tell: embedded nodes, and those of 0.8.0.
 };
 
 // The members because of which a node with the digest `own` must take no pushes; usually none. They
@@ -43,16 +48,15 @@ class HookAgreement {
   HookAgreement(cluster::Node* node, const std::string& directory);
   ~HookAgreement();
 
-  // kUnavailable if this node must take no pushes. It asks the other nodes first only if it would
-  // refuse, or has heard from too few of them.
+  // kUnavailable if this node is outvoted, or has heard from no majority and so may be. It asks the
+  // other nodes first only if it would refuse.
   absl::Status Check();
   // Ends the asking and the answering. It may be called again.
   void Stop();
 
  private:
   std::vector<wal::NodeName> Members() const;
-  bool Abstains(const wal::NodeName& member) ABSL_LOCKS_EXCLUDED(mutex_);
-  void AskOthers(bool only_abstaining) ABSL_LOCKS_EXCLUDED(mutex_);
+  void AskOthers() ABSL_LOCKS_EXCLUDED(mutex_);
   HookVotes Count(const std::string& own) ABSL_LOCKS_EXCLUDED(mutex_);
   // Asks the others, and returns this node's fault, which is empty if it takes pushes.
   std::string Judge();
@@ -60,7 +64,7 @@ class HookAgreement {
   cluster::Node* const node_;
   const std::string directory_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  // The last answer of each node, which still counts while it is down. No value: it cannot tell.
+  // The last answer of each node, which still counts while it is down. No value: it abstains.
   std::map<wal::NodeName, std::optional<std::string>> answers_ ABSL_GUARDED_BY(mutex_);
   storage::Worker worker_;
 };
