@@ -109,7 +109,7 @@ absl::StatusOr<NodeReport> DecodeNodeReport(absl::string_view bytes) {
 bool IsBetterOwner(const NodeReport& other, const NodeReport& node) {
   if (!other.fault.empty() || !other.not_following.empty()) return false;
   if (!node.fault.empty()) return true;
-  if (!node.has_problem() || other.has_problem() || other.is_assumed) return false;
+  if (!node.has_problem() || other.has_problem()) return false;
   if (node.has_handed_over && other.has_handed_over) return false;
   if (!node.lacks_space || !node.free_bytes || !other.free_bytes) return true;
   return other.room_bytes() - node.room_bytes() > node.room_bytes() / 4 + kMoreRoomBytesMin;

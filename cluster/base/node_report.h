@@ -26,7 +26,7 @@ absl::StatusOr<NodeReport> DecodeNodeReport(absl::string_view bytes);
 
 // Whether the log is better off on `other` than on `node`. A fault is left for any node without
 // one. A lesser problem may be caused by the load and follow the log around, so it never moves the
-// log between two nodes that have both handed it over recently, nor to one of unknown condition.
+// log between two nodes that have both handed it over recently.
 bool IsBetterOwner(const NodeReport& other, const NodeReport& node);
 
 }  // namespace repotxn::cluster

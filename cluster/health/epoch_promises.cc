@@ -132,20 +132,8 @@ absl::Status EpochPromises::Ask(const wal::NodeName& node, const wal::ReplicaRec
   pb::PromiseRequest request;
   request.set_record(wal::EncodeRecord(claim));
   request.set_head(wal::EncodeHead(head));
-  const auto call = [&] {
-    return link_->Call(node, kPromiseMethod, request.SerializeAsString(), {}, {}, kPromiseTimeout)
-        .status();
-  };
-  if (absl::Status answer = call(); !absl::IsUnimplemented(answer)) return answer;
-  const auto view = AskForView(link_, node);
-  if (!view) return absl::UnavailableError("its store is not open");
-  // A node that was still starting knows the method by now.
-  if (absl::Status answer = call(); !absl::IsUnimplemented(answer)) return answer;
-  NewestEntry newest;
-  if (view->committed.lsn > head.position.lsn) {
-    REPOTXN_ASSIGN_OR_RETURN(newest, NewestEntry::Ask(link_, node, *view));
-  }
-  return CheckClaim(claim, head, *view, newest);
+  return link_->Call(node, kPromiseMethod, request.SerializeAsString(), {}, {}, kPromiseTimeout)
+      .status();
 }
 
 absl::Status EpochPromises::Answer(const std::string& header) {

@@ -9,8 +9,6 @@
 // learns of a promise when it copies payload to a majority. Until then, or until its lease ends, it
 // can still commit entries without payload to an etcd of its own.
 //
-// A member of a release without promises counts if its view does not contradict the claim.
-//
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_CLUSTER_HEALTH_EPOCH_PROMISES_H_
 #define REPOTXN_CLUSTER_HEALTH_EPOCH_PROMISES_H_
@@ -33,8 +31,7 @@ absl::Status RecallPromise(storage::FileSystem& fs, wal::SequencedReplicator* lo
 
 class EpochPromises {
  public:
-  // Answers other nodes until Stop(). It must do so whenever the node answers kLogViewMethod, or
-  // the node is taken for one of an earlier release.
+  // Answers other nodes until Stop().
   EpochPromises(storage::FileSystem* fs, wal::Sequencer* sequencer, wal::SequencedReplicator* log,
                 wal::PeerLink* link);
   // Waits for its calls. Stopping the link first ends them.

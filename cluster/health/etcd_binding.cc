@@ -106,8 +106,6 @@ absl::StatusOr<bool> EtcdBinding::BindAll(const wal::ReplicaViews& views) {
   for (const auto& [node, view] : views) {
     epoch = std::max(epoch, view.epoch);
     const absl::StatusOr<std::string> ids = ask(node, "");
-    // An earlier release is bound to nothing.
-    if (absl::IsUnimplemented(ids.status())) continue;
     if (!ids.ok() || ids->size() != 16) {
       return absl::UnavailableError(absl::StrCat("cannot tell which etcd node ", node.text(),
                                                  " uses: ", ids.status().message()));

@@ -9,11 +9,9 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
-#include "cluster/peers/owner_watch.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "wal/format/format_level.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -35,7 +33,7 @@ void SortByHealth(const NodeReports& reports, std::vector<wal::NodeName>* nodes)
   const auto rank = [&reports](const wal::NodeName& node) {
     const NodeReport& report = reports.at(node);
     return std::tuple(!report.fault.empty(), !report.not_following.empty(), report.has_problem(),
-                      report.is_assumed, report.has_handed_over);
+                      report.has_handed_over);
   };
   std::stable_sort(nodes->begin(), nodes->end(),
                    [&rank](const auto& a, const auto& b) { return rank(a) < rank(b); });
@@ -56,12 +54,9 @@ FaultWatch::~FaultWatch() { link_->Serve(kConditionMethod, nullptr); }
 
 absl::StatusOr<NodeReport> FaultWatch::ReportOf(const wal::NodeName& node, absl::Duration timeout) {
   if (node == log_->self()) return local_->Report();
-  const auto answer = link_->Call(node, kConditionMethod, "", {}, {}, timeout);
-  if (answer.ok()) return DecodeNodeReport(*answer);
-  if (!absl::IsUnimplemented(answer.status())) return answer.status();
-  // An earlier release, unless the node is still opening its store.
-  REPOTXN_RETURN_IF_ERROR(link_->Call(node, kPingMethod, "", {}, {}, timeout).status());
-  return NodeReport{.is_assumed = true, .format_level = wal::kBaseFormatLevel};
+  REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
+                           link_->Call(node, kConditionMethod, "", {}, {}, timeout));
+  return DecodeNodeReport(answer);
 }
 
 NodeReports FaultWatch::ReportsOf(const std::vector<wal::NodeName>& nodes, absl::Duration timeout) {

@@ -39,7 +39,7 @@ class FaultWatch {
   // are left out unless this one has a fault too; kUnavailable if that leaves none.
   absl::StatusOr<std::vector<wal::NodeName>> FittestFirst(std::vector<wal::NodeName> nodes);
 
-  // The report of any node. For an earlier release it has `is_assumed`. kUnavailable.
+  // The report of any node. kUnavailable.
   absl::StatusOr<NodeReport> ReportOf(const wal::NodeName& node, absl::Duration timeout);
   // Asks `nodes` concurrently, and leaves out those that do not answer.
   NodeReports ReportsOf(const std::vector<wal::NodeName>& nodes, absl::Duration timeout);

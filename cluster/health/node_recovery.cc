@@ -14,6 +14,7 @@
 #include "storage/status_macros.h"
 #include "wal/format/era.h"
 #include "wal/replicated/replica_view.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -28,7 +29,7 @@ absl::Status AskToRepair(wal::PeerLink* link, const wal::NodeName& node, absl::s
   if (absl::IsUnavailable(reached)) return reached;
   const absl::Status asked = link->Call(node, method, from.text(), {}, {}, kRecoveryTimeout).status();
   if (absl::IsAborted(asked)) return absl::UnavailableError(asked.message());
-  return absl::IsUnavailable(asked) ? storage::WithUnknownOutcome(asked) : asked;
+  return absl::IsUnavailable(asked) && !wal::IsStartingOrStopping(asked) ? storage::WithUnknownOutcome(asked) : asked;
 }
 
 }  // namespace
@@ -227,9 +228,7 @@ absl::Status NodeRecovery::Repair(const wal::NodeName& node, const wal::NodeName
 
 absl::Status NodeRecovery::RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/true);
-  const absl::Status asked = AskToRepair(link_, node, kCopyWithLossMethod, from);
-  // An earlier release never refuses.
-  return absl::IsUnimplemented(asked) ? Repair(node, from) : asked;
+  return AskToRepair(link_, node, kCopyWithLossMethod, from);
 }
 
 absl::Status NodeRecovery::RepairHere(const wal::NodeName& from, bool accepts_loss) {

@@ -27,11 +27,9 @@ NewestEntry NewestEntry::Of(const wal::ReplicaView& view, const wal::LogHistory&
 
 absl::StatusOr<NewestEntry> NewestEntry::Ask(wal::PeerLink* link, const wal::NodeName& node,
                                              const wal::ReplicaView& view) {
-  const auto told = link->Call(node, txn::kLogHistoryMethod, "", {}, {}, kRoundTripTimeout);
-  // An earlier release keeps none.
-  if (absl::IsUnimplemented(told.status())) return Of(view, wal::LogHistory());
-  REPOTXN_RETURN_IF_ERROR(told.status());
-  REPOTXN_ASSIGN_OR_RETURN(const wal::LogHistory history, wal::LogHistory::Decode(*told));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string told,
+                           link->Call(node, txn::kLogHistoryMethod, "", {}, {}, kRoundTripTimeout));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogHistory history, wal::LogHistory::Decode(told));
   return Of(view, history);
 }
 

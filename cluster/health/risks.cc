@@ -45,11 +45,6 @@ std::string SilenceOf(const Survey& survey, absl::string_view role, const wal::N
   return absl::StrCat(role, " ", node.text(), " does not answer");
 }
 
-// Nodes of earlier releases make no probes, and do not tell whether they own the log.
-bool HasProbed(const NodeReport* report) {
-  return report != nullptr && (report->etcd_latency_ms || !report->etcd_error.empty());
-}
-
 bool IsReader(const Survey& survey, const wal::NodeName& node) {
   return absl::c_any_of(survey.members, [&node](const MemberStatus& member) { return member.name == node && member.is_reader; });
 }
@@ -70,7 +65,7 @@ void AddEtcdRisks(const Survey& survey, std::vector<std::string>* risks) {
     if (!IsReader(survey, node)) AddEtcdLinkRisks(survey, node, report, risks);
   }
   for (const MemberStatus& member : survey.members) {
-    if (!member.is_replica || member.is_alive || !Answers(survey, member.name) || HasProbed(FindReport(survey, member.name))) continue;
+    if (!member.is_replica || member.is_alive || !Answers(survey, member.name) || survey.reports.contains(member.name)) continue;
     risks->push_back(absl::StrCat("node ", member.name.text(), " holds no lease in etcd, and may not reach it"));
   }
 }
@@ -83,7 +78,7 @@ void AddOwnerRisks(const Survey& survey, std::vector<std::string>* risks) {
   } else if (!Answers(survey, owner)) {
     risks->push_back(absl::StrCat("no owner is reachable: node ", survey.self.text(), " cannot reach node ", owner.text(),
                                   ", which owned the log last"));
-  } else if (HasProbed(report) && !report->is_owner) {
+  } else if (report != nullptr && !report->is_owner) {
     risks->push_back(absl::StrCat("no node owns the log: node ", owner.text(), " is named as the owner but does not commit"));
   }
 }
@@ -183,7 +178,7 @@ std::vector<std::string> RisksOf(const Survey& survey) {
 
 std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now) {
   std::vector<std::string> warnings;
-  // The nodes with each value of each setting. A node of an earlier release reports none.
+  // The nodes with each value of each setting.
   std::map<std::string, std::map<std::string, std::vector<wal::NodeName>>> settings;
   for (const auto& [node, report] : survey.reports) {
     for (const auto& [name, value] : report.settings) settings[name][value].push_back(node);
@@ -215,12 +210,10 @@ bool IsWritable(const Survey& survey) {
   if (!survey.are_rows_remembered && absl::IsFailedPrecondition(wal::CheckMayOwn(survey.rows, survey.views))) return false;
   const NodeReport* const owner = FindReport(survey, record.owner);
   if (owner == nullptr || owner->refuses_all_writes) return false;
-  const auto holds_lease = [&](const MemberStatus& member) { return member.is_owner && member.is_alive; };
-  const bool commits = HasProbed(owner) ? owner->is_owner && owner->etcd_error.empty()
-                                        : !survey.are_rows_remembered && absl::c_any_of(survey.members, holds_lease);
+  const bool commits = owner->is_owner && owner->etcd_error.empty();
   const auto stores_payload = [&](const wal::NodeName& node) {
     const NodeReport* const report = FindReport(survey, node);
-    const bool is_reached = HasProbed(owner) ? !absl::c_linear_search(owner->unreachable, node) : report != nullptr;
+    const bool is_reached = !absl::c_linear_search(owner->unreachable, node);
     return is_reached && (report == nullptr || !report->refuses_all_writes);
   };
   return commits && static_cast<size_t>(absl::c_count_if(record.replicas, stores_payload)) >= record.majority();

@@ -206,7 +206,7 @@ void CatchUp::HoldLogOn(const wal::NodeName& source) {
   if (held_ && !txn::HeldLog(whole_link_, held_->source()).Release().ok())
     storage::LogInfo("cannot release the log that the source keeps for the copy; that will expire");
   if (source.IsNone()) return held_.reset();
-  // An earlier release holds nothing, and the copy is repeated if the trim overtakes it.
+  // Without a hold, the copy is repeated if the trim overtakes it.
   if (!held_.emplace(&link_, source).Begin().ok()) return held_.reset();
   renewal_ = std::make_unique<storage::Worker>();
   renewal_->StartAtOpening([this, worker = renewal_.get()] {

@@ -29,8 +29,8 @@ namespace repotxn::cluster {
 namespace {
 
 // The request is the number of the caller's configuration and the names that it takes for members,
-// separated by spaces. An older release sends nothing. The reply is an LSN in decimal, after
-// kUnconfirmedMark if the node has no etcd.
+// separated by spaces. The reply is an LSN in decimal, after kUnconfirmedMark if the node has no
+// etcd.
 constexpr absl::string_view kReadIndexMethod = "node.read_index";
 constexpr absl::string_view kUnconfirmedMark = "?";
 
@@ -415,12 +415,6 @@ class ReadIndex::Impl {
     const wal::Lsn known = known_();
     const auto reply =
         link_->Call(name, kReadIndexMethod, DescribeMembers(), {}, {}, PeerTimeout());
-    if (absl::IsUnimplemented(reply.status())) {
-      // An older node tells only how far it is.
-      if (const auto view = AskForView(link_, name)) {
-        return ReadPoint{.lsn = view->committed.lsn, .source = name};
-      }
-    }
     if (!reply.ok()) return reply.status();
     absl::string_view text = *reply;
     const bool is_confirmed = !absl::ConsumePrefix(&text, kUnconfirmedMark);

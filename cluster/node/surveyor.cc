@@ -139,10 +139,9 @@ NodeReport Surveyor::Probe() {
 
 absl::StatusOr<NodeReport> Surveyor::AskForProbe(const wal::NodeName& node) {
   if (node == replica_->log()->self()) return Probe();
-  const auto answer = link_->Call(node, kProbeMethod, "", {}, {}, kProbeTimeout);
-  if (answer.ok()) return DecodeNodeReport(*answer);
-  if (!absl::IsUnimplemented(answer.status())) return answer.status();
-  return faults_->ReportOf(node, kSurveyTimeout);  // An earlier release makes no probes.
+  REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
+                           link_->Call(node, kProbeMethod, "", {}, {}, kProbeTimeout));
+  return DecodeNodeReport(answer);
 }
 
 Survey Surveyor::RunWith(const std::vector<wal::NodeName>& nodes) {

@@ -86,7 +86,7 @@ class Belonging {
   }
 
   absl::Status CheckCaller(const pb::CallHead& head) const {
-    if (!head.store().empty() && !options_.store.empty() && head.store() != options_.store) {
+    if (head.store() != options_.store) {
       return absl::UnavailableError("the two nodes have different store ids in their cluster files");
     }
     if (head.etcd_prefix() != options_.etcd_prefix) {

@@ -24,11 +24,11 @@
 namespace repotxn::cluster {
 
 // Answered by every node whose store is open: with nothing if it takes writes as the owner, or else with kPingWithoutEtcd
-// (cluster/etcd/etcd_contact.h) or kPingNotWritable. An earlier release lacks the latter.
+// (cluster/etcd/etcd_contact.h) or kPingNotWritable.
 inline constexpr absl::string_view kPingMethod = "node.ping";
 inline constexpr absl::string_view kPingWithoutEtcd = "no etcd";
 inline constexpr absl::string_view kPingNotWritable = "not writable";
-// With this header, a node that cannot call its caller answers kUnavailable. An earlier release ignores it.
+// With this header, a node that cannot call its caller answers kUnavailable.
 inline constexpr absl::string_view kPingBothWays = "both ways";
 inline constexpr absl::Duration kPingTimeout = kRoundTripTimeout;
 

@@ -57,7 +57,6 @@ struct NodeReport {
   bool lacks_space = false;         // The weakness is a lack of space.
   bool has_damage = false;          // The scrubber has found damage that it has not repaired.
   bool has_handed_over = false;     // It gave up the log because of a problem, a short time ago.
-  bool is_assumed = false;          // An earlier release, which reports nothing. Not encoded.
   std::optional<int64_t> free_bytes = {};
   // What running writes occupy and will give back if they fail. Measured only if space is short.
   std::optional<int64_t> staged_bytes = {};

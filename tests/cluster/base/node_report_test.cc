@@ -64,9 +64,6 @@ TEST(NodeReportTest, TheLogMovesOnlyWhereThatHelps) {
        healthy,
        false},
       {"damage", {.has_damage = true}, healthy, true},
-      {"a fault, and an earlier release", faulty, {.is_assumed = true}, true},
-      {"a weakness, and an earlier release", failed, {.is_assumed = true}, false},
-      {"damage, and an earlier release", {.has_damage = true}, {.is_assumed = true}, false},
       {"damage everywhere", {.has_damage = true}, {.has_damage = true}, false}};
   for (const Case& one : cases) {
     EXPECT_EQ(IsBetterOwner(one.other, one.owner), one.moves) << one.name;

@@ -87,11 +87,12 @@ TEST_F(EpochPromisesTest, AMemberRefusesWhatItsEtcdDoesNotShowUnlessItHasNone) {
   EXPECT_OK(promises_[2]->Collect(claim, nodes_.replica(2).log()->head()));
 }
 
-TEST_F(EpochPromisesTest, AnEarlierReleaseCountsButAStartingNodeDoesNot) {
+TEST_F(EpochPromisesTest, AStartingNodeDoesNotCountEvenIfItTellsItsView) {
   SetDown(0, true);
-  promises_[1]->Stop();
-  EXPECT_FALSE(nodes_.replica(2).TakeOver().ok());
+  promises_[1].reset();
   const txn::LogRestore serves_views(&nodes_.replica(1), nodes_.link(1));
+  EXPECT_TRUE(absl::IsUnavailable(nodes_.replica(2).TakeOver()));
+  Start(1);
   EXPECT_OK(nodes_.replica(2).TakeOver());
 }
 

@@ -67,7 +67,7 @@ TEST_F(RisksTest, WarnsOfExpiryAndOfSettingsThatDifferWithoutShowingHiddenOnes) 
   }
   EXPECT_THAT(WarningsOf(survey_, now), IsEmpty());
   survey_.reports[b_] = {.certificate_expiry = 29 * kDay, .settings = {{"lease", "5s"}, {"tokens", "hidden:2"}}};
-  survey_.reports[c_] = {};  // An earlier release.
+  survey_.reports.erase(c_);
   EXPECT_THAT(WarningsOf(survey_, now),
               ElementsAre(HasSubstr("node b has a certificate that expires at 1970-01-30"), "the nodes differ in lease: 3s on a; 5s on b",
                           "the nodes differ in tokens: one set on a; another on b"));
@@ -127,8 +127,7 @@ TEST_F(RisksTest, NamesWhatKeepsPushesFromWorking) {
       {"node c lags 40 entries", true, [&](Survey& s) { s.reports[c_].behind_ms = 9000; s.views[c_].committed.lsn = wal::Lsn(60); }},
       {"node c cannot reach the owner", true, [&](Survey& s) { s.reports[c_].unreachable = {a_}; }},
       {"node a cannot reach node c", false, [&](Survey& s) { s.reports[a_].unreachable = {b_, c_}; }},
-      // An owner of an earlier release.
-      {"node a holds no lease", false, [&](Survey& s) { s.reports[a_] = {}; s.members[0].is_alive = false; }},
+      {"node a holds no lease", false, [&](Survey& s) { s.reports.erase(a_); s.members[0].is_alive = false; }},
       {"not initialized", false, [&](Survey& s) { s.rows = {}; }}};
   for (const Case& one : cases) {
     Survey survey = survey_;

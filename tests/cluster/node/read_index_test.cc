@@ -33,11 +33,6 @@ class ReadIndexTest : public ::testing::Test {
  protected:
   void SetUp() override {
     ASSERT_OK(replicas_.Found());
-    replicas_.link(0)->Serve(
-        txn::kLogViewMethod,
-        [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-          return absl::StatusOr<std::string>(wal::EncodeReplicaView(replicas_.replica(0).View()));
-        });
     for (size_t i = 0; i < 3; ++i) {
       etcd_.push_back(replicas_.engine().Connect(absl::StrCat("reader", i)));
     }
@@ -65,18 +60,18 @@ class ReadIndexTest : public ::testing::Test {
 
 TEST_F(ReadIndexTest, FindsTheNewestWriteThroughWhateverAnswers) {
   const auto reader = Index(2);
-  auto follower = Index(1), owner = Index(0);
+  const auto follower = Index(1), owner = Index(0);
   struct Step {
     const char* name;
     std::function<void()> fault;
     bool is_confirmed;
   };
-  for (const Step& step : std::vector<Step>{
-           {"healthy", [] {}, true},
-           {"only other nodes have etcd", [&] { CutFromEtcd(2); }, true},
-           {"only a follower has etcd", [&] { CutFromEtcd(0); }, true},
-           {"etcd is back for writes, but no reader has noticed", [&] { CutFromEtcd(1); }, false},
-           {"the owner is an old version", [&] { owner.reset(); }, false}}) {
+  for (const Step& step :
+       std::vector<Step>{{"healthy", [] {}, true},
+                         {"only other nodes have etcd", [&] { CutFromEtcd(2); }, true},
+                         {"only a follower has etcd", [&] { CutFromEtcd(0); }, true},
+                         {"etcd is back for writes, but no reader has noticed",
+                          [&] { CutFromEtcd(1); }, false}}) {
     SCOPED_TRACE(step.name);
     step.fault();
     const wal::Lsn written = Write();
@@ -109,6 +104,15 @@ TEST_F(ReadIndexTest, WithoutEtcdOneSilentMemberIsEnoughToRefuse) {
   const absl::Status located = reader->Locate(kIndexPatience).status();
   EXPECT_TRUE(absl::IsUnavailable(located));
   EXPECT_THAT(located.ToString(), HasSubstr("neither etcd nor node n0"));
+}
+
+TEST_F(ReadIndexTest, WithoutEtcdAStartingMemberVouchesForNothing) {
+  const auto reader = Index(2), follower = Index(1);
+  const txn::LogRestore serves_views(&replicas_.replica(0), replicas_.link(0));
+  Write();
+  for (size_t node = 0; node < 3; ++node) CutFromEtcd(node);
+
+  EXPECT_THAT(DoubtOf(*reader), HasSubstr("neither etcd nor node n0"));
 }
 
 TEST_F(ReadIndexTest, AnOwnerThatHasCrashedVouchesForNothingUntilItReachesEtcd) {
@@ -162,7 +166,8 @@ TEST_F(ReadIndexTest, ConfirmsNothingWhileAPeerHasEntriesThatEtcdHasLost) {
   const wal::Lsn written = Write();
   const auto intact = replicas_.engine().TakeBackup();
   replicas_.engine().Restore(*backup);
-  const auto unaware = Index(1);
+  const auto unaware = Index(1), owner = Index(0);
+  const txn::LogRestore serves_views(&replicas_.replica(0), replicas_.link(0));
   ASSERT_OK(replicas_.replica(2).log()->ReadRecord());
   PeerPositions positions(replicas_.replica(2).log(), replicas_.link(2));
   ReadIndex reader(&replicas_.world(2).store(), etcd_[2].get(), replicas_.link(2),

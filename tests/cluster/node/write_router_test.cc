@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "cluster/health/etcd_binding.h"
 #include "cluster/peers/grpc_peer_link.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -169,6 +170,18 @@ TEST_F(WriteRouterTest, TellsAFailedTransferFromALostOwnership) {
   b->link()->Serve("node.take_over", nullptr);
   const absl::Status failed = WriteRouter(a.get()).HandOver(b_).status();
   EXPECT_TRUE(absl::IsUnavailable(failed) && WriteRouter::IsFailedTransfer(failed)) << failed;
+}
+
+TEST_F(WriteRouterTest, ARestoreDoesNotSkipTheEtcdOfAStartingNode) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  b->link()->Serve(kEtcdBindingMethod, nullptr);
+
+  const absl::Status refused = a->recovery()->Restore({}).status();
+
+  EXPECT_TRUE(absl::IsUnavailable(refused)) << refused;
+  EXPECT_THAT(refused.ToString(), ::testing::HasSubstr("cannot tell which etcd node b"));
 }
 
 TEST_F(WriteRouterTest, ShowsTheLagOfANodeAndKeepsTheLogFromOneThatIsFarBehind) {
