@@ -591,14 +591,6 @@ TEST_F(PayloadLanesTest, NodeDoesNotFetchWhatIsOnItsWay) {
   EXPECT_EQ(first_->copies().bytes_fetched(), 0);
 }
 
-TEST_F(PayloadLanesTest, NodeWithoutBatchesGetsEachPayloadAlone) {
-  first_->link().Serve(kPayloadBatchMethod, nullptr);
-
-  const std::vector<PayloadFile> files = Offer(1, 100, /*wanted=*/1);
-
-  EXPECT_EQ(WholeFiles(*first_->memory().CrashClone({CrashSurvival::kNothing}), files), 1u);
-}
-
 TEST_F(PayloadLanesTest, FetchedPayloadTakesOneSync) {
   const std::vector<PayloadFile> files = Stage(sender_, {100, 0, 200});
 

@@ -244,7 +244,6 @@ void PayloadCopies::SendBatch(const NodeName& node, absl::Span<const std::any> s
   if (answer.ok()) bytes_sent_.fetch_add(bytes, std::memory_order_relaxed);
   for (size_t i = 0; i < sent.size(); ++i) {
     absl::Status outcome = answer.status();
-    if (absl::IsUnimplemented(outcome)) outcome = Send(*sent[i], node);
     if (answer.ok()) outcome = {static_cast<absl::StatusCode>(static_cast<uint8_t>((*answer)[i])), "the node refused the payload"};
     NoteSent(*sent[i], node, outcome);
   }

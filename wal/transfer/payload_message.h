@@ -44,7 +44,6 @@ inline constexpr absl::string_view kPayloadHeldMethod = "payload.held";
 inline constexpr absl::string_view kPayloadStageMethod = "payload.stage";
 inline constexpr absl::string_view kPayloadFetchMethod = "payload.fetch";
 inline constexpr absl::string_view kPayloadDiscardMethod = "payload.discard";
-// Release 0.2.0 lacks these two.
 inline constexpr absl::string_view kPayloadBatchMethod = "payload.batch";
 inline constexpr absl::string_view kPayloadAwaitMethod = "payload.await";
 inline constexpr absl::string_view kStillSending = "sending";
