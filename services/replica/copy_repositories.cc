@@ -118,8 +118,7 @@ class RepositoryCopier {
     }
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, Staged()));
     const storage::MutexLock lock(&mutex_);
-    // An earlier release sends no trees.
-    if (!absl::IsUnimplemented(failure_)) REPOTXN_RETURN_IF_ERROR(failure_);
+    REPOTXN_RETURN_IF_ERROR(failure_);
     return std::move(copied_);
   }
 

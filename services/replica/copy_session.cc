@@ -82,13 +82,8 @@ absl::StatusOr<std::vector<CopiedItem>> CopySession::List(const std::set<Reposit
   std::string ids;
   for (const RepositoryId& id : skipped) absl::StrAppend(&ids, id.bytes());
   std::vector<CopiedItem> items;
-  std::optional<storage::StorePath> skipped_directory;
   const auto add = [&](CopiedItem item) {
-    // An earlier release lists everything.
-    const std::optional<RepositoryId> id = RepositoryOfDirectory(item.path);
-    if (id && skipped.contains(*id)) skipped_directory = item.path;
-    if (!skipped_directory || !item.path.IsWithin(*skipped_directory))
-      items.push_back(std::move(item));
+    items.push_back(std::move(item));
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(ReadStream(kCopyListMethod, "", ids, CopyStreamReader::OfItems(add)));
@@ -97,11 +92,7 @@ absl::StatusOr<std::vector<CopiedItem>> CopySession::List(const std::set<Reposit
 }
 
 absl::Status CopySession::VisitRows(absl::string_view prefix, const RowVisitor& visit) {
-  // Version 0.1.0 ignores the prefix and sends every row.
-  const auto filter = [&](absl::string_view key, absl::string_view value) {
-    return absl::StartsWith(key, prefix) ? visit(key, value) : absl::OkStatus();
-  };
-  return ReadStream(kCopyRowsMethod, prefix, "", CopyStreamReader::OfRows(filter));
+  return ReadStream(kCopyRowsMethod, prefix, "", CopyStreamReader::OfRows(visit));
 }
 
 absl::StatusOr<std::string> CopySession::Sha256Of(const storage::StorePath& path) {

@@ -100,10 +100,10 @@ absl::Status SendTree(CopyView& view, const RepositoryId& id, const std::set<std
   return unsent;
 }
 
-// The request's header is the newest level that the receiver reads. Release 0.1.0 sends none.
+// The request's header is the newest level that the receiver reads.
 absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLevel level) {
   wal::FormatLevel newest = 0;
-  if (!absl::SimpleAtoi(request.header, &newest)) newest = wal::kBaseFormatLevel;
+  if (!absl::SimpleAtoi(request.header, &newest)) return absl::InvalidArgumentError("invalid request: expected a format level");
   if (newest >= level) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat("the store has format level ", level, ", but node ", request.from.plain().text(),
                                                     " reads only level ", newest, ": upgrade that node"));

@@ -58,8 +58,8 @@ class LogHolder {
 // Removes the holds that an earlier process has left. Errors: those of the metadata store.
 absl::Status RemoveCopyHolds(ConsumerTable* positions);
 
-// The side of the node that copies. Errors are those of wal::PeerLink::Call(): kUnimplemented from
-// an earlier release, and kFailedPrecondition once the hold has ended. Thread-safe.
+// The side of the node that copies. Errors are those of wal::PeerLink::Call(), and
+// kFailedPrecondition once the hold has ended. Thread-safe.
 class HeldLog {
  public:
   // Renew() has to be called about this often.

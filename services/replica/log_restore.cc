@@ -109,11 +109,8 @@ absl::StatusOr<wal::ComparedLog> LogRestore::LogOf(const wal::NodeName& node, co
     log.history = replica_->log()->history();
     return log;
   }
-  const absl::StatusOr<std::string> told = link_->Call(node, kLogHistoryMethod, "", {}, {}, kAnswerTimeout);
-  // An earlier release keeps none.
-  if (absl::IsUnimplemented(told.status())) return log;
-  REPOTXN_RETURN_IF_ERROR(told.status());
-  REPOTXN_ASSIGN_OR_RETURN(log.history, wal::LogHistory::Decode(*told));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string told, link_->Call(node, kLogHistoryMethod, "", {}, {}, kAnswerTimeout));
+  REPOTXN_ASSIGN_OR_RETURN(log.history, wal::LogHistory::Decode(told));
   return log;
 }
 

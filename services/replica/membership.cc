@@ -50,7 +50,7 @@ absl::Status RepeatDuringLongTrim(wal::SequencedReplicator* log, storage::Clock*
   }
 }
 
-// Returns the encoded position of the node's checkpoint; nothing from an earlier release.
+// Returns the encoded position of the node's checkpoint.
 absl::StatusOr<std::string> CallForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
   // A node catches up to the head, and checkpoints what is said to be trimmed.
   const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);

@@ -16,10 +16,10 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::string_view kPauseMethod = "digest.pause";
-// As its header: only tell the LSN, and go on following. Release 0.2.0 pauses all the same.
+// As its header: only tell the LSN, and go on following.
 constexpr absl::string_view kWithoutPause = "go on";
 constexpr absl::string_view kOpenMethod = "digest.open";
-// After the LSN in its header, this asks for ModeBits::kExecutable. Older releases neither send nor read it.
+// After the LSN in its header, this asks a node of 0.8.0 to digest only the executable bit of a mode, as later ones always do.
 constexpr char kOnlyExecutableBit[] = "x";
 constexpr absl::string_view kPartsMethod = "digest.parts";
 constexpr absl::string_view kItemsMethod = "digest.items";
@@ -56,14 +56,6 @@ std::vector<std::string> DigestsOfItem(const std::vector<std::vector<DigestedIte
     digests.push_back(found == list.end() ? "" : found->second);
   }
   return digests;
-}
-
-void MarkItemAlike(absl::string_view name, std::vector<std::vector<DigestedItem>>* lists) {
-  for (std::vector<DigestedItem>& list : *lists) {
-    for (DigestedItem& item : list) {
-      if (item.first == name) item.second.clear();
-    }
-  }
 }
 
 }  // namespace
@@ -103,7 +95,7 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     return std::string();
   }
   REPOTXN_ASSIGN_OR_RETURN(const Snapshot snapshot, Hear(request.from));
-  const StateDigest digest(state_, snapshot.held->lsn(), snapshot.bits);
+  const StateDigest digest(state_, snapshot.held->lsn());
   const auto send = [&reply](absl::string_view name, absl::string_view value) {
     std::string item;
     AppendCopiedRow(name, value, &item);
@@ -136,8 +128,7 @@ absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, abs
   }
   const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  const bool is_plain = header.substr(8, 1) == kOnlyExecutableBit;
-  snapshots_[asker] = {held, now, now, is_plain ? StateDigest::ModeBits::kExecutable : StateDigest::ModeBits::kAll};
+  snapshots_[asker] = {held, now, now};
   return held->lsn();
 }
 
@@ -216,30 +207,21 @@ absl::Status ReplicaComparison::Compare(ComparedReplicas* compared) {
     for (const wal::NodeName& node : compared->nodes) {
       REPOTXN_ASSIGN_OR_RETURN(parts.emplace_back(), AskForItems(node, kPartsMethod, after));
     }
-    while (true) {
-      std::optional<std::string> part = FirstDifference(parts);
-      for (const auto& [name, digest] : parts.front()) {
-        if (!part && digest == kDamagedDigest) part = name;
-      }
-      if (!part) break;
+    std::optional<std::string> part = FirstDifference(parts);
+    for (const auto& [name, digest] : parts.front()) {
+      if (!part && digest == kDamagedDigest) part = name;
+    }
+    if (part) {
       REPOTXN_ASSIGN_OR_RETURN(compared->difference, Explain(*compared, *part, DigestsOfItem(parts, *part)));
-      if (compared->difference) return absl::OkStatus();
-      MarkItemAlike(*part, &parts);
+      return absl::OkStatus();
     }
     if (parts.front().size() < static_cast<size_t>(kPartsAtOnce)) return absl::OkStatus();
     after = parts.front().back().first;
   }
 }
 
-bool ReplicaComparison::IsSameFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests) {
-  // Any version of the file that fits all digests proves them alike, so this node need not be among those compared.
-  const absl::StatusOr<Snapshot> own = Hear(replica_->log()->self());
-  const auto held = own.ok() ? own->held : std::make_shared<ScopedSnapshot>(state_->registry());
-  return StateDigest(state_, held->lsn()).AreAllOfFile(id, path, digests);
-}
-
-absl::StatusOr<std::optional<ReplicaDifference>> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part,
-                                                                            const std::vector<std::string>& digests) {
+absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part,
+                                                             const std::vector<std::string>& digests) {
   ReplicaDifference difference;
   if (part != std::string(kPartBytes, '\0')) {
     REPOTXN_ASSIGN_OR_RETURN(difference.repository, RepositoryId::FromBytes(part));
@@ -248,7 +230,7 @@ absl::StatusOr<std::optional<ReplicaDifference>> ReplicaComparison::Explain(cons
   }
   const auto group_by = [&](const std::vector<std::string>& of_nodes) {
     for (size_t i = 0; i < of_nodes.size(); ++i) difference.nodes[of_nodes[i]].push_back(compared.nodes[i]);
-    return std::optional(difference);
+    return difference;
   };
   if (const auto damaged = std::find(digests.begin(), digests.end(), kDamagedDigest); damaged != digests.end()) {
     const wal::NodeName& node = compared.nodes[static_cast<size_t>(damaged - digests.begin())];
@@ -260,23 +242,16 @@ absl::StatusOr<std::optional<ReplicaDifference>> ReplicaComparison::Explain(cons
     return group_by(digests);
   }
   std::string after;
-  bool has_other_modes = false;
   while (true) {
     std::vector<std::vector<DigestedItem>> items;
     for (const wal::NodeName& node : compared.nodes) {
       REPOTXN_ASSIGN_OR_RETURN(items.emplace_back(), AskForItems(node, kItemsMethod, part + after));
     }
-    auto first = FirstDifference(items);
-    while (first && difference.repository && IsSameFile(*difference.repository, *first, DigestsOfItem(items, *first))) {
-      has_other_modes = true;
-      MarkItemAlike(*first, &items);
-      first = FirstDifference(items);
-    }
+    const auto first = FirstDifference(items);
     if (!first && !items.front().empty()) {
       after = items.front().back().first;
       continue;
     }
-    if (!first && has_other_modes && std::ranges::count(digests, std::string()) == 0) return std::optional<ReplicaDifference>();
     difference.item = first.value_or("");
     return group_by(DigestsOfItem(items, difference.item));
   }

@@ -53,7 +53,6 @@ class ReplicaComparison {
   struct Snapshot {
     std::shared_ptr<ScopedSnapshot> held;  // In use until nobody reads it any more.
     absl::Duration taken_at, heard_at;
-    StateDigest::ModeBits bits;
   };
   // What is asked of a node, this one included. `reply` gets the items.
   absl::StatusOr<std::string> Ask(const wal::NodeName& node, absl::string_view method, absl::string_view header,
@@ -69,11 +68,9 @@ class ReplicaComparison {
   absl::Status OpenAll(const std::vector<wal::NodeName>& nodes, ComparedReplicas* compared);
   // Step 4.
   absl::Status Compare(ComparedReplicas* compared);
-  // `digests` has that of the part on each node, or "". Returns nothing if only modes differ that do not count.
-  absl::StatusOr<std::optional<ReplicaDifference>> Explain(const ComparedReplicas& compared, const std::string& part,
-                                                           const std::vector<std::string>& digests);
-  // A node of an older release digests the whole mode, so its digest of the same file can differ.
-  bool IsSameFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests);
+  // `digests` has that of the part on each node, or "".
+  absl::StatusOr<ReplicaDifference> Explain(const ComparedReplicas& compared, const std::string& part,
+                                            const std::vector<std::string>& digests);
 
   StoreRoot* const root_;
   CommittedState* const state_;

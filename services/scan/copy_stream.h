@@ -7,7 +7,7 @@
 //          5      8  bytes of a file
 //         13      -  path below the store's root, a sized field
 //          -      -  target of a link, a sized field
-//               The body of the request has the ids of repositories to leave out, in 16 bytes each. An earlier release lists them too.
+//               The body of the request has the ids of repositories to leave out, in 16 bytes each.
 //   copy.rows   rows of the metadata store: key and value, two sized fields
 //   copy.trees  whole repositories. The body has a row for each with its id as the key and an empty value, and one more with the
 //               same key for each file that the caller has, with the file's name. The answer has rows with these keys:

@@ -50,18 +50,17 @@ absl::Status AddRefs(RepositoryState* live, wal::Lsn at, std::vector<DigestedIte
   return absl::OkStatus();
 }
 
-uint32_t PlainModeOf(const FileState& file) { return IsExecutable(file.mode) ? 0755 : 0644; }
-
-std::string DigestWithMode(const FileState& file, uint32_t mode) {
+// Of its mode, only the executable bit counts.
+std::string DigestOfFile(const FileState& file) {
   std::string prefix;
-  wal::Append32(mode, &prefix);
+  wal::Append32(IsExecutable(file.mode) ? 0755 : 0644, &prefix);
   storage::Sha256Stream digest;
   digest.Update(prefix);
   if (file.content != nullptr) digest.Update(*file.content);
   return digest.Finish();
 }
 
-absl::Status AddFiles(RepositoryState* live, wal::Lsn at, StateDigest::ModeBits bits, std::vector<DigestedItem>* items) {
+absl::Status AddFiles(RepositoryState* live, wal::Lsn at, std::vector<DigestedItem>* items) {
   std::vector<std::string> left = {""};
   while (!left.empty()) {
     const std::string directory = std::move(left.back());
@@ -71,8 +70,7 @@ absl::Status AddFiles(RepositoryState* live, wal::Lsn at, StateDigest::ModeBits 
       std::string path = directory.empty() ? name : absl::StrCat(directory, "/", name);
       REPOTXN_ASSIGN_OR_RETURN(const FileState file, live->ReadFile(path, at));
       if (file.kind == FileState::Kind::kDirectory) left.push_back(path);
-      const uint32_t mode = bits == StateDigest::ModeBits::kAll ? file.mode : PlainModeOf(file);
-      items->emplace_back(std::move(path), DigestWithMode(file, mode));
+      items->emplace_back(std::move(path), DigestOfFile(file));
     }
   }
   return absl::OkStatus();
@@ -140,7 +138,7 @@ absl::StatusOr<std::vector<DigestedItem>> StateDigest::ItemsOf(const RepositoryI
   for (const FileDamage& one : damage) items.emplace_back(one.file, kDamagedDigest);
   if (damage.empty()) {
     REPOTXN_RETURN_IF_ERROR(AddRefs(live.get(), at_, &items));
-    REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, bits_, &items));
+    REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, &items));
     REPOTXN_RETURN_IF_ERROR(AddPacks(*state_, *live, at_, &items));
   }
   std::sort(items.begin(), items.end());
@@ -157,21 +155,6 @@ absl::Status StateDigest::VisitItems(absl::string_view part, absl::string_view a
     REPOTXN_RETURN_IF_ERROR(visit(name, digest));
   }
   return absl::OkStatus();
-}
-
-bool StateDigest::AreAllOfFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests) const {
-  // The other items are refs and packs, which ReadFile() is not meant for.
-  if (path == "HEAD" || absl::StartsWith(path, "refs/") || absl::StartsWith(path, "objects/")) return false;
-  const std::optional<RepositoryRow> row = state_->RowOf(id, at_).value_or(std::nullopt);
-  if (!row) return false;
-  const FileState file = state_->OpenState(id, *row)->ReadFile(std::string(path), at_).value_or(FileState());
-  if (file.kind != FileState::Kind::kFile) return false;
-  std::vector<std::string> left = digests;
-  std::erase(left, DigestWithMode(file, file.mode));
-  for (uint32_t flipped = 0; flipped <= 0377 && !left.empty(); ++flipped) {
-    if (!IsExecutable(flipped)) std::erase(left, DigestWithMode(file, PlainModeOf(file) ^ flipped));
-  }
-  return left.empty();
 }
 
 absl::StatusOr<std::string> StateDigest::DigestOf(absl::string_view part) const {

@@ -34,21 +34,14 @@ std::optional<std::string> FirstDifference(const std::vector<std::vector<Digeste
 
 class StateDigest {
  public:
-  // What counts of a file's mode. Older releases know only kAll.
-  enum class ModeBits { kAll, kExecutable };
-
   // `at`: a snapshot in use, as long as this object is.
-  StateDigest(CommittedState* state, wal::Lsn at, ModeBits bits = ModeBits::kAll)
-      : state_(state), at_(at), bits_(bits) {}
+  StateDigest(CommittedState* state, wal::Lsn at) : state_(state), at_(at) {}
 
   // The ids of at most `limit` repositories behind `after`, in order, with the digest of each. Before all of them, when `after` is
   // empty, comes the catalogue, under 16 zeros. Memory: that of one repository's refs.
   absl::Status VisitParts(absl::string_view after, int limit, ItemVisitor visit) const;
   // At most `limit` items of a part behind `after`, in the order of their names.
   absl::Status VisitItems(absl::string_view part, absl::string_view after, int limit, ItemVisitor visit) const;
-  // Whether each of `digests` is that of this node's file `path`, under some mode with the same executable bit.
-  // False if there is no such file to read.
-  bool AreAllOfFile(const RepositoryId& id, absl::string_view path, const std::vector<std::string>& digests) const;
 
  private:
   absl::Status VisitRows(absl::string_view after, int limit, ItemVisitor visit) const;
@@ -57,7 +50,6 @@ class StateDigest {
 
   CommittedState* const state_;
   const wal::Lsn at_;
-  const ModeBits bits_;
 };
 
 }  // namespace repotxn::txn

@@ -208,9 +208,9 @@ TEST_F(ClusterFormatLevelTest, CopiesHaveTheLevelOfTheirSource) {
   EXPECT_EQ(LevelInFile(nodes_.world(early)), 1U);
   EXPECT_EQ(LevelInFile(nodes_.world(late)), 2U);
 
-  // Release 0.1.0 begins a copy with an empty header.
+  // The header is the newest level that the receiver reads.
   const auto begun =
-      nodes_.link(early)->Call(Node(0), txn::kCopyBeginMethod, "", {}, {}, absl::Seconds(1));
+      nodes_.link(early)->Call(Node(0), txn::kCopyBeginMethod, "1", {}, {}, absl::Seconds(1));
   EXPECT_THAT(begun.status().ToString(), HasSubstr("node n3 reads only level 1"));
 }
 

@@ -96,16 +96,6 @@ class ComparisonOfModesTest : public ComparisonWithoutInventoryTest {
     ASSERT_OK(disk.SetPermissions(txn::layout::RepositoryDirectory(id_) / "hooks/update", of_hook));
     ASSERT_OK(nodes_.Open(2));
   }
-  // For one comparison, node 2 answers from a snapshot that was opened with a bare LSN, which is all that such a release reads.
-  void ActAsOlderRelease() {
-    const auto ask = [this](absl::string_view method, absl::string_view header) {
-      return nodes_.link(0)->Call(nodes_.names()[2], method, header, {}, {}, absl::Minutes(1));
-    };
-    ASSERT_OK(nodes_.FollowAll());
-    ASSERT_OK_AND_ASSIGN(const std::string lsn, ask("digest.pause", ""));
-    ASSERT_OK(ask("digest.open", lsn));
-    nodes_.link(2)->Serve("digest.open", [lsn](const auto&...) -> absl::StatusOr<std::string> { return lsn; });
-  }
   std::string Difference() {
     const ComparedReplicas compared = Run(0).value();
     EXPECT_EQ(compared.nodes.size(), 3u);
@@ -116,15 +106,23 @@ class ComparisonOfModesTest : public ComparisonWithoutInventoryTest {
 TEST_F(ComparisonOfModesTest, GroupBitsDoNotCount) {
   SetModes(0775);
   EXPECT_EQ(Difference(), "none");
-  ActAsOlderRelease();
-  EXPECT_EQ(Difference(), "none");
 }
 
 TEST_F(ComparisonOfModesTest, TheExecutableBitCounts) {
   SetModes(0664);
   EXPECT_EQ(Difference(), "hooks/update");
-  ActAsOlderRelease();
-  EXPECT_EQ(Difference(), "hooks/update");
+}
+
+TEST_F(ReplicaComparisonTest, AsksForTheExecutableBitAsTheLastReleaseExpects) {
+  std::string header;
+  nodes_.link(2)->Serve("digest.open", [&header](const wal::PeerRequest& request, const auto&...) -> absl::StatusOr<std::string> {
+    header = request.header;
+    return absl::UnavailableError("only the request matters");
+  });
+
+  ASSERT_OK(Run(0));
+
+  EXPECT_EQ(header.substr(8), "x");
 }
 
 TEST_F(ComparisonWithoutInventoryTest, TellsARefThatOneNodeHasLost) {
