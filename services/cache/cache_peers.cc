@@ -98,7 +98,7 @@ void CachePeers::GrantToMembers(const storage::CancellationToken& cancel) {
   if (!record) return;
   for (const wal::NodeName& node : record->replicas) {
     if (node == replica_->log()->self() || cancel.stop_requested()) continue;
-    // A member that is down or of an older release is told again in the next round.
+    // A member that is down is told again in the next round.
     link_->Call(node, kGrantMethod, records_->root().incarnation().bytes(), {}, {}, kGrantTimeout)
         .IgnoreError();
   }

@@ -411,8 +411,6 @@ class ExpungeRun {
     const auto answer = parts_.link->Call(
         node, kExpungeMethod, EncodeNodeRequest(request), {},
         [this](absl::string_view) { return limit_.Check(); }, kStepTimeout);
-    if (absl::IsUnimplemented(answer.status()))
-      return absl::UnavailableError("it is starting, or runs an older release");
     REPOTXN_RETURN_IF_ERROR(answer.status());
     return DecodeNodeAnswer(*answer);
   }

@@ -29,7 +29,6 @@ constexpr size_t kBacklogRequestBytes = 24;
 constexpr size_t kBacklogPieceBytes = 256 << 10;
 // A record may take a quarter of a segment.
 constexpr int64_t kBacklogSegmentBytes = 8 * wal::kReplicatedGroupBytesMax;
-constexpr int kBacklogRowsAtOnce = 100;
 
 // The payload files of an entry that a consumer reads.
 std::vector<wal::PayloadFile> ConsumedFiles(const wal::EntryHeader& header,
@@ -88,7 +87,6 @@ class BacklogWriter {
     return Local(WriteGroup());
   }
 
-  wal::Lsn last() const { return last_.lsn; }
   const absl::Status& local_error() const { return local_error_; }
 
  private:
@@ -164,8 +162,7 @@ SharedRows CollectSharedRows(const Replication& replication,
   for (const wal::NodeName& node : nodes) {
     const absl::Status called = CallForStream(replication.link, node, kSharedRowsMethod, "", "",
                                               CopyStreamReader::OfRows(add), kBacklogTimeout);
-    // An older version has no rows. The store reads them again when it opens.
-    if (called.ok() || absl::IsUnimplemented(called)) continue;
+    if (called.ok()) continue;
     storage::LogInfo(
         absl::StrCat("cannot read the consumers of node ", node.text(), ": ", called.message()));
   }
@@ -175,28 +172,6 @@ SharedRows CollectSharedRows(const Replication& replication,
     }
   }
   return merged;
-}
-
-// For nodes of an older version, which do not send their log.
-absl::Status ReadBacklogFromSequencer(const Replication& replication, wal::Lsn end,
-                                      wal::Lsn files_after, BacklogWriter* writer) {
-  const wal::ReplicaKeys keys(replication.store);
-  if (files_after < end) return absl::NotFoundError("etcd: the sequencer has no large files");
-  while (writer->last() < end) {
-    // etcd visits every key in a range, whatever the limit.
-    const wal::Lsn last = std::min(end, wal::Lsn(writer->last().value() + kBacklogRowsAtOnce));
-    const wal::KeyRange range{keys.log(writer->last().Next()), keys.log(last.Next()), 0};
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, replication.sequencer->Read(range, kBacklogTimeout));
-    if (rows.empty()) return absl::OutOfRangeError("entry has been trimmed from the log");
-    for (const wal::SequencerRow& found : rows) {
-      REPOTXN_ASSIGN_OR_RETURN(const wal::LogRow row, wal::DecodeLogRow(found.value));
-      REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(row));
-      if (header.body_is_payload)
-        return absl::NotFoundError("etcd: the sequencer has no large manifest");
-      REPOTXN_RETURN_IF_ERROR(writer->Take(kBacklogEntryKey, row.entry));
-    }
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace
@@ -280,17 +255,14 @@ absl::StatusOr<ConsumerBacklog> CopyConsumerBacklog(storage::FileSystem* fs,
   for (const auto& [lsn, start] : starts) {
     std::string request;
     for (const wal::Lsn each : {lsn, end.lsn, files_after}) wal::Append64(each.value(), &request);
-    for (size_t source = 0; source <= nodes.size(); ++source) {
+    for (const wal::NodeName& node : nodes) {
       BacklogWriter writer(fs, start);
       REPOTXN_RETURN_IF_ERROR(writer.Open(directory, random));
       const auto take = [&writer](absl::string_view key, absl::string_view value) {
         return writer.Take(key, value);
       };
-      const absl::Status read =
-          source < nodes.size()
-              ? CallForStream(replication.link, nodes[source], kBacklogMethod, request, "",
-                              CopyStreamReader::OfRows(take), kBacklogTimeout)
-              : ReadBacklogFromSequencer(replication, end.lsn, files_after, &writer);
+      const absl::Status read = CallForStream(replication.link, node, kBacklogMethod, request, "",
+                                              CopyStreamReader::OfRows(take), kBacklogTimeout);
       if (read.ok() && writer.Finish(end).ok()) {
         backlog.log_start = lsn;
         return backlog;

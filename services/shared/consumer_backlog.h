@@ -47,8 +47,8 @@ struct ConsumerBacklog {
 };
 
 // Makes a log in `directory` that ends at `end`, and adds its large manifests and files to
-// payload/, not synced. It goes back to the slowest consumer whose entries one of `nodes` or the
-// sequencer has. Errors are those of the local file system.
+// payload/, not synced. It goes back to the slowest consumer whose entries one of `nodes` has.
+// Errors are those of the local file system.
 absl::StatusOr<ConsumerBacklog> CopyConsumerBacklog(storage::FileSystem* fs,
                                                     storage::Random* random,
                                                     const Replication& replication,

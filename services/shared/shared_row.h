@@ -1,5 +1,5 @@
 // State that the nodes of a cluster share outside the log: consumer positions and the housekeeping
-// pause. Each item is one row below ReplicaKeys::shared(), which older versions ignore.
+// pause. Each item is one row below ReplicaKeys::shared().
 //
 //   consumer/<name>     a consumer
 //   housekeeping-pause  housekeeping is paused unless the row is absent or a tombstone

@@ -274,16 +274,8 @@ bool SharedState::Broadcast(const std::string& key, const SharedRow& row) {
   bool may_have_log = false;
   for (const wal::NodeName& node : record->replicas) {
     if (node == log_->self()) continue;
-    const auto call = [&](absl::string_view method, absl::string_view header) {
-      return link_->Call(node, method, header, {}, {}, kSharedCallTimeout);
-    };
     const std::string request = absl::StrCat(key, "\n", EncodeSharedRow(row));
-    auto answer = call(kSharedMergeMethod, request);
-    // An older version lacks the method, but so does a node that is opening its store.
-    if (absl::IsUnimplemented(answer.status()) && call(kLogViewMethod, "").ok()) {
-      answer = call(kSharedMergeMethod, request);
-      if (absl::IsUnimplemented(answer.status())) continue;
-    }
+    const auto answer = link_->Call(node, kSharedMergeMethod, request, {}, {}, kSharedCallTimeout);
     may_have_log |= !answer.ok() || !answer->empty();
   }
   return may_have_log;

@@ -153,20 +153,22 @@ TEST_F(SharedStateTest, TheBacklogSurvivesACopyOfEveryNode) {
   }
 }
 
-TEST_F(SharedStateTest, ACopyFromAnOlderNodeUsesTheSequencerOrReportsTheLoss) {
+TEST_F(SharedStateTest, ACopyWithoutTheBacklogReportsTheLoss) {
   ASSERT_THAT(At(1).CreateConsumer("c", kShared), IsOk());
   ASSERT_THAT(At(1).JoinConsumer("hook", "g"), IsOk());
   Commit(2);
-  const txn::LogRestore open0(&nodes_.replica(0), nodes_.link(0));
-  const txn::LogRestore open2(&nodes_.replica(2), nodes_.link(2));
-  for (const char* method : {"shared.merge", "shared.rows", "shared.backlog"}) {
-    for (const size_t node : {0U, 2U}) nodes_.link(node)->Serve(method, nullptr);
-  }
-  Repair(1, 0);
-  EXPECT_EQ(Read(1), (Lsns{2, 3}));
-
   TrimEverywhere();
+  for (const size_t node : {0U, 2U}) nodes_.link(node)->Serve("shared.backlog", nullptr);
   Repair(1, 0);
+  // The others still have the entries, so this node only lacks them.
+  EXPECT_THAT(Next(1), StatusIs(Code::kUnavailable));
+
+  nodes_.link(1)->Serve("shared.backlog", nullptr);
+  for (const size_t node : {0U, 2U}) {
+    Repair(node, 1);
+    nodes_.link(node)->Serve("shared.backlog", nullptr);
+  }
+  ASSERT_THAT(nodes_.replica(0).TakeOver(), IsOk());
   nodes_.network().SetDown(Node(2), true);
   EXPECT_THAT(Next(1), StatusIs(Code::kUnavailable));
   nodes_.network().SetDown(Node(2), false);
