@@ -119,8 +119,7 @@ absl::StatusOr<Prerequisites> LoadPrerequisites(const ServerOptions& options) {
   Prerequisites loaded;
   REPOTXN_ASSIGN_OR_RETURN(loaded.authorizer, Authorizer::Open(options.token_file));
   REPOTXN_ASSIGN_OR_RETURN(loaded.server_tls, LoadServerTls(options));
-  // Loading the system's authorities is too slow to repeat for each forwarded write.
-  if (!options.tls_ca.empty() || (loaded.server_tls != nullptr && !options.cluster_file.empty())) {
+  if (!options.tls_ca.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(loaded.client_tls, http::TlsContext::ForClient(options.tls_ca));
   }
   if (!options.git_program.empty()) REPOTXN_RETURN_IF_ERROR(objects::SetGitProgram(options.git_program));
@@ -357,8 +356,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(store, txn::Store::Open(root, store_options));
     REPOTXN_RETURN_IF_ERROR(store->CheckNotOutsideCluster());
   } else {
-    const ClusterHost host = {prerequisites.authorizer.get(), prerequisites.server_tls, prerequisites.client_tls, std::move(restart),
-                              std::move(cancellation)};
+    const ClusterHost host = {prerequisites.authorizer.get(), prerequisites.server_tls, std::move(restart), std::move(cancellation)};
     REPOTXN_ASSIGN_OR_RETURN(cluster, OpenClusterRole(options, root, store_options, host));
   }
   (cluster != nullptr ? cluster->store() : store.get())->backups()->Watch(backup_directory, options.backup_age_max);

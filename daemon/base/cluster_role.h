@@ -27,8 +27,6 @@ namespace repotxn::daemon {
 struct ClusterHost {
   const Authorizer* authorizer = nullptr;  // Null for a host of the C interface.
   http::TlsContext::Shared server_tls;     // Null for plain HTTP.
-  // The authorities to trust when a node has an https URL, or null for the system's.
-  http::TlsContext::Shared client_tls;
   // These two are those of cluster::Node::Open().
   std::function<void()> restart;
   storage::CancellationToken cancellation;
@@ -48,8 +46,6 @@ class ClusterRole {
   virtual bool is_owner() const = 0;
   // Whether a planned handover is waiting for running writes.
   virtual bool is_handing_over() const = 0;
-  // Whether another node has sent the request.
-  virtual bool IsForwarded(const HttpRequest& request) = 0;
   // Sets the origin and the hops of a hosted request, if another node has sent it.
   virtual void AcceptHosted(HttpRequest* request) = 0;
   // Learns of fetches that broke off.

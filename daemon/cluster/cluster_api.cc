@@ -25,10 +25,7 @@ void ReplyClusterJson(const absl::StatusOr<Json>& answer, ResponseWriter& out) {
   answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
 }
 
-ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
-    : node_(node),
-      forwarder_(node, idle_timeout, std::move(tls)),
-      router_(node) {}
+ClusterApi::ClusterApi(cluster::Node* node) : node_(node), forwarder_(node), router_(node) {}
 
 const std::vector<ClusterRoute>& ClusterApi::Routes() {
   static const auto* const routes = [] {
@@ -51,8 +48,6 @@ void ClusterApi::ShowStatus(const HttpRequest& /*request*/, const BodyReader& /*
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {
-  // Writes that old nodes have forwarded must be recognized while the server stops.
-  if (node_->is_owner()) forwarder_.ProbeMembers();
   const absl::Status moved = router_.HandOverToStop(patience);
   if (!moved.ok()) storage::LogWarning(absl::StrCat("handover before shutdown failed: ", moved.message()));
 }

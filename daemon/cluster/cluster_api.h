@@ -35,8 +35,7 @@ void ReplyClusterJson(const absl::StatusOr<admin::Json>& answer, ResponseWriter&
 
 class ClusterApi {
  public:
-  // `tls`: the authorities to trust when a node has an https URL; null for those of the system.
-  ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls = nullptr);
+  explicit ClusterApi(cluster::Node* node);
 
   Forwarder* forwarder() { return &forwarder_; }
   cluster::WriteRouter* router() { return &router_; }

@@ -26,8 +26,7 @@ class ClusterNode final : public ClusterRole {
               const ClusterHost& host)
       : node_(std::move(node)),
         authorizer_(host.authorizer),
-        // The owner may not read a forwarded body while it is queued there.
-        api_(node_.get(), options.http.idle_timeout + options.http.queue_timeout, host.client_tls),
+        api_(node_.get()),
         tunnel_(node_->link(), cluster::Node::kEmbedderCallsMax,
                 ForwardProbeTimeout(node_->options().lease)),
         reads_(node_.get(), api_.forwarder(), options.local_reads) {
@@ -44,9 +43,6 @@ class ClusterNode final : public ClusterRole {
   absl::Duration lease() const override { return node_->options().lease; }
   bool is_owner() const override { return node_->is_owner(); }
   bool is_handing_over() const override { return api_.is_handing_over(); }
-  bool IsForwarded(const HttpRequest& request) override {
-    return api_.forwarder()->IsForwarded(request);
-  }
   void AcceptHosted(HttpRequest* request) override { api_.forwarder()->AcceptHosted(request); }
   void NoteFinished(const FinishedRequest& finished) override { reads_.NoteFinished(finished); }
 

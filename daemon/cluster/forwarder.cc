@@ -14,8 +14,8 @@
 #include "daemon/cluster/url_forwarding.h"
 #include "storage/base/check.h"
 #include "storage/clock.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -26,11 +26,6 @@ constexpr absl::Duration kHostProbePeriod = absl::Milliseconds(200);
 constexpr absl::Duration kFormerOwnerSilenceMin = absl::Seconds(1);
 // Added to the lease: by then a silent owner has been replaced, if that is possible.
 constexpr absl::Duration kSilenceBeyondLease = absl::Seconds(2);
-
-std::string LastForwarder(const HttpRequest& request) {
-  const absl::string_view nodes = request.Header(kForwardedHeader);
-  return std::string(nodes.substr(nodes.rfind(',') + 1));
-}
 
 bool IsSafeToRepeat(const HttpRequest& request) {
   return request.is_delegated || request.method == "GET" || request.method == "HEAD";
@@ -44,7 +39,7 @@ absl::Duration ForwardProbeTimeout(absl::Duration lease) {
 }
 
 struct Forwarder::Call {
-  enum class Phase : uint8_t { kProbe, kHeartbeats, kOldNode };
+  enum class Phase : uint8_t { kProbe, kHeartbeats };
 
   TunnelCall tunnel;
   wal::NodeName node = {};
@@ -60,9 +55,7 @@ struct Forwarder::Call {
   std::string host_key = {};  // Of the host that was probed last.
 };
 
-Forwarder::Forwarder(cluster::Node* node, absl::Duration write_timeout,
-                     http::TlsContext::Shared tls)
-    : node_(node), write_timeout_(write_timeout), tls_(std::move(tls)) {
+Forwarder::Forwarder(cluster::Node* node) : node_(node) {
   watcher_.StartAtOpening([this] { Watch(); });
 }
 
@@ -85,8 +78,7 @@ void Forwarder::Watch() {
         const Call::Phase phase = call->phase.load();
         if ((phase == Call::Phase::kProbe && now - call->replaced_at >= kWatchPeriod) ||
             (phase == Call::Phase::kHeartbeats &&
-             call->tunnel.silence() > std::max(kFormerOwnerSilenceMin, lease / 2)) ||
-            (phase == Call::Phase::kOldNode && now - call->replaced_at > lease)) {
+             call->tunnel.silence() > std::max(kFormerOwnerSilenceMin, lease / 2))) {
           call->tunnel.Cancel();
         }
       }
@@ -94,22 +86,6 @@ void Forwarder::Watch() {
     node_->AwaitOtherOwner(owner, kWatchPeriod);
     // A node that has stopped does not wait, and a host may keep it for long.
     if (node_->owner() == owner) watcher_.Sleep(now + kWatchPeriod - storage::MonotonicNow());
-  }
-}
-
-bool Forwarder::IsForwarded(const HttpRequest& request) const {
-  if (request.hops > 0) return true;
-  const storage::MutexLock lock(&mutex_);
-  return old_nodes_.contains(LastForwarder(request));
-}
-
-void Forwarder::ProbeMembers() {
-  for (const wal::NodeName& member : node_->reads()->Peers()) {
-    Call call{TunnelCall(cluster::GrpcLinkOf(node_))};
-    const absl::Status probed = Probe(call, member);
-    if (probed.ok() || absl::IsUnimplemented(probed)) continue;
-    storage::LogInfo(
-        absl::StrCat("cannot learn the release of node ", member.text(), ": ", probed.message()));
   }
 }
 
@@ -125,26 +101,11 @@ absl::Status Forwarder::Reach(Call& call, const wal::NodeName& node, const wal::
   return absl::OkStatus();
 }
 
-absl::Status Forwarder::Probe(Call& call, const wal::NodeName& node) {
-  absl::Status status = Reach(call, node, {}, ForwardProbeTimeout(node_->options().lease));
-  const storage::MutexLock lock(&mutex_);
-  if (absl::IsUnimplemented(status)) old_nodes_.emplace(node.text());
-  if (status.ok()) old_nodes_.erase(std::string(node.text()));
-  return status;
-}
-
 HttpRequest Forwarder::NextHop(const HttpRequest& request) {
-  bool is_forwarded = IsForwarded(request);
-  if (const auto last = wal::NodeName::Parse(LastForwarder(request));
-      request.hops == 0 && last.ok()) {
-    Call call{TunnelCall(cluster::GrpcLinkOf(node_))};
-    // Only old nodes send the header. A silent node is judged by its last answer.
-    const absl::Status probed = Probe(call, *last);
-    is_forwarded = absl::IsUnimplemented(probed) || (is_forwarded && !probed.ok());
-  }
   HttpRequest next = request;
   std::string& nodes = next.headers[kForwardedHeader];
-  nodes = absl::StrCat(is_forwarded ? nodes + "," : "", node_->members()->self().text());
+  // A client may have sent the header too, and has no hops.
+  nodes = absl::StrCat(request.hops > 0 ? nodes + "," : "", node_->members()->self().text());
   next.hops = static_cast<int>(std::count(nodes.begin(), nodes.end(), ',')) + 1;
   // A BodyReader has already decompressed the body.
   next.headers.erase("content-encoding");
@@ -189,15 +150,8 @@ absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const Http
 
 absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const BodyReader& body) {
   const absl::Duration lease = node_->options().lease;
-  const absl::Status probed = Probe(call, call.node);
-  const bool is_old = absl::IsUnimplemented(probed);
-  if (is_old && request.is_delegated)
-    return absl::FailedPreconditionError("the node's version is too old");
-  if (is_old && !hosts_) {
-    call.phase.store(Call::Phase::kOldNode);
-    return SendToUrl(call, call.node, request, body);
-  }
-  wal::NodeName next = probed.ok() || is_old ? call.node : wal::NodeName();
+  const absl::Status probed = Reach(call, call.node, {}, ForwardProbeTimeout(lease));
+  wal::NodeName next = probed.ok() ? call.node : wal::NodeName();
   if (next.IsNone() && call.is_to_owner && request.hops == 1) {
     for (const wal::NodeName& member : node_->reads()->Peers()) {
       if (member == call.node ||
@@ -218,17 +172,6 @@ absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const B
                           call.start_by);
 }
 
-absl::Status Forwarder::SendToUrl(Call& call, const wal::NodeName& node, const HttpRequest& request,
-                                  const BodyReader& body) {
-  const UrlTarget target = {
-      cluster::DirectoryOf(node_)->AddressesOf(node).value_or(cluster::NodeAddresses()).url, write_timeout_,
-      tls_};
-  const ForwardOutcome outcome =
-      ForwardToUrl(target, request, body, *call.out, call.tunnel.cancellation());
-  call.may_have_sent = outcome.may_have_sent;
-  return outcome.status;
-}
-
 absl::Status Forwarder::SendToHost(Call& call, const wal::NodeName& node, HttpRequest request,
                                    const BodyReader& body) {
   REPOTXN_DCHECK(request.hosted != nullptr);
@@ -239,12 +182,17 @@ absl::Status Forwarder::SendToHost(Call& call, const wal::NodeName& node, HttpRe
   REPOTXN_RETURN_IF_ERROR(prober.Start([&] {
     while (prober.Sleep(kHostProbePeriod)) {
       const absl::Status probed = Reach(call, node, {}, ForwardProbeTimeout(lease));
-      if (probed.ok() || absl::IsUnimplemented(probed)) call.tunnel.NoteAnswer();
+      // A host whose node is stopping still finishes its requests.
+      if (probed.ok() || wal::IsStartingOrStopping(probed)) call.tunnel.NoteAnswer();
       if (call.tunnel.silence() > lease + kSilenceBeyondLease) call.tunnel.Cancel();
     }
   }));
   const auto end_probe = absl::MakeCleanup([&call] { call.tunnel.Cancel(); });
-  return SendToUrl(call, node, request, body);
+  const std::string url = node_->members()->AddressesOf(node).value_or(cluster::NodeAddresses()).url;
+  const ForwardOutcome outcome =
+      ForwardToUrl(url, request, body, *call.out, call.tunnel.cancellation());
+  call.may_have_sent = outcome.may_have_sent;
+  return outcome.status;
 }
 
 }  // namespace repotxn::daemon

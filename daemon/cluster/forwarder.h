@@ -1,9 +1,9 @@
 // Passes a client's request to another node, and the response back as it arrives.
 //
 // Requests are forwarded and not redirected, because Git follows no redirect after the first
-// request of a push. They go through the tunnel (daemon/cluster/tunnel.h), or to the `url` of a node that
-// is too old to have one or is a host (daemon/cluster/host_link.h). A probe comes first, so that
-// the body stays unread until the node is known to answer.
+// request of a push. They go through the tunnel (daemon/cluster/tunnel.h), or from a host to the
+// `url` of another (daemon/cluster/host_link.h). A probe comes first, so that the body stays unread
+// until the node is known to answer.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_FORWARDER_H_
@@ -11,7 +11,6 @@
 
 #include <optional>
 #include <set>
-#include <string>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -19,7 +18,6 @@
 #include "cluster/node.h"
 #include "daemon/cluster/host_link.h"
 #include "daemon/http/http_message.h"
-#include "http/tls_context.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
 #include "wal/node_name.h"
@@ -31,15 +29,14 @@ absl::Duration ForwardProbeTimeout(absl::Duration lease);
 
 class Forwarder {
  public:
-  // `node` must outlive it. `write_timeout` and `tls` are as in UrlTarget.
-  Forwarder(cluster::Node* node, absl::Duration write_timeout, http::TlsContext::Shared tls);
+  // `node` must outlive it.
+  explicit Forwarder(cluster::Node* node);
 
   // Returns OK once the client has a response. If the node fails under way, that response is cut
   // off, or is a 503 that reports an unknown outcome. After an error `out` is untouched and the
   // request may be sent elsewhere; only the body of a delegated read may have been consumed.
   //
-  // The call is given up if the response has not begun by `start_by`. A delegated read never goes
-  // to an old node, which lacks newer routes and ignores newer restrictions.
+  // The call is given up if the response has not begun by `start_by`.
   //
   // Errors: kFailedPrecondition a retry cannot help; any other, the node was not reached.
   absl::Status Send(const wal::NodeName& node, const HttpRequest& request, const BodyReader& body,
@@ -48,12 +45,6 @@ class Forwarder {
   // call ends soon after a silent owner has been replaced.
   absl::Status SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
                            const BodyReader& body, ResponseWriter& out);
-
-  // Whether another node has sent the request. Old nodes say so in the header Repotxn-Forwarded,
-  // which counts only if it names a node that is known to be old. Does not block.
-  bool IsForwarded(const HttpRequest& request) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Finds out which members are old.
-  void ProbeMembers();
 
   // Makes it the forwarder of a host, all of whose requests are hosted. Call it before any request.
   void ServeHost();
@@ -67,12 +58,9 @@ class Forwarder {
                    const BodyReader& body, ResponseWriter& out, absl::Time start_by)
       ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Transmit(Call& call, const HttpRequest& request, const BodyReader& body);
-  absl::Status Probe(Call& call, const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Probes through the tunnel, or as a host.
   absl::Status Reach(Call& call, const wal::NodeName& node, const wal::NodeName& onward,
                      absl::Duration timeout);
-  absl::Status SendToUrl(Call& call, const wal::NodeName& node, const HttpRequest& request,
-                         const BodyReader& body);
   // Probes take the place of the tunnel's heartbeats.
   absl::Status SendToHost(Call& call, const wal::NodeName& node, HttpRequest request,
                           const BodyReader& body);
@@ -82,13 +70,10 @@ class Forwarder {
   void Watch() ABSL_LOCKS_EXCLUDED(mutex_);
 
   cluster::Node* const node_;
-  const absl::Duration write_timeout_;
-  const http::TlsContext::Shared tls_;
   std::optional<HostLink> hosts_;
 
-  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::set<Call*> calls_ ABSL_GUARDED_BY(mutex_);
-  std::set<std::string> old_nodes_ ABSL_GUARDED_BY(mutex_);
   storage::Worker watcher_;
 };
 

@@ -44,9 +44,7 @@ HostLink::HostLink(cluster::GrpcPeerLink* link, absl::Duration probe_timeout)
                                             const wal::ByteSink&) -> absl::StatusOr<std::string> {
     if (call.header.empty()) return key_;
     REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName onward, wal::NodeName::Parse(call.header));
-    const absl::Status probed = Probe(onward, {}, probe_timeout, {}).status();
-    // An older node is reachable too.
-    if (!absl::IsUnimplemented(probed)) REPOTXN_RETURN_IF_ERROR(probed);
+    REPOTXN_RETURN_IF_ERROR(Probe(onward, {}, probe_timeout, {}).status());
     return key_;
   };
   link_->Serve(kHostProbeMethod, answer);

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/functional/function_ref.h"
 #include "absl/time/clock.h"
 #include "daemon/cluster/tunnel_frames.h"
 #include "storage/clock.h"
@@ -19,17 +18,6 @@ constexpr absl::string_view kTunnelMethod = "http.request";
 constexpr absl::string_view kTunnelProbeMethod = "http.probe";
 constexpr absl::Duration kTunnelCloseGrace = absl::Seconds(1);
 constexpr size_t kTunnelPieceBytes = 128 << 10;
-
-// Interprets the outcome of a probe. A node of this version also lacks the tunnel while it starts
-// or stops, and must not get requests at its url, which may be unencrypted.
-absl::Status ProbeWith(
-    absl::FunctionRef<absl::Status(absl::string_view method, absl::string_view header)> call,
-    absl::string_view header) {
-  absl::Status probed = call(kTunnelProbeMethod, header);
-  if (!absl::IsUnimplemented(probed)) return probed;
-  REPOTXN_RETURN_IF_ERROR(call(cluster::kLinkHelloMethod, ""));
-  return absl::UnavailableError("the node is starting or stopping");
-}
 
 // Turns the frames of a request back into a body.
 class TunnelBodyReader {
@@ -210,21 +198,15 @@ absl::StatusOr<std::string> TunnelServer::Answer(const wal::PeerRequest& call,
 
 absl::Status TunnelServer::ProbeOnward(const std::string& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName name, wal::NodeName::Parse(node));
-  const auto call = [&](absl::string_view method, absl::string_view header) {
-    return link_->Call(name, method, header, {}, {}, probe_timeout_).status();
-  };
-  const absl::Status status = ProbeWith(call, "");
-  // An older node is reachable too, over HTTP.
-  return absl::IsUnimplemented(status) ? absl::OkStatus() : status;
+  return link_->Call(name, kTunnelProbeMethod, "", {}, {}, probe_timeout_).status();
 }
 
 absl::Status TunnelCall::Probe(const wal::NodeName& node, const wal::NodeName& onward,
                                absl::Duration timeout) {
-  const auto call = [&](absl::string_view method, absl::string_view header) {
-    return link_->CallUnlessCancelled(node, method, header, {}, {}, timeout, cancellation())
-        .status();
-  };
-  return ProbeWith(call, onward.IsNone() ? std::string() : std::string(onward.text()));
+  const std::string header = onward.IsNone() ? std::string() : std::string(onward.text());
+  return link_
+      ->CallUnlessCancelled(node, kTunnelProbeMethod, header, {}, {}, timeout, cancellation())
+      .status();
 }
 
 absl::Status TunnelCall::Send(const wal::NodeName& node, const HttpRequest& request,

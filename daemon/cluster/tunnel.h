@@ -57,7 +57,7 @@ class TunnelCall {
   explicit TunnelCall(cluster::GrpcPeerLink* link) : link_(link) {}
 
   // Whether `node` accepts requests now and, unless `onward` is none, can pass them on to that
-  // node. kUnimplemented: it is an older version. Otherwise the errors of PeerLink::Call().
+  // node. The errors are those of PeerLink::Call().
   absl::Status Probe(const wal::NodeName& node, const wal::NodeName& onward,
                      absl::Duration timeout);
 

@@ -2,21 +2,16 @@
 
 #include <algorithm>
 #include <array>
-#include <stop_token>
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "daemon/base/hosted_request.h"
 #include "daemon/base/routing.h"
 #include "daemon/http/given_up.h"
-#include "http/client.h"
 
 namespace repotxn::daemon {
 namespace {
-
-constexpr absl::Duration kUrlConnectTimeout = absl::Seconds(1);
 
 // The headers that do not describe one connection or the framing of the body on it.
 HeaderList EndToEndHeaders(const auto& headers) {
@@ -36,40 +31,6 @@ HeaderList EndToEndHeaders(const auto& headers) {
     passed.emplace_back(std::move(spelled), value);
   }
   return passed;
-}
-
-ForwardOutcome SendWithOwnClient(const UrlTarget& target, const HttpRequest& request,
-                                 const BodyReader& body, ResponseWriter& out,
-                                 const storage::CancellationToken& cancellation) {
-  absl::StatusOr<http::Url> url = http::ParseUrl(target.url);
-  if (!url.ok()) return {absl::FailedPreconditionError("the node has no valid url")};
-  http::Client client(*std::move(url), {.connect_timeout = kUrlConnectTimeout,
-                                        .write_timeout = target.write_timeout,
-                                        .read_timeout = absl::InfiniteDuration(),
-                                        .tls = target.tls});
-  const std::stop_callback cancel(cancellation, [&client] { client.Cancel(); });
-  // The server answers HEAD as it does GET, and the client's connection drops the body.
-  http::ClientRequest sent = {.method = request.method == "HEAD" ? "GET" : request.method,
-                              .target = request.raw_target,
-                              .headers = EndToEndHeaders(request.headers),
-                              .deadline = request.deadline};
-  if (request.has_body) sent.body_source = body;
-  sent.response_sink = [&](const http::Head& head, absl::string_view bytes) {
-    if (!out.is_started()) {
-      HeaderList headers = EndToEndHeaders(head.headers);
-      if (head.content_length) {
-        headers.emplace_back("Content-Length", absl::StrCat(*head.content_length));
-      }
-      out.Start(head.status, "", headers);
-    }
-    return out.Write(bytes);
-  };
-  const absl::Status status = client.Send(sent).status();
-  if (absl::StrContains(status.message(), "certificate verify failed")) {
-    return {absl::UnavailableError(
-        absl::StrCat(status.message(), " (check the forwarding node's --tls-ca)"))};
-  }
-  return {status, client.may_have_sent()};
 }
 
 ForwardOutcome SendWithHostsClient(const std::string& url, const HttpRequest& request,
@@ -100,7 +61,7 @@ ForwardOutcome SendWithHostsClient(const std::string& url, const HttpRequest& re
 
 }  // namespace
 
-ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
+ForwardOutcome ForwardToUrl(const std::string& url, const HttpRequest& request,
                             const BodyReader& body, ResponseWriter& out,
                             const storage::CancellationToken& cancellation) {
   absl::Status body_error;
@@ -109,10 +70,7 @@ ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
     body_error = size.status();
     return size;
   };
-  ForwardOutcome outcome =
-      request.hosted != nullptr
-          ? SendWithHostsClient(target.url, request, watched, out, cancellation)
-          : SendWithOwnClient(target, request, watched, out, cancellation);
+  ForwardOutcome outcome = SendWithHostsClient(url, request, watched, out, cancellation);
   if (!body_error.ok() && !out.is_started()) {
     out.Reply(absl::IsResourceExhausted(body_error) ? 413 : 400, "text/plain",
               absl::StrCat(body_error.message(), "\n"));

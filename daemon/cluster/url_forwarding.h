@@ -1,13 +1,11 @@
-// Forwards a request to the `url` of a node that has no tunnel (daemon/cluster/tunnel.h).
+// Forwards a host's request to the `url` of another host (daemon/cluster/host_link.h).
 #ifndef REPOTXN_DAEMON_URL_FORWARDING_H_
 #define REPOTXN_DAEMON_URL_FORWARDING_H_
 
 #include <string>
 
 #include "absl/status/status.h"
-#include "absl/time/time.h"
 #include "daemon/http/http_message.h"
-#include "http/tls_context.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::daemon {
@@ -17,23 +15,15 @@ inline constexpr const char* kForwardedHeader = "repotxn-forwarded";
 // A request may meet a handover on its way, but must not circle.
 inline constexpr int kHopsMax = 3;
 
-struct UrlTarget {
-  std::string url;
-  // How long the node may read nothing of the body.
-  absl::Duration write_timeout;
-  // The authorities to trust for https; null for those of the system.
-  http::TlsContext::Shared tls;
-};
-
 struct ForwardOutcome {
   absl::Status status;  // OK if the whole response was passed on.
   // After an error: false if the node got nothing, and the body is unread.
   bool may_have_sent = false;
 };
 
-// Streams the request to the node, and its response to `out`. A hosted request goes through the
-// client of its host. Thread-safe.
-ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
+// Streams the request, which must be hosted, through the client of its host, and the response to
+// `out`. Thread-safe.
+ForwardOutcome ForwardToUrl(const std::string& url, const HttpRequest& request,
                             const BodyReader& body, ResponseWriter& out,
                             const storage::CancellationToken& cancellation);
 

@@ -159,7 +159,7 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "PEM certificate chain; with `--tls-key`, serve HTTPS only"},
       {"tls-key", FileValue(&o.tls_key), "PEM private key of `--tls-cert`; give both or neither"},
       {"tls-ca", FileValue(&o.tls_ca),
-       "PEM authorities to trust for webhooks and other nodes, instead of those of the system"},
+       "PEM authorities to trust for webhooks, instead of those of the system"},
       {"access-log", LogDestinationValue(&o.access_log),
        "append a line per request to FILE; `-` is standard error, `off` is no log"},
   });

@@ -154,7 +154,7 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
   if (route.runs_on_owner && !cluster_->is_owner()) admission.lane = kForwardLane;
   admission.watches_client = route.runs_on_owner || route.cluster != nullptr;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
-  admission.runs_while_stopping = !request.is_delegated && cluster_->IsForwarded(request);
+  admission.runs_while_stopping = !request.is_delegated && request.hops > 0;
   return admission;
 }
 

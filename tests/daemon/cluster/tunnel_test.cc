@@ -10,7 +10,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "daemon/cluster/read_attempt.h"
-#include "daemon/cluster/url_forwarding.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/git_child.h"
@@ -34,10 +33,7 @@ class TunnelTest : public ::testing::Test {
                          cluster::GrpcPeerLink::Create(
                              {.name = *wal::NodeName::Parse("a"),
                               .peers = {{b_, absl::StrCat("127.0.0.1:", receiver_->port())}}}));
-    // Only a node without this method counts as old, not one that is starting.
     EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnavailable));
-    receiver_->Serve(cluster::kLinkHelloMethod, nullptr);
-    EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnimplemented));
     tunnel_ = std::make_unique<TunnelServer>(receiver_.get(), calls_max, kLong);
     EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnavailable));
     options_.connections_max = 1;
@@ -113,26 +109,6 @@ class TunnelTest : public ::testing::Test {
   std::unique_ptr<TunnelServer> tunnel_;
   std::unique_ptr<HttpServer> server_;
 };
-
-TEST_F(TunnelTest, OldNodesAreReachedAtTheirUrl) {
-  ASSERT_NO_FATAL_FAILURE(Start());
-  HttpRequest request;
-  request.method = "PUT";
-  request.raw_target = "/a?q=1";
-  request.headers = {{"x-any", "value"}, {"repotxn-forwarded", "c,d"}};
-  request.has_body = true;
-  request.deadline = absl::InfiniteFuture();
-  BufferedResponse out;
-  const ForwardOutcome unsent =
-      ForwardToUrl({"no url", kLong, nullptr}, request, objects::TextSource("text"), out, {});
-  EXPECT_FALSE(unsent.status.ok());
-  EXPECT_FALSE(unsent.may_have_sent);
-  EXPECT_FALSE(out.is_started());
-  const UrlTarget target{absl::StrCat("http://127.0.0.1:", server_->port()), kLong, nullptr};
-  EXPECT_OK(ForwardToUrl(target, request, objects::TextSource("text"), out, {}).status);
-  EXPECT_EQ(out.status(), 201);
-  EXPECT_THAT(out.body(), ::testing::EndsWith(" value text"));
-}
 
 TEST_F(TunnelTest, PreservesRequestsResponsesAndBodyErrors) {
   ASSERT_NO_FATAL_FAILURE(Start());
