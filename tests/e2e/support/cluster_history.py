@@ -51,9 +51,7 @@ class Window:
     """A time in which some promises do not hold."""
     began: float
     ended: float
-    allows_failures: bool = True
     allows_local_reads: bool = False       # some node cannot reach etcd by any path
-    allows_stale_reads: bool = False       # even unmarked ones: some node is too old to promise fresh reads
 
     def overlaps(self, operation):
         return operation.began <= self.ended and operation.ended >= self.began
@@ -75,7 +73,7 @@ class Checker:
                 assert (push.repository, ref, value) not in self.versions, f"{push} repeats a value of {ref}"
                 self.versions[push.repository, ref, value] = self.numbers[push][ref], push
         for operation in [*pushes, *reads]:
-            if operation.error and not any(one.allows_failures and one.overlaps(operation) for one in windows):
+            if operation.error and not any(one.overlaps(operation) for one in windows):
                 self.report(FAILED, f"{operation}: {operation.error}")
         self.replay([*(push for push in pushes if push.outcome == "acknowledged"),
                      *(read for read in reads if not read.error)])
@@ -121,9 +119,8 @@ class Checker:
         return self.numbers[push]
 
     def may_be_stale(self, read):
-        return not read.is_final and any(
-            window.overlaps(read) and (window.allows_stale_reads or window.allows_local_reads and read.is_local)
-            for window in self.windows)
+        return read.is_local and not read.is_final and any(
+            window.allows_local_reads and window.overlaps(read) for window in self.windows)
 
     def check_read(self, read, floors):
         """Returns the versions that the read proves."""
