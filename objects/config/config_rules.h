@@ -29,17 +29,11 @@ struct ConfigEntry {
 
 // The settings in file order. Errors: those of CheckRepositoryConfig() in objects/git_child.h.
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text);
-// The same, one setting at a time and with the name of its subsection.
-using ConfigVisitor = std::function<void(absl::string_view subsection, const ConfigEntry&)>;
-absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit);
-
-struct CheckedConfig {
-  std::string joined_text;  // with each value on one line and without leading blanks
-  size_t settings = 0;
-  size_t key_bytes = 0;  // of all keys, each with its section and subsection
-};
-// Checks only the syntax. Errors: kInvalidArgument with the detail "line".
-absl::StatusOr<CheckedConfig> CheckConfigSyntax(absl::string_view text);
+// The same, one setting at a time. `header` is "section" or "section.subsection", as in Git's keys.
+// With `checks_only_syntax`, includes and unsupported settings are visited like any other.
+using ConfigVisitor = std::function<void(absl::string_view header, const ConfigEntry&)>;
+absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit,
+                                bool checks_only_syntax = false);
 
 inline constexpr int64_t kConfigSizeMax = int64_t{1} << 62;
 // An integer in C notation with an optional k, m or g.

@@ -1,12 +1,8 @@
 #include "objects/config/parsed_config.h"
 
-#include <git2.h>
-
-#include <mutex>
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -15,9 +11,6 @@
 #include "absl/strings/strip.h"
 #include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
-#include "storage/base/checksum.h"
-#include "storage/os/c_locale.h"
-#include "storage/os/descriptor_caches.h"
 #include "storage/os/host_paths.h"
 #include "storage/status_macros.h"
 
@@ -29,118 +22,34 @@ using SettingList = std::vector<ParsedConfig::Setting>;
 // Each key repeats its section's name, so a short text can have very long keys.
 constexpr size_t kConfigKeyBytesMax = 16 << 20;
 
-// Every push and fetch reads its repository's configuration, and most repositories have the same.
-class ParsedConfigCache {
- public:
-  std::shared_ptr<const SettingList> Find(absl::string_view text) {
-    const std::lock_guard lock(mutex_);
-    const auto found = by_text_.find(text);
-    return found == by_text_.end() ? nullptr : found->second;
-  }
-
-  void Add(absl::string_view text, const std::shared_ptr<const SettingList>& settings) {
-    size_t bytes = text.size();
-    for (const ParsedConfig::Setting& setting : *settings) {
-      bytes += sizeof(setting) + setting.key.size() + (setting.value ? setting.value->size() : 0);
-    }
-    const std::lock_guard lock(mutex_);
-    if (bytes_ + bytes > kBytesMax) {
-      by_text_.clear();
-      bytes_ = 0;
-    }
-    if (by_text_.emplace(text, settings).second) bytes_ += bytes;
-  }
-
- private:
-  static constexpr size_t kBytesMax = 8 << 20;
-
-  std::mutex mutex_;
-  absl::flat_hash_map<std::string, std::shared_ptr<const SettingList>> by_text_;
-  size_t bytes_ = 0;
-};
-
-// libgit2 opens the file that an `include` section names, and has no switch against it. It does not
-// recognize the section once its name starts with a mark. The mark is a word that the text does
-// not hold, so it can be removed from every key and value again.
-struct MaskedParse {
-  std::string mark;
-  SettingList settings;
-};
-
-std::string MarkAbsentFrom(absl::string_view text) {
-  return "z" + absl::BytesToHexString(storage::Sha256(text)).substr(0, 32);
-}
-
-int AddLibgit2Setting(const git_config_entry* entry, void* payload) {
-  auto& parse = *static_cast<MaskedParse*>(payload);
-  const auto unmask = [&](const char* text) {
-    return absl::StrReplaceAll(text, {{parse.mark, ""}});
-  };
-  parse.settings.push_back({unmask(entry->name), std::nullopt});
-  if (entry->value != nullptr) parse.settings.back().value = unmask(entry->value);
-  return 0;
-}
-
-absl::StatusOr<SettingList> ParseWithLibgit2(absl::string_view text) {
-  static const bool is_ready = git_libgit2_init() > 0;
-  if (!is_ready) return absl::ResourceExhaustedError("cannot initialize libgit2");
-  MaskedParse parse{MarkAbsentFrom(text), {}};
-  std::string masked;
-  for (size_t i = 0; i < text.size(); ++i) {
-    masked.push_back(text[i]);
-    if (text[i] == '[' && absl::StartsWithIgnoreCase(text.substr(i + 1), "include")) {
-      masked += parse.mark;
-    }
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const storage::MemoryFile file, storage::MakeMemoryFile(masked));
-  const storage::ScopedCLocale locale;
-  git_config* config = nullptr;
-  // libgit2 does not report the errno.
-  const auto open = [&] {
-    const int result = git_config_open_ondisk(&config, file.path.c_str());
-    const git_error* const error = git_error_last();
-    errno = error != nullptr && error->klass == GIT_ERROR_OS ? EMFILE : 0;
-    return result;
-  };
-  const bool is_read = storage::OpenDescriptors(open) == 0 &&
-                       git_config_foreach(config, AddLibgit2Setting, &parse) == 0;
-  git_config_free(config);
-  if (is_read) return std::move(parse.settings);
-  const git_error* const error = git_error_last();
-  if (error != nullptr && error->klass == GIT_ERROR_CONFIG) {
-    return absl::InvalidArgumentError(
-        "malformed configuration: expected syntax that libgit2 reads");
-  }
-  return absl::ResourceExhaustedError("not enough memory or descriptors to read the configuration");
-}
-
 }  // namespace
 
 absl::StatusOr<ParsedConfig> ParsedConfig::Parse(absl::string_view text) {
-  static auto* const cache = new ParsedConfigCache;
-  ParsedConfig config;
-  config.settings_ = cache->Find(text);
-  if (config.settings_ != nullptr) return config;
-
-  // Git children read the same file, and libgit2 accepts some syntax that they refuse.
-  const absl::StatusOr<CheckedConfig> checked = CheckConfigSyntax(text);
-  if (!checked.ok()) {
+  SettingList settings;
+  size_t key_bytes = 0;
+  const auto add = [&](absl::string_view header, const ConfigEntry& entry) {
+    key_bytes += header.size() + entry.key.size();
+    if (key_bytes > kConfigKeyBytesMax) return;
+    settings.push_back({absl::StrCat(header, ".", entry.key),
+                        entry.has_value ? std::optional(entry.value) : std::nullopt});
+  };
+  if (const absl::Status read = VisitConfigEntries(text, add, /*checks_only_syntax=*/true);
+      !read.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("malformed configuration in line ", ErrorDetail(checked.status(), "line")));
+        absl::StrCat("malformed configuration in line ", ErrorDetail(read, "line")));
   }
-  if (checked->key_bytes > kConfigKeyBytesMax) {
+  if (key_bytes > kConfigKeyBytesMax) {
     return absl::InvalidArgumentError(
         "configuration is too large: expected at most 16 MiB of keys");
   }
-  // Unlike Git, libgit2 continues a value across blank lines, where it could swallow a protection.
-  REPOTXN_ASSIGN_OR_RETURN(SettingList settings, ParseWithLibgit2(checked->joined_text));
-  // libgit2 also ends at a NUL byte, and takes a file that it cannot find for an empty one.
-  if (settings.size() != checked->settings) {
-    return absl::InvalidArgumentError(
-        "malformed configuration: libgit2 and Git read it differently");
+  // Git cuts a key or a value short at a NUL byte, so it would act on another setting.
+  for (const auto& [key, value] : settings) {
+    if (key.contains('\0') || (value && value->contains('\0'))) {
+      return absl::InvalidArgumentError("malformed configuration: a setting has a NUL byte");
+    }
   }
+  ParsedConfig config;
   config.settings_ = std::make_shared<const SettingList>(std::move(settings));
-  cache->Add(text, config.settings_);
   return config;
 }
 

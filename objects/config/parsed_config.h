@@ -1,4 +1,4 @@
-// The settings of a Git configuration file, parsed by libgit2.
+// The settings of a Git configuration file, as Git reads them.
 //
 // Keys have Git's canonical form: "section.name" or "section.subsection.name", in lower case except
 // for the subsection. Include directives are settings like any other; no other file is opened.
@@ -27,9 +27,7 @@ class ParsedConfig {
     std::optional<std::string> value;  // absent if the line has no '='
   };
 
-  // Results are cached by content for the whole process.
-  //
-  // Errors: kInvalidArgument for bad syntax, and those of storage::MakeMemoryFile().
+  // Errors: kInvalidArgument for bad syntax, a NUL byte in a setting, or over 16 MiB of keys.
   static absl::StatusOr<ParsedConfig> Parse(absl::string_view text);
 
   // From the output of `git config --list --null`, in which Git has resolved the includes.

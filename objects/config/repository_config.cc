@@ -45,24 +45,12 @@ class ConfigScanner {
         }
         is_sound = is_sound && ScanValue();
         if (is_sound && visit_ != nullptr) {
-          (*visit_)(subsection_, {section_, has_subsection_, key_, value_, has_value_, line_});
+          (*visit_)(header_, {section_, has_subsection_, key_, value_, has_value_, line_});
         }
       }
       if (!is_sound) return Fault(absl::InvalidArgumentError("configuration is malformed"));
     }
     return absl::OkStatus();
-  }
-
-  // After Scan(): the text with each value on one line and without leading blanks.
-  std::string JoinedText() const {
-    std::string joined;
-    size_t from = 0;
-    for (const auto& [begin, end] : omitted_) {
-      absl::StrAppend(&joined, text_.substr(from, begin - from));
-      from = end;
-    }
-    absl::StrAppend(&joined, text_.substr(from));
-    return joined;
   }
 
  private:
@@ -105,18 +93,17 @@ class ConfigScanner {
     }
     if (section_.empty()) return false;
     has_subsection_ = c != ']' || absl::StrContains(section_, '.');
-    const size_t dot = section_.find('.');
-    subsection_ = dot == std::string::npos ? "" : section_.substr(dot + 1);
-    section_ = section_.substr(0, std::min(dot, kSectionBytesMax));
+    header_ = section_;
+    section_.resize(std::min({section_.size(), section_.find('.'), kSectionBytesMax}));
     if (c == ']') return true;
     if (!IsBlank(c)) return false;
     while (IsBlank(c)) c = Next();
     if (c != '"') return false;
-    if (dot != std::string::npos) subsection_.push_back('.');
+    header_.push_back('.');
     for (c = Next(); c != '"'; c = Next()) {
       if (c == '\\') c = Next();
       if (c == kEnd || c == '\n') return false;
-      subsection_.push_back(static_cast<char>(c));
+      header_.push_back(static_cast<char>(c));
     }
     return Next() == ']';
   }
@@ -151,14 +138,11 @@ class ConfigScanner {
         continue;
       }
       if (!is_quoted && IsBlank(c)) {
-        if (value_.empty()) omitted_.emplace_back(at_ - 1, at_);
         if (!value_.empty()) value_.push_back(' ');
         continue;
       }
       if (c == '\\') {
-        const size_t backslash = at_ - 1;
         c = Next();
-        if (c == '\n') omitted_.emplace_back(backslash, at_);
         if (c == kEnd || !absl::StrContains("\ntbn\"\\", static_cast<char>(c))) return false;
         if (c == '\n') continue;
         c = c == 't' ? '\t' : c == 'b' ? '\b' : c == 'n' ? '\n' : c;
@@ -183,10 +167,9 @@ class ConfigScanner {
   int line_ = 1;
   bool is_line_over_ = false;
   std::string section_;
-  std::string subsection_;
+  std::string header_;
   std::string key_;
   std::string value_;
-  std::vector<std::pair<size_t, size_t>> omitted_;  // ranges that JoinedText() leaves out
   bool has_subsection_ = false;
   bool has_value_ = false;
   const ConfigVisitor* const visit_;
@@ -196,22 +179,8 @@ class ConfigScanner {
 
 absl::Status CheckRepositoryConfig(absl::string_view text) { return ConfigScanner(text).Scan(); }
 
-absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit) {
-  return ConfigScanner(text, &visit).Scan();
-}
-
-absl::StatusOr<CheckedConfig> CheckConfigSyntax(absl::string_view text) {
-  CheckedConfig checked;
-  const ConfigVisitor add = [&](absl::string_view subsection, const ConfigEntry& entry) {
-    // The real length of a section name that was cut is at most that of the text.
-    const size_t section = entry.section.size() == kSectionBytesMax ? text.size() : entry.section.size();
-    ++checked.settings;
-    checked.key_bytes += section + subsection.size() + entry.key.size();
-  };
-  ConfigScanner scanner(text, &add);
-  if (absl::Status scanned = scanner.Scan(/*checks_only_syntax=*/true); !scanned.ok()) return scanned;
-  checked.joined_text = scanner.JoinedText();
-  return checked;
+absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit, bool checks_only_syntax) {
+  return ConfigScanner(text, &visit).Scan(checks_only_syntax);
 }
 
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {

@@ -2,7 +2,6 @@
 
 #include <git2/sys/path.h>
 
-#include <cstdint>
 #include <optional>
 
 #include "absl/algorithm/container.h"
@@ -15,6 +14,7 @@
 #include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
+#include "storage/base/utf8.h"
 #include "storage/os/c_locale.h"
 #include "storage/status_macros.h"
 
@@ -27,27 +27,13 @@ constexpr size_t kAttributesLineBytesMax = 2047;
 // Bounds the time that the check takes.
 constexpr size_t kGitmodulesBytesMax = 4 << 20;
 
-// Zero at the end of the text and for invalid UTF-8, which Git treats as the end of a name.
-uint32_t TakeCodePoint(absl::string_view* text) {
-  if (text->empty()) return 0;
-  uint32_t code = static_cast<unsigned char>(text->front());
-  text->remove_prefix(1);
-  if (code < 0x80) return code;
-  if (code < 0xc0 || code > 0xf4) return 0;
-  const size_t trailing = code < 0xe0 ? 1 : code < 0xf0 ? 2 : 3;
-  code &= 0x3fU >> trailing;
-  for (size_t i = 0; i < trailing; ++i, text->remove_prefix(1)) {
-    if (text->empty() || (text->front() & 0xc0) != 0x80) return 0;
-    code = code << 6 | (static_cast<unsigned char>(text->front()) & 0x3fU);
-  }
-  static constexpr uint32_t kSmallest[] = {0, 0x80, 0x800, 0x10000};
-  const bool is_reserved = (code >= 0xd800 && code <= 0xdfff) || code == 0xfffe || code == 0xffff;
-  return code < kSmallest[trailing] || code > 0x10ffff || is_reserved ? 0 : code;
-}
-
 bool EqualsOnHfs(absl::string_view name, absl::string_view wanted) {
   std::string visible;
-  while (const uint32_t code = TakeCodePoint(&name)) {
+  while (!name.empty()) {
+    const auto [code, size, is_valid] = storage::FirstCharacter(name);
+    // Git takes invalid UTF-8, which for it includes U+FFFE and U+FFFF, for the end of a name.
+    if (!is_valid || code == 0 || code == 0xfffe || code == 0xffff) break;
+    name.remove_prefix(size);
     const bool is_ignored = (code >= 0x200c && code <= 0x200f) ||
                             (code >= 0x202a && code <= 0x202e) ||
                             (code >= 0x206a && code <= 0x206f) || code == 0xfeff;
@@ -200,7 +186,7 @@ absl::Status CheckGitmodules(absl::string_view content) {
   std::optional<std::string> last_name;
   const absl::Status parsed =
       VisitConfigEntries(content, [&](absl::string_view name, const ConfigEntry& entry) {
-        if (!checked.ok() || entry.section != "submodule" || !entry.has_subsection) return;
+        if (!checked.ok() || !absl::ConsumePrefix(&name, "submodule.")) return;
         if (!last_name || *last_name != name) checked = CheckSubmoduleName(last_name.emplace(name));
         checked.Update(CheckSubmoduleSetting(entry));
       });

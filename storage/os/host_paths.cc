@@ -1,11 +1,9 @@
 #include "storage/os/host_paths.h"
 
 #include <pwd.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <climits>
 #include <cstdlib>
 #include <vector>
@@ -14,9 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "storage/base/errno_status.h"
-#include "storage/os/descriptor_caches.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::storage {
 namespace {
@@ -87,18 +82,6 @@ std::optional<std::string> HomeDirectoryOf(const std::string& user) {
                         : getpwnam_r(user.c_str(), &entry, buffer.data(), buffer.size(), &found);
   if (error != 0 || found == nullptr || *found->pw_dir == '\0') return std::nullopt;
   return found->pw_dir;
-}
-
-absl::StatusOr<MemoryFile> MakeMemoryFile(absl::string_view content) {
-  MemoryFile file;
-  file.descriptor.Reset(OpenDescriptors([&] { return memfd_create("repotxn", MFD_CLOEXEC); }));
-  if (!file.descriptor.is_open()) return ErrnoStatus(errno, "memfd_create");
-  REPOTXN_RETURN_IF_ERROR(WriteDescriptor(file.descriptor.get(), content));
-  file.path = absl::StrCat("/proc/self/fd/", file.descriptor.get());
-  if (access(file.path.c_str(), R_OK) != 0) {
-    return absl::FailedPreconditionError("cannot use /proc/self/fd: expected /proc to be mounted");
-  }
-  return file;
 }
 
 }  // namespace repotxn::storage

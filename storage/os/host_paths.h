@@ -1,4 +1,4 @@
-// Paths on the host that depend on this process: its PATH, home directories, files in memory.
+// Paths on the host that depend on this process: its PATH and home directories.
 // Thread-safe.
 #ifndef REPOTXN_STORAGE_HOST_PATHS_H_
 #define REPOTXN_STORAGE_HOST_PATHS_H_
@@ -9,7 +9,6 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/os/descriptor.h"
 
 namespace repotxn::storage {
 
@@ -35,15 +34,6 @@ bool IsSameHostFile(const std::string& a, const std::string& b);
 
 // The home directory of `user`, or of this process if `user` is empty.
 std::optional<std::string> HomeDirectoryOf(const std::string& user);
-
-// A file in memory, for libraries that read only from a path. `path` is valid in this process while
-// `descriptor` is open, and needs /proc.
-struct MemoryFile {
-  OwnedDescriptor descriptor;
-  std::string path;
-};
-// kResourceExhausted without descriptors or memory; kFailedPrecondition without /proc.
-absl::StatusOr<MemoryFile> MakeMemoryFile(absl::string_view content);
 
 }  // namespace repotxn::storage
 

@@ -86,6 +86,22 @@ TEST(ParsedConfigTest, ContinuesValuesAsGitDoes) {
   EXPECT_THAT(hidden, ::testing::ElementsAre("refs/x", "refs/y"));
 }
 
+TEST(ParsedConfigTest, RefusesSettingsThatGitWouldCutShort) {
+  using namespace std::string_literals;
+  for (const std::string& text : {"[receive \"hiderefs\0\"]x = refs/a"s, "[a]b = c\0d"s}) {
+    EXPECT_THAT(ParsedConfig::Parse(text), StatusIs(StatusCode::kInvalidArgument));
+  }
+}
+
+TEST(ParsedConfigTest, KeepsWholeNamesOfSections) {
+  const std::string name(300, 'a');
+  ASSERT_OK_AND_ASSIGN(const ParsedConfig config,
+                       ParsedConfig::Parse("[" + name + "]k\n[A.B \"C\"]k\n[a \"\"]k"));
+  EXPECT_TRUE(config.Has(name + ".k"));
+  EXPECT_TRUE(config.Has("a.b.C.k"));
+  EXPECT_TRUE(config.Has("a..k"));
+}
+
 TEST(ParsedConfigTest, RefusesKeysThatWouldExhaustMemory) {
   std::string text = "[" + std::string(1 << 20, 'a') + "]\n";
   for (int i = 0; i < 100; ++i) text += "b\n";
