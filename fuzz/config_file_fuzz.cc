@@ -25,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     setting.line = ++number;
     absl::StrAppend(&plain, setting.key, "=", setting.value, "\n");
   }
-  // Text that was UTF-16 can grow.
+  // The plain form can be longer, as that of createOnPush is.
   if (plain.size() > repotxn::daemon::kConfigBytesMax) return 0;
   const auto again = repotxn::daemon::ParseConfig(plain);
   if (!again.ok() || *again != expected) std::abort();

@@ -9,8 +9,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/types/span.h"
+#include "storage/base/utf8.h"
 #include "storage/status_macros.h"
 #include "storage/text/text_file.h"
 
@@ -88,17 +90,19 @@ TokenWord TakeTokenWord(absl::string_view& text) {
 // Returns the lines that are neither blank nor comments. There is at least one.
 absl::StatusOr<std::vector<TokenLine>> SplitTokenLines(absl::string_view file,
                                                        absl::string_view file_name) {
-  const absl::StatusOr<std::vector<storage::TextLine>> decoded = storage::DecodeTextLines(file);
+  const absl::StatusOr<std::string> decoded = storage::DecodeText(file);
   if (!decoded.ok()) return InTokenFile(file_name, decoded.status().message());
   std::vector<TokenLine> lines;
-  for (const storage::TextLine& source : *decoded) {
+  int number = 0;
+  for (const absl::string_view source : absl::StrSplit(storage::NormalizeSpaces(*decoded), '\n')) {
     TokenLine line;
-    line.number = source.number;
-    for (absl::string_view text = source.text; !text.empty();) {
+    line.number = ++number;
+    for (absl::string_view text = storage::StripSpaces(source); !text.empty();) {
       line.words.push_back(TakeTokenWord(text));
       text.remove_prefix(std::min(text.find_first_not_of(kTokenBlanks), text.size()));
     }
-    if (!line.words.front().starts_comment()) lines.push_back(std::move(line));
+    if (!line.words.empty() && !line.words.front().starts_comment())
+      lines.push_back(std::move(line));
   }
   if (!lines.empty()) return lines;
   return absl::InvalidArgumentError(absl::StrCat(
@@ -106,11 +110,9 @@ absl::StatusOr<std::vector<TokenLine>> SplitTokenLines(absl::string_view file,
 }
 
 bool StartsWithUnicodePunctuation(absl::string_view text) {
-  // U+0080 to U+00BF, U+2000 to U+303F, and U+FEC0 to U+FF3F (byte order mark, full-width marks).
-  for (const absl::string_view prefix : {"\xc2", "\xe2", "\xe3\x80", "\xef\xbb", "\xef\xbc"}) {
-    if (absl::StartsWith(text, prefix)) return true;
-  }
-  return false;
+  const char32_t c = storage::FirstCharacter(text).code;
+  // These blocks hold the marks of Latin-1, general punctuation, symbols and full-width marks.
+  return (c >= 0x80 && c <= 0xbf) || (c >= 0x2000 && c <= 0x303f) || (c >= 0xfec0 && c <= 0xff3f);
 }
 
 bool SuggestsPrefix(absl::string_view word) {

@@ -1,13 +1,12 @@
 #include "cli/base/answer.h"
 
-#include <bit>
 #include <cstdint>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "storage/text/text_file.h"
+#include "storage/base/utf8.h"
 
 namespace repotxn::cli {
 namespace {
@@ -19,25 +18,6 @@ void WriteList(std::ostream& out, absl::string_view kind, const std::vector<txn:
   }
 }
 
-struct Character {
-  uint32_t code = 0;
-  size_t size = 1;
-  bool is_valid = false;
-};
-
-// Decodes the UTF-8 at the start of `text`, which is not empty.
-Character FirstCharacter(absl::string_view text) {
-  const auto lead = static_cast<unsigned char>(text[0]);
-  if (lead < 0x80) return {lead, 1, true};
-  const auto size = static_cast<size_t>(std::countl_one(lead));
-  if (!storage::IsUtf8(text.substr(0, size))) return {};
-  uint32_t code = lead & (0x7fU >> size);
-  for (const char c : text.substr(1, size - 1)) {
-    code = code << 6 | static_cast<uint32_t>(c & 0x3f);
-  }
-  return {code, size, true};
-}
-
 // C0 and C1 controls, line and paragraph separators, and bidirectional overrides and isolates.
 bool ControlsDisplay(uint32_t code) {
   return code < 0x20 || (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x202e) ||
@@ -47,7 +27,7 @@ bool ControlsDisplay(uint32_t code) {
 std::string EscapeUnsafe(absl::string_view text, absl::string_view kept) {
   std::string safe;
   while (!text.empty()) {
-    const Character next = FirstCharacter(text);
+    const storage::Utf8Character next = storage::FirstCharacter(text);
     const bool is_safe = next.is_valid && (!ControlsDisplay(next.code) || absl::StrContains(kept, text[0]));
     for (const char c : text.substr(0, next.size)) {
       if (is_safe) {
@@ -68,9 +48,9 @@ void WriteJson(std::ostream& out, const Json& document) {
   const std::string text = admin::JsonText(document, 2);
   std::string safe;
   for (absl::string_view rest = text; !rest.empty();) {
-    const Character next = FirstCharacter(rest);
+    const storage::Utf8Character next = storage::FirstCharacter(rest);
     if (next.code >= 0x7f && ControlsDisplay(next.code)) {
-      absl::StrAppendFormat(&safe, "\\u%04x", next.code);
+      absl::StrAppendFormat(&safe, "\\u%04x", uint32_t{next.code});
     } else {
       safe.append(rest.data(), next.size);
     }

@@ -64,7 +64,9 @@ absl::StatusOr<std::string> EtcdLogin::ReadPassword() const {
   std::string bytes(kPasswordFileBytesMax + 1, '\0');
   file.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
   bytes.resize(static_cast<size_t>(file.gcount()));
-  std::string password = storage::DecodeText(bytes).value_or("");
+  const absl::StatusOr<std::string> text = storage::DecodeText(bytes);
+  if (!text.ok()) return unusable(text.status().message());
+  std::string password = *text;
   while (absl::EndsWith(password, "\n")) password.pop_back();
   if (password.empty() || absl::StrContains(password, '\n') ||
       bytes.size() > kPasswordFileBytesMax) {

@@ -30,13 +30,12 @@ struct QuotePair {
   bool is_single;
 };
 
-// Word processors replace plain quotes by typographic ones. The last two are Windows-1252.
+// Word processors replace plain quotes by typographic ones.
 constexpr QuotePair kQuotePairs[] = {
     {"\"", "\"", false},         {"'", "'", true},
     {"\u201c", "\u201d", false}, {"\u2018", "\u2019", true},
     {"\u201e", "\u201c", false}, {"\u201d", "\u201d", false},
-    {"\u00ab", "\u00bb", false}, {"\x93", "\x94", false},
-    {"\x91", "\x92", true},
+    {"\u00ab", "\u00bb", false},
 };
 
 bool StartsWithAny(absl::string_view text, TextList prefixes) {
@@ -68,9 +67,7 @@ absl::string_view WithoutLeadingSpaces(absl::string_view text) {
 absl::string_view WithoutComment(absl::string_view text) {
   for (size_t i = 0; i < text.size(); ++i) {
     const size_t space = LeadingSpaceBytes(text.substr(i));
-    // A byte inside a UTF-8 sequence can look like a Latin-1 non-breaking space.
-    const bool is_inside = i > 0 && text[i] == '\xa0' && (text[i - 1] & 0x80) != 0;
-    if (space > 0 && !is_inside && StartsWithAny(text.substr(i + space), {"#", ";", "//"})) {
+    if (space > 0 && StartsWithAny(text.substr(i + space), {"#", ";", "//"})) {
       return StripSpaces(text.substr(0, i));
     }
   }
@@ -242,9 +239,6 @@ absl::StatusOr<std::string> ConfigValue(absl::string_view written) {
 
 absl::StatusOr<std::string> ConfigPath(absl::string_view written) {
   REPOTXN_ASSIGN_OR_RETURN(const UnquotedValue value, UnquoteValue(written));
-  if (!storage::IsUtf8(value.text)) {
-    return absl::InvalidArgumentError("the path is not UTF-8; save the file as UTF-8");
-  }
   if (value.quotes != nullptr && value.quotes->is_single) return storage::ExpandHome(value.text);
 
   std::string path(value.text);

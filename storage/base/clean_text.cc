@@ -1,27 +1,15 @@
 #include "storage/base/clean_text.h"
 
 #include "absl/strings/str_format.h"
+#include "storage/base/utf8.h"
 
 namespace repotxn::storage {
 namespace {
 
 // Bytes of the UTF-8 sequence at `offset`, 0 when there is none.
 size_t SequenceBytes(absl::string_view text, size_t offset) {
-  const unsigned char lead = static_cast<unsigned char>(text[offset]);
-  if (lead < 0x80) return 1;
-  const size_t size = lead >= 0xf0 && lead <= 0xf4   ? 4
-                      : lead >= 0xe0 && lead <= 0xef ? 3
-                      : lead >= 0xc2 && lead <= 0xdf ? 2
-                                                     : 0;
-  if (size == 0 || offset + size > text.size()) return 0;
-  for (size_t i = 1; i < size; ++i) {
-    if ((static_cast<unsigned char>(text[offset + i]) & 0xc0) != 0x80) return 0;
-  }
-  // Overlong forms, surrogates and code points above U+10FFFF.
-  const unsigned char second = static_cast<unsigned char>(text[offset + 1]);
-  if ((lead == 0xe0 && second < 0xa0) || (lead == 0xed && second >= 0xa0)) return 0;
-  if ((lead == 0xf0 && second < 0x90) || (lead == 0xf4 && second >= 0x90)) return 0;
-  return size;
+  const Utf8Character c = FirstCharacter(text.substr(offset));
+  return c.is_valid ? c.size : 0;
 }
 
 std::string EscapedByte(char byte) { return absl::StrFormat("\\x%02x", static_cast<unsigned char>(byte)); }

@@ -6,30 +6,17 @@
 
 #include <cstddef>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::storage {
 
-// Returns the text with LF line endings. Accepts UTF-8, UTF-16 with a byte order mark, and LF, CRLF
-// or CR line endings. Drops a byte order mark at the start of any line, where concatenating files
-// leaves one.
+// Returns UTF-8 text without its byte order mark, and with LF for each CRLF or CR.
 //
-// Bytes of a legacy 8-bit encoding are kept, since they are harmless in a comment and valid in a
-// file name. Use IsUtf8() where they are not acceptable.
-//
-// Returns kInvalidArgument with a message "line N: cause" for a NUL character or broken UTF-16.
+// Returns kInvalidArgument for another encoding, and for a C0 control that is not whitespace. The
+// message is "line N: remedy", and does not quote the text.
 absl::StatusOr<std::string> DecodeText(absl::string_view bytes);
-
-struct TextLine {
-  int number = 0;    // From 1.
-  std::string text;  // Not empty; no whitespace at either end.
-};
-
-// Returns the lines of DecodeText() that are not blank, each passed through NormalizeSpaces().
-absl::StatusOr<std::vector<TextLine>> DecodeTextLines(absl::string_view bytes);
 
 // Replaces non-ASCII spaces, such as the non-breaking space, by ' ' and drops zero-width ones.
 std::string NormalizeSpaces(absl::string_view text);

@@ -50,7 +50,6 @@ TEST(TokenFileTest, ReadsNameAndRight) {
       {"$ ci ro # until May", "ci ro"},
       {"\ufeff$ ro", " ro"},
       {"$\u00a0ro", " ro"},
-      {"$ alice\xa0ro", "alice ro"},
       {"\u200b#revoked-0123456789\r; note\r$ ro", " ro"},
       {"\"$\" 'Ana B' \"RO\"", "Ana B ro"},
       {"$ o'brien ro# it's new", "o'brien ro"},
@@ -114,14 +113,13 @@ TEST(TokenFileTest, RestrictionIsNeverDropped) {
   }
 }
 
-TEST(TokenFileTest, ReadsUtf16AndNamesTheFile) {
+TEST(TokenFileTest, RefusesUtf16AndNamesTheFile) {
   std::string text = "\xff\xfe";
   for (const char c : WithSecret("$ alice ro\r\n")) text += {c, '\0'};
-  ASSERT_OK_AND_ASSIGN(const auto entries, ParseTokenFile(text));
-  EXPECT_EQ(entries.at(0).token, kSecret);
-  EXPECT_EQ(Summary(entries.at(0)), "alice ro");
-  EXPECT_THAT(ParseTokenFile(text.substr(2), "etc/tokens").status().ToString(),
-              HasSubstr("token file etc/tokens, line 1: found a NUL"));
+  for (const std::string& bytes : {text, text.substr(2)}) {
+    EXPECT_THAT(ParseTokenFile(bytes, "etc/tokens").status().ToString(),
+                HasSubstr("token file etc/tokens, line 1: the text is not UTF-8"));
+  }
 }
 
 TEST(TokenFileTest, RefusesMisplacedTokensDuplicatesAndOtherEncodings) {
@@ -130,6 +128,10 @@ TEST(TokenFileTest, RefusesMisplacedTokensDuplicatesAndOtherEncodings) {
     ExpectTokenLineRefused(line);
   }
   ExpectTokenLineRefused(std::string("$ \0r\0o", 6));
+  for (const char* line :
+       {"$ alice\xa0ro", "$ B\xedro push", "\u201c$\u201d ro", "\u00ab$\u00bb ro"}) {
+    ExpectTokenLineRefused(line);
+  }
 }
 
 TEST(TokenFileTest, ClientSkipsCommentsAndByteOrderMark) {

@@ -35,7 +35,7 @@ TEST(ConfigFileTest, NamesTheLineThatIsWrong) {
       {"a = 1\nb\n", "line 2: expected key = value"}, {"= 1\n", "line 1: invalid key"},
       {"1 = 1\n", "line 1: invalid key"},             {"\n\na =\n", "line 3: the value is missing"},
       {"a = 1\na = 1\n", "line 2: duplicate key"},
-      {"a = x\x01\n", "line 1: the value contains a control"},
+      {"a = x\x7f\n", "line 1: the value contains a control"},
       {"-store = x\n", "line 1: invalid key"}};
   for (const auto& [text, message] : cases) EXPECT_THAT(MessageFor(text), HasSubstr(message));
   EXPECT_THAT(MessageFor(std::string(kConfigBytesMax + 1, '\n')), HasSubstr("too large"));

@@ -51,11 +51,11 @@ std::string MeaningOfConfig(const std::string& text, const std::vector<std::stri
 
 TEST(ConfigSpellingTest, SpellingsOfOneSettingAgree) {
   for (const char* text :
-       {"store=d", "\tstore\t=\td\t\r\n", "\ufeffstore = d", "# caf\xe9\rstore = d\r",
+       {"store=d", "\tstore\t=\td\t\r\n", "\ufeffstore = d", "# caf\u00e9\rstore = d\r",
         "; a\n// b\n  # c\n[Server] # d\nstore = d", "Store = d", "STORE: d", "store d",
         "--store=d", "store\u00a0=\u00a0d\u200b", "store = \\\n  d", "store = \"d\"",
-        "store = 'd' # it's big", "store = \u201cd\u201d", "store = \223d\224",
-        "store = d\t# a = \"b\"", "store = d ; a", "store = d // a", "store = d\u00a0#a"}) {
+        "store = 'd' # it's big", "store = \u201cd\u201d", "store = d\t# a = \"b\"",
+        "store = d ; a", "store = d // a", "store = d\u00a0#a"}) {
     EXPECT_EQ(MeaningOfConfig(text), "store=d") << text;
   }
   for (const char* text : {"create-on-push", "create-on-push # a", "CREATE_ON_PUSH = True",
@@ -112,6 +112,8 @@ TEST(ConfigSpellingTest, RefusesWhatIsAmbiguous) {
       {"store = <path>", "placeholder"},
       {"store = my\u00a0data", "non-ASCII space"},
       {"store = caf\xe9", "UTF-8"},
+      {"store = \223d\224", "UTF-8"},
+      {"# caf\xe9", "UTF-8"},
       {"events-file = none", "turn the option off"},
       {"[staging]", "unknown section"},
       {"config = other", "cannot include"},

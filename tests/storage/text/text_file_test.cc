@@ -10,60 +10,41 @@
 namespace repotxn::storage {
 namespace {
 
-// Returns "number:text|" for each line, or the error.
-std::string DescribeTextLines(const std::string& bytes) {
-  const auto lines = DecodeTextLines(bytes);
-  if (!lines.ok()) return std::string(lines.status().message());
-  std::string out;
-  for (const TextLine& line : *lines) absl::StrAppend(&out, line.number, ":", line.text, "|");
-  return out;
+using namespace std::string_literals;
+
+// Returns the text, or the error.
+std::string Decoded(const std::string& bytes) {
+  const auto text = DecodeText(bytes);
+  return text.ok() ? *text : std::string(text.status().message());
 }
 
-std::string Utf16Bytes(const std::u16string& text, bool is_big_endian) {
-  std::string bytes;
-  for (const char16_t unit : text) {
-    const auto high = static_cast<char>(unit >> 8);
-    const auto low = static_cast<char>(unit & 0xff);
-    bytes += is_big_endian ? std::string{high, low} : std::string{low, high};
-  }
-  return bytes;
-}
-
-TEST(TextFileTest, EncodingsAndLineEndingsGiveTheSameLines) {
-  for (const std::string& bytes : {
-           std::string("a b\n\n\u00e0\U0001f600\n"),
-           std::string("a b\r\n\r\n\u00e0\U0001f600\r\n\x1a"),
-           std::string("a b\r\r\u00e0\U0001f600"),
-           std::string("a b\r\r\n\r\r\n\u00e0\U0001f600"),
-           std::string("\ufeffa b\n\n\ufeff\u00e0\U0001f600"),
-           std::string("\ta\u00a0b\u200b \n\u3000\n\u00e0\U0001f600\u00a0"),
-           std::string("a\xa0"
-                       "b\n\n\u00e0\U0001f600"),
-           Utf16Bytes(u"\ufeffa b\r\n\r\n\u00e0\U0001f600\r\n", /*is_big_endian=*/false),
-           Utf16Bytes(u"\ufeffa b\r\n\r\n\u00e0\U0001f600\r\n", /*is_big_endian=*/true),
-       }) {
-    EXPECT_EQ(DescribeTextLines(bytes), "1:a b|3:\u00e0\U0001f600|") << bytes;
+TEST(TextFileTest, LineEndingsAndAByteOrderMarkGiveTheSameText) {
+  for (const char* bytes : {"a\tb\n\n\u00e0\U0001f600", "a\tb\r\n\r\n\u00e0\U0001f600",
+                            "a\tb\r\r\u00e0\U0001f600", "\ufeffa\tb\n\r\n\u00e0\U0001f600"}) {
+    EXPECT_EQ(Decoded(bytes), "a\tb\n\n\u00e0\U0001f600") << bytes;
   }
 }
 
-TEST(TextFileTest, KeepsBytesOfALegacyEncoding) {
-  EXPECT_EQ(DescribeTextLines("# caf\xe9\n"), "1:# caf\xe9|");
+TEST(TextFileTest, RefusesOtherEncodingsWithTheLineAndARemedy) {
+  const std::pair<std::string, int> cases[] = {
+      {"\xff\xfez\0\n\0"s, 1}, {"\xfe\xff\0z\0\n"s, 1}, {"z\0\n\0"s, 1},
+      {"a\r\n# caf\xe9\n", 2}, {"a\rb\n\x93z\x94", 3},  {"\n\xc0\xaf", 2},
+      {"\xed\xa0\x80", 1},     {"\n\xe2\x82", 2},
+  };
+  for (const auto& [bytes, line] : cases) {
+    EXPECT_THAT(Decoded(bytes),
+                ::testing::StartsWith(absl::StrCat("line ", line, ": the text is not UTF-8")));
+    EXPECT_THAT(Decoded(bytes), ::testing::HasSubstr("iconv"));
+  }
+  EXPECT_EQ(Decoded("a\r\n\x1a"), "line 2: remove the control character 0x1a");
+}
+
+TEST(TextFileTest, SpacesAreThoseOfUnicode) {
+  EXPECT_EQ(NormalizeSpaces("\ufeffa\u00a0b\u200b\u3000\u00e0"), "a b \u00e0");
+  EXPECT_EQ(StripSpaces("\t\u00a0a b\u00e0\u200b \r"), "a b\u00e0");
+  EXPECT_EQ(StripSpaces("\xa0z\xa0"), "\xa0z\xa0");
   EXPECT_FALSE(IsUtf8("caf\xe9"));
   EXPECT_TRUE(IsUtf8("caf\u00e9"));
-}
-
-TEST(TextFileTest, NamesTheLineThatCannotBeRead) {
-  const std::string first_line = Utf16Bytes(u"\ufeffa\r\n", /*is_big_endian=*/false);
-  const std::pair<std::string, const char*> cases[] = {
-      {std::string("a\r\nb\0", 5), "line 2: found a NUL byte"},
-      {Utf16Bytes(u"a\n", /*is_big_endian=*/false), "line 1: found a NUL byte"},
-      {first_line + "b", "line 2: found broken UTF-16"},
-      {first_line + "b = 1\n", "line 2: found broken UTF-16"},
-      {first_line + "\x01\xd8", "line 2: found broken UTF-16"},
-  };
-  for (const auto& [bytes, message] : cases) {
-    EXPECT_THAT(DescribeTextLines(bytes), ::testing::StartsWith(message));
-  }
 }
 
 }  // namespace
