@@ -12,9 +12,9 @@
 
 namespace repotxn::admin {
 
-// Accepts what storage/text/json_reader.h does, without trailing commas. Returns kInvalidArgument
-// if `text` is malformed, nests more than `depth_max` arrays and objects, or has an object with a
-// duplicate field or too many fields. A syntax error has its line, column and cause.
+// Accepts what storage/text/json_reader.h does. Returns kInvalidArgument with the line and the
+// cause if `text` is malformed, nests more than `depth_max` arrays and objects, or has an object
+// with a duplicate field or too many fields.
 absl::StatusOr<Json> ParseBoundedJson(absl::string_view text, size_t depth_max);
 
 }  // namespace repotxn::admin

@@ -2,12 +2,9 @@
 
 #include <string>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
-#include "cluster/base/json_file.h"
+#include "nlohmann/json.hpp"
 #include "storage/status_macros.h"
+#include "storage/text/json_reader.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::cluster {
@@ -16,44 +13,36 @@ namespace {
 constexpr int64_t kAddressBookBytesMax = 1 << 20;
 constexpr const char* kAddressBookName = "ADDRESSES";
 
-// An announced address is another node's text.
-std::string QuotedAddress(absl::string_view address) {
-  std::string quoted = "\"";
-  for (const char c : address) {
-    if (absl::ascii_iscntrl(static_cast<unsigned char>(c)) || c == '"' || c == '\\') {
-      absl::StrAppendFormat(&quoted, "\\u%04x", static_cast<int>(c));
-    } else {
-      quoted += c;
-    }
-  }
-  return quoted + "\"";
-}
-
 }  // namespace
 
 AddressBook ReadAddressBook(storage::FileSystem& fs) {
-  const absl::StatusOr<JsonFileValue> file = ParseJsonFile(
+  const auto file = storage::ReadJson(
       storage::ReadFile(fs, txn::layout::Metadata() / kAddressBookName, kAddressBookBytesMax)
-          .value_or(""));
+          .value_or(""),
+      {.depth_max = 2});
   AddressBook book;
-  if (!file.ok()) return book;
-  for (const JsonFileValue& node : file->items) {
-    const auto name = wal::NodeName::Parse(node.name);
-    const JsonFileValue* const peer = node.Find("peer");
-    const JsonFileValue* const url = node.Find("url");
-    if (name.ok() && peer != nullptr && url != nullptr) book[*name] = {peer->text, url->text};
+  if (!file.has_value() || !file->is_object()) return book;
+  for (const auto& [key, node] : file->items()) {
+    const auto name = wal::NodeName::Parse(key);
+    const auto peer = node.find("peer");
+    const auto url = node.find("url");
+    if (name.ok() && peer != node.end() && peer->is_string() && url != node.end() &&
+        url->is_string()) {
+      book[*name] = {peer->get<std::string>(), url->get<std::string>()};
+    }
   }
   return book;
 }
 
 absl::Status WriteAddressBook(storage::FileSystem& fs, const AddressBook& book) {
-  const auto describe = [](std::string* out, const AddressBook::value_type& node) {
-    absl::StrAppendFormat(out, R"("%s": {"peer": %s, "url": %s})", node.first.text(),
-                          QuotedAddress(node.second.peer), QuotedAddress(node.second.url));
-  };
+  auto file = nlohmann::ordered_json::object();
+  for (const auto& [name, node] : book) {
+    file[std::string(name.text())] = {{"peer", node.peer}, {"url", node.url}};
+  }
+  // An announced address is another node's text, which need not be UTF-8.
+  const std::string text = file.dump(1, ' ', false, nlohmann::json::error_handler_t::replace);
   const storage::StorePath temporary = txn::layout::Staging() / kAddressBookName;
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(
-      fs, temporary, absl::StrCat("{", absl::StrJoin(book, ",\n ", describe), "}\n")));
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(fs, temporary, text + "\n"));
   REPOTXN_RETURN_IF_ERROR(fs.Rename(temporary, txn::layout::Metadata() / kAddressBookName));
   return fs.SyncDirectory(txn::layout::Metadata());
 }

@@ -8,11 +8,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "cluster/base/json_file.h"
 #include "cluster/etcd/etcd_endpoint.h"
 #include "cluster/etcd/etcd_options.h"
+#include "nlohmann/json.hpp"
 #include "storage/base/clean_text.h"
 #include "storage/status_macros.h"
+#include "storage/text/json_reader.h"
 #include "storage/text/setting_value.h"
 #include "storage/text/text_file.h"
 #include "wal/replicated/replica_rows.h"
@@ -20,8 +21,10 @@
 namespace repotxn::cluster {
 namespace {
 
-using JsonKind = JsonFileValue::Kind;
+using Json = nlohmann::ordered_json;
+using storage::JsonLines;
 
+constexpr size_t kNodeFileDepthMax = 8;
 constexpr absl::Duration kNodeLeaseMin = absl::Seconds(1);
 constexpr absl::Duration kNodeLeaseMax = absl::Minutes(5);
 
@@ -34,14 +37,33 @@ bool IsHttpUrl(absl::string_view text) {
          absl::StartsWithIgnoreCase(text, "https://");
 }
 
-absl::Status CheckFields(const JsonFileValue& object, absl::string_view where,
-                         std::initializer_list<absl::string_view> known) {
-  if (object.kind != JsonKind::kObject) {
-    return object.Error(absl::StrCat(where, " is not an object"));
+absl::Status ErrorAt(const JsonLines& lines, const Json& value, absl::string_view cause) {
+  const auto line = lines.find(&value);
+  return absl::InvalidArgumentError(absl::StrCat("line ", line == lines.end() ? 1 : line->second, ": ", cause));
+}
+
+// Returns the field with this name in any letter case, or null.
+const Json* FindField(const Json& object, absl::string_view name) {
+  for (const auto& [key, value] : object.items()) {
+    if (absl::EqualsIgnoreCase(key, name)) return &value;
   }
-  for (const JsonFileValue& field : object.items) {
-    if (std::find(known.begin(), known.end(), absl::AsciiStrToLower(field.name)) == known.end()) {
-      return field.Error(absl::StrCat(where, " has an unknown field ", field.name,
+  return nullptr;
+}
+
+// A size or a switch may be written with or without quotes. A fraction needs them, and a unit.
+std::string SpellingOf(const Json& value) {
+  if (value.is_string()) return value.get<std::string>();
+  return value.is_boolean() || value.is_number_unsigned() ? value.dump() : "";
+}
+
+absl::Status CheckFields(const JsonLines& lines, const Json& object, absl::string_view where,
+                         std::initializer_list<absl::string_view> known) {
+  if (!object.is_object()) {
+    return ErrorAt(lines, object, absl::StrCat(where, " is not an object"));
+  }
+  for (const auto& [name, field] : object.items()) {
+    if (std::find(known.begin(), known.end(), absl::AsciiStrToLower(name)) == known.end()) {
+      return ErrorAt(lines, field, absl::StrCat(where, " has an unknown field ", name,
                                       "; expected one of ", absl::StrJoin(known, ", ")));
     }
   }
@@ -49,19 +71,19 @@ absl::Status CheckFields(const JsonFileValue& object, absl::string_view where,
 }
 
 // An error at the line of a field, or of its object if the field is absent.
-absl::Status FieldError(const JsonFileValue& object, const char* field, absl::string_view cause) {
-  const JsonFileValue* const value = object.Find(field);
+absl::Status FieldError(const JsonLines& lines, const Json& object, const char* field, absl::string_view cause) {
+  const Json* const value = FindField(object, field);
   return value != nullptr
-             ? value->Error(absl::StrCat("invalid ", field, ": ", cause))
-             : object.Error(absl::StrCat("the field ", field, " is missing: ", cause));
+             ? ErrorAt(lines, *value, absl::StrCat("invalid ", field, ": ", cause))
+             : ErrorAt(lines, object, absl::StrCat("the field ", field, " is missing: ", cause));
 }
 
 // Empty when it is absent.
-absl::StatusOr<std::string> TextOf(const JsonFileValue& object, const char* field) {
-  const JsonFileValue* const value = object.Find(field);
+absl::StatusOr<std::string> TextOf(const JsonLines& lines, const Json& object, const char* field) {
+  const Json* const value = FindField(object, field);
   if (value == nullptr) return std::string();
-  if (value->kind != JsonKind::kString) return value->Error(absl::StrCat(field, " is not a string"));
-  return std::string(storage::StripSpaces(value->text));
+  if (!value->is_string()) return ErrorAt(lines, *value, absl::StrCat(field, " is not a string"));
+  return std::string(storage::StripSpaces(SpellingOf(*value)));
 }
 
 // Addresses are separated by spaces when a node announces them.
@@ -70,11 +92,11 @@ bool IsOneWord(absl::string_view text) {
          text.find_first_of(" \t\r\n") == absl::string_view::npos;
 }
 
-absl::StatusOr<CertificateFiles> CertificatesOf(const JsonFileValue& object) {
+absl::StatusOr<CertificateFiles> CertificatesOf(const JsonLines& lines, const Json& object) {
   CertificateFiles files;
-  REPOTXN_ASSIGN_OR_RETURN(files.ca, TextOf(object, "ca"));
-  REPOTXN_ASSIGN_OR_RETURN(files.certificate, TextOf(object, "certificate"));
-  REPOTXN_ASSIGN_OR_RETURN(files.key, TextOf(object, "key"));
+  REPOTXN_ASSIGN_OR_RETURN(files.ca, TextOf(lines, object, "ca"));
+  REPOTXN_ASSIGN_OR_RETURN(files.certificate, TextOf(lines, object, "certificate"));
+  REPOTXN_ASSIGN_OR_RETURN(files.key, TextOf(lines, object, "key"));
   for (std::string* path : {&files.ca, &files.certificate, &files.key}) {
     *path = storage::ExpandHomeUnlessPresent(*path);
   }
@@ -85,16 +107,16 @@ bool HasAllOrNone(const CertificateFiles& files) {
   return files.ca.empty() == files.certificate.empty() && files.ca.empty() == files.key.empty();
 }
 
-absl::StatusOr<NodeAddresses> AddressesOf(const JsonFileValue& node) {
-  REPOTXN_RETURN_IF_ERROR(CheckFields(node, node.name, {"peer", "url"}));
+absl::StatusOr<NodeAddresses> AddressesOf(const JsonLines& lines, const Json& node, absl::string_view name) {
+  REPOTXN_RETURN_IF_ERROR(CheckFields(lines, node, name, {"peer", "url"}));
   NodeAddresses addresses;
-  REPOTXN_ASSIGN_OR_RETURN(addresses.peer, TextOf(node, "peer"));
+  REPOTXN_ASSIGN_OR_RETURN(addresses.peer, TextOf(lines, node, "peer"));
   if (!IsOneWord(addresses.peer) || IsHttpUrl(addresses.peer)) {
-    return FieldError(node, "peer", "expected HOST:PORT");
+    return FieldError(lines, node, "peer", "expected HOST:PORT");
   }
-  REPOTXN_ASSIGN_OR_RETURN(addresses.url, TextOf(node, "url"));
+  REPOTXN_ASSIGN_OR_RETURN(addresses.url, TextOf(lines, node, "url"));
   if (!IsOneWord(addresses.url) || !IsHttpUrl(addresses.url)) {
-    return FieldError(node, "url", "expected http://HOST:PORT or https://HOST:PORT");
+    return FieldError(lines, node, "url", "expected http://HOST:PORT or https://HOST:PORT");
   }
   const size_t scheme_bytes = addresses.url.find(':');
   addresses.url.replace(0, scheme_bytes, absl::AsciiStrToLower(addresses.url.substr(0, scheme_bytes)));
@@ -104,140 +126,146 @@ absl::StatusOr<NodeAddresses> AddressesOf(const JsonFileValue& node) {
 // A reader lists itself beside the members.
 size_t ListedNodesMax(const NodeOptions& options) { return wal::kReplicasMax + (options.is_reader ? 1 : 0); }
 
-absl::Status ReadNodes(const JsonFileValue& file, NodeOptions* options) {
-  const JsonFileValue* const nodes = file.Find("nodes");
-  if (nodes == nullptr || nodes->kind != JsonKind::kObject || nodes->items.empty() ||
-      nodes->items.size() > ListedNodesMax(*options)) {
-    return FieldError(file, "nodes",
+absl::Status ReadNodes(const JsonLines& lines, const Json& file, NodeOptions* options) {
+  const Json* const nodes = FindField(file, "nodes");
+  if (nodes == nullptr || !nodes->is_object() || nodes->empty() ||
+      nodes->size() > ListedNodesMax(*options)) {
+    return FieldError(lines, file, "nodes",
                       absl::StrCat("expected an object with 1 to ", ListedNodesMax(*options), " entries"));
   }
-  for (const JsonFileValue& node : nodes->items) {
-    const auto name = wal::NodeName::Parse(node.name);
+  for (const auto& [key, node] : nodes->items()) {
+    const auto name = wal::NodeName::Parse(key);
     if (!name.ok() || *name != name->plain()) {
-      return node.Error("invalid node name: expected 1 to 23 characters from [a-z0-9-]");
+      return ErrorAt(lines, node, "invalid node name: expected 1 to 23 characters from [a-z0-9-]");
     }
-    REPOTXN_ASSIGN_OR_RETURN(options->nodes[*name], AddressesOf(node));
+    REPOTXN_ASSIGN_OR_RETURN(options->nodes[*name], AddressesOf(lines, node, key));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string self, TextOf(file, "node"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string self, TextOf(lines, file, "node"));
   const auto name = wal::NodeName::Parse(absl::AsciiStrToLower(self));
   if (!name.ok() || !options->nodes.contains(*name)) {
-    return FieldError(file, "node", "expected a name listed in nodes");
+    return FieldError(lines, file, "node", "expected a name listed in nodes");
   }
   options->self = *name;
   return absl::OkStatus();
 }
 
 // Keeps `*bytes` if the field is absent.
-absl::Status ReadByteSize(const JsonFileValue& object, const char* field, int64_t min, int64_t* bytes) {
-  const JsonFileValue* const value = object.Find(field);
+absl::Status ReadByteSize(const JsonLines& lines, const Json& object, const char* field, int64_t min, int64_t* bytes) {
+  const Json* const value = FindField(object, field);
   if (value == nullptr) return absl::OkStatus();
-  const auto size = storage::ParseByteSize(value->text + value->literal);
+  const auto size = storage::ParseByteSize(SpellingOf(*value));
   if (!size.ok() || *size < min) {
-    return FieldError(object, field, absl::StrCat("expected a size of at least ", min >> 10, " KiB, such as \"256MiB\""));
+    return FieldError(lines, object, field, absl::StrCat("expected a size of at least ", min >> 10, " KiB, such as \"256MiB\""));
   }
   *bytes = *size;
   return absl::OkStatus();
 }
 
-absl::Status ReadEtcdSpace(const JsonFileValue& etcd, EtcdSpaceOptions* space) {
-  const JsonFileValue* const compact = etcd.Find("compact");
-  if (compact != nullptr && !absl::EqualsIgnoreCase(storage::StripSpaces(compact->text), "auto")) {
-    const auto is_on = storage::ParseSwitch(compact->text + compact->literal);
-    if (!is_on.ok()) return FieldError(etcd, "compact", "expected auto, on or off");
+absl::Status ReadEtcdSpace(const JsonLines& lines, const Json& etcd, EtcdSpaceOptions* space) {
+  const Json* const compact = FindField(etcd, "compact");
+  if (compact != nullptr && !absl::EqualsIgnoreCase(storage::StripSpaces(SpellingOf(*compact)), "auto")) {
+    const auto is_on = storage::ParseSwitch(SpellingOf(*compact));
+    if (!is_on.ok()) return FieldError(lines, etcd, "compact", "expected auto, on or off");
     space->compact = *is_on ? EtcdCompaction::kOn : EtcdCompaction::kOff;
   }
-  REPOTXN_RETURN_IF_ERROR(ReadByteSize(etcd, "retention", EtcdSpaceOptions::kRetentionMin, &space->retention_bytes));
-  return ReadByteSize(etcd, "quota", EtcdSpaceOptions::kQuotaMin, &space->quota_bytes);
+  REPOTXN_RETURN_IF_ERROR(ReadByteSize(lines, etcd, "retention", EtcdSpaceOptions::kRetentionMin, &space->retention_bytes));
+  return ReadByteSize(lines, etcd, "quota", EtcdSpaceOptions::kQuotaMin, &space->quota_bytes);
 }
 
-absl::Status ReadEtcdUser(const JsonFileValue& etcd, NodeOptions* options) {
-  REPOTXN_ASSIGN_OR_RETURN(options->etcd_user, TextOf(etcd, "user"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string path, TextOf(etcd, "password_file"));
+absl::Status ReadEtcdUser(const JsonLines& lines, const Json& etcd, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(options->etcd_user, TextOf(lines, etcd, "user"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, TextOf(lines, etcd, "password_file"));
   options->etcd_password_file = storage::ExpandHomeUnlessPresent(path);
-  if (const JsonFileValue* const password = etcd.Find("password")) {
-    if (password->kind != JsonKind::kString) return password->Error("password is not a string");
-    options->etcd_password = password->text;  // Its spaces count.
+  if (const Json* const password = FindField(etcd, "password")) {
+    if (!password->is_string()) return ErrorAt(lines, *password, "password is not a string");
+    options->etcd_password = SpellingOf(*password);  // Its spaces count.
   }
   return absl::OkStatus();
 }
 
-absl::Status ReadEtcdPrefix(const JsonFileValue& etcd, NodeOptions* options) {
-  REPOTXN_ASSIGN_OR_RETURN(std::string prefix, TextOf(etcd, "prefix"));
+absl::Status ReadEtcdPrefix(const JsonLines& lines, const Json& etcd, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string prefix, TextOf(lines, etcd, "prefix"));
   if (prefix.empty()) return absl::OkStatus();
   if (prefix.back() != '/') prefix += '/';
   if (const absl::Status checked = CheckEtcdPrefix(prefix); !checked.ok()) {
-    return etcd.Find("prefix")->Error(checked.message());
+    return ErrorAt(lines, *FindField(etcd, "prefix"), checked.message());
   }
   options->etcd_prefix = std::move(prefix);
   return absl::OkStatus();
 }
 
-absl::Status ReadEtcd(const JsonFileValue& file, NodeOptions* options) {
-  const JsonFileValue* const etcd = file.Find("etcd");
-  if (etcd == nullptr) return FieldError(file, "etcd", "expected an object with endpoints");
-  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key", "user", "password",
+absl::Status ReadEtcd(const JsonLines& lines, const Json& file, NodeOptions* options) {
+  const Json* const etcd = FindField(file, "etcd");
+  if (etcd == nullptr) return FieldError(lines, file, "etcd", "expected an object with endpoints");
+  REPOTXN_RETURN_IF_ERROR(CheckFields(lines, *etcd, "etcd", {"endpoints", "ca", "certificate", "key", "user", "password",
                                                       "password_file", "prefix", "compact", "retention", "quota"}));
-  REPOTXN_RETURN_IF_ERROR(ReadEtcdSpace(*etcd, &options->etcd_space));
-  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(*etcd));
-  REPOTXN_RETURN_IF_ERROR(ReadEtcdUser(*etcd, options));
-  REPOTXN_RETURN_IF_ERROR(ReadEtcdPrefix(*etcd, options));
-  const JsonFileValue* const endpoints = etcd->Find("endpoints");
-  if (endpoints == nullptr || endpoints->kind != JsonKind::kArray || endpoints->items.empty()) {
-    return FieldError(*etcd, "endpoints", "expected a list of HOST:PORT");
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdSpace(lines, *etcd, &options->etcd_space));
+  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(lines, *etcd));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdUser(lines, *etcd, options));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdPrefix(lines, *etcd, options));
+  const Json* const endpoints = FindField(*etcd, "endpoints");
+  if (endpoints == nullptr || !endpoints->is_array() || endpoints->empty()) {
+    return FieldError(lines, *etcd, "endpoints", "expected a list of HOST:PORT");
   }
-  for (const JsonFileValue& endpoint : endpoints->items) {
-    const absl::string_view address = storage::StripSpaces(endpoint.text);
+  for (const Json& endpoint : *endpoints) {
+    const std::string address(endpoint.is_string() ? storage::StripSpaces(SpellingOf(endpoint)) : "");
     // Only gRPC's ipv4: and ipv6: targets can hold several addresses.
     if (!IsOneWord(address) ||
         (absl::StrContains(address, ',') && !absl::StartsWith(address, "ipv"))) {
-      return endpoint.Error("invalid etcd endpoint: expected a string with one HOST:PORT");
+      return ErrorAt(lines, endpoint, "invalid etcd endpoint: expected a string with one HOST:PORT");
     }
-    if (const auto parsed = ParseEtcdEndpoint(address); !parsed.ok()) return endpoint.Error(parsed.status().message());
+    if (const auto parsed = ParseEtcdEndpoint(address); !parsed.ok()) return ErrorAt(lines, endpoint, parsed.status().message());
     options->endpoints.emplace_back(address);
   }
   const absl::Status checked = CheckEtcdOptions(EtcdOptionsOf(*options));
-  return checked.ok() ? checked : etcd->Error(checked.message());
+  return checked.ok() ? checked : ErrorAt(lines, *etcd, checked.message());
 }
 
-absl::Status ReadLease(const JsonFileValue& file, NodeOptions* options) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string text, TextOf(file, "lease"));
+absl::Status ReadLease(const JsonLines& lines, const Json& file, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, TextOf(lines, file, "lease"));
   if (text.empty()) return absl::OkStatus();
   const auto lease = storage::ParseTimeSpan(text, kNodeLeaseMax, storage::BareNumber::kRefused);
   if (!lease.ok() || *lease < kNodeLeaseMin) {
-    return FieldError(file, "lease", "expected a duration from 1s to 5m, with its unit");
+    return FieldError(lines, file, "lease", "expected a duration from 1s to 5m, with its unit");
   }
   options->lease = *lease;
   return absl::OkStatus();
 }
 
 absl::StatusOr<NodeOptions> ReadNodeFile(absl::string_view text) {
-  REPOTXN_ASSIGN_OR_RETURN(const JsonFileValue file, ParseJsonFile(text));
-  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "listen", "etcd", "certificates", "lease", "reader"}));
+  JsonLines lines;
+  const auto read = storage::ReadJson(text, {.depth_max = kNodeFileDepthMax, .ignore_name_case = true, .lines = &lines});
+  if (!read.has_value()) {
+    const auto& [message, field] = read.error();
+    return absl::InvalidArgumentError(absl::StrCat(message, field.empty() ? "" : ": ", field));
+  }
+  const Json& file = *read;
+  REPOTXN_RETURN_IF_ERROR(CheckFields(lines, file, "the file", {"store", "node", "nodes", "listen", "etcd", "certificates", "lease", "reader"}));
   NodeOptions options;
-  REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(file, "store"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(lines, file, "store"));
   const auto id = StoreId::FromHex(store);
-  if (!id.ok()) return FieldError(file, "store", "expected 32 hex digits, the same on every node");
+  if (!id.ok()) return FieldError(lines, file, "store", "expected 32 hex digits, the same on every node");
   options.store = *id;
-  if (const JsonFileValue* const reader = file.Find("reader")) {
-    const auto is_on = storage::ParseSwitch(reader->text + reader->literal);
-    if (!is_on.ok()) return FieldError(file, "reader", "expected true or false");
+  if (const Json* const reader = FindField(file, "reader")) {
+    const auto is_on = storage::ParseSwitch(SpellingOf(*reader));
+    if (!is_on.ok()) return FieldError(lines, file, "reader", "expected true or false");
     options.is_reader = *is_on;
   }
-  REPOTXN_RETURN_IF_ERROR(ReadNodes(file, &options));
-  REPOTXN_ASSIGN_OR_RETURN(options.listen_address, TextOf(file, "listen"));
+  REPOTXN_RETURN_IF_ERROR(ReadNodes(lines, file, &options));
+  REPOTXN_ASSIGN_OR_RETURN(options.listen_address, TextOf(lines, file, "listen"));
   if (!options.listen_address.empty() &&
       (!IsOneWord(options.listen_address) || IsHttpUrl(options.listen_address) || !absl::StrContains(options.listen_address, ':'))) {
-    return FieldError(file, "listen", "expected HOST:PORT");
+    return FieldError(lines, file, "listen", "expected HOST:PORT");
   }
-  REPOTXN_RETURN_IF_ERROR(ReadEtcd(file, &options));
-  if (const JsonFileValue* const certificates = file.Find("certificates")) {
-    REPOTXN_RETURN_IF_ERROR(CheckFields(*certificates, "certificates", {"ca", "certificate", "key"}));
-    REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(*certificates));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcd(lines, file, &options));
+  if (const Json* const certificates = FindField(file, "certificates")) {
+    REPOTXN_RETURN_IF_ERROR(CheckFields(lines, *certificates, "certificates", {"ca", "certificate", "key"}));
+    REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(lines, *certificates));
     if (!HasAllOrNone(options.certificates)) {
-      return certificates->Error("certificates needs ca, certificate and key, or none of them");
+      return ErrorAt(lines, *certificates, "certificates needs ca, certificate and key, or none of them");
     }
   }
-  REPOTXN_RETURN_IF_ERROR(ReadLease(file, &options));
+  REPOTXN_RETURN_IF_ERROR(ReadLease(lines, file, &options));
   REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
   return options;
 }

@@ -1,9 +1,10 @@
 #include "storage/text/json_reader.h"
 
 #include <algorithm>
-#include <map>
-#include <sstream>
+#include <span>
+#include <spanstream>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -16,77 +17,45 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// Returns the size of the comment or space that starts `text`, or 0.
-size_t JsonFillerBytes(absl::string_view text) {
-  if (absl::StartsWith(text, "#") || absl::StartsWith(text, "//")) {
-    return std::min(text.find('\n'), text.size());
-  }
-  if (absl::StartsWith(text, "/*")) {
-    const size_t end = text.find("*/", 2);
-    return end == absl::string_view::npos ? 0 : end + 2;
-  }
-  return LeadingSpaceBytes(text);
-}
-
-// Lowercases literals, and overwrites with spaces what JSON does not allow. Every byte keeps its
-// line and column, so that errors point to the right place.
-void MakeStrictJson(std::string& text, bool allow_trailing_commas) {
-  size_t comma = std::string::npos;  // The last token, if it is a comma that follows a value.
-  char previous = '[';
-  for (size_t i = 0; i < text.size();) {
-    if (const size_t filler = JsonFillerBytes(absl::string_view(text).substr(i)); filler > 0) {
-      for (const size_t end = i + filler; i < end; ++i) {
-        if (text[i] != '\n') text[i] = ' ';
-      }
-      continue;
-    }
-    const char c = text[i] = absl::ascii_tolower(static_cast<unsigned char>(text[i]));
-    if (c == '/') return;  // The parser stops here, so the rest need not be searched again.
-    if (allow_trailing_commas && (c == '}' || c == ']') && comma != std::string::npos) {
-      text[comma] = ' ';
-    }
-    comma = c == ',' && !absl::StrContains("[{,:", previous) ? i : std::string::npos;
-    previous = c;
-    ++i;
-    if (c != '"') continue;
-    while (i < text.size() && text[i] != '"') i += text[i] == '\\' ? 2U : 1U;
-    ++i;
-  }
-}
-
 // Extracts the cause from the library's message. The part that quotes the input is left out, since
 // it has no bound and may hold a password.
-std::string JsonSyntaxCause(absl::string_view what, const std::string& last_token) {
+std::string JsonSyntaxCause(absl::string_view what) {
   const size_t dash = what.find(" - ");
   if (dash == absl::string_view::npos) return "number out of range";
-  what.remove_prefix(dash + 3);
-  constexpr absl::string_view kQuote = "; last read: '";
-  const size_t quote = what.find(kQuote);
-  if (quote == absl::string_view::npos) return std::string(what);
-  const size_t quote_end = std::min(quote + kQuote.size() + last_token.size() + 1, what.size());
-  return absl::StrCat(what.substr(0, quote), what.substr(quote_end));
+  what = what.substr(0, what.find("; last read: '")).substr(dash + 3);
+  if (what == "invalid literal") {
+    return "unexpected character; expected plain double quotes, plain spaces, true, false and null "
+           "in lower case, and // or /* */ for comments";
+  }
+  if (absl::StartsWith(what, "unexpected '}'; expected string") ||
+      absl::StartsWith(what, "unexpected ']'; expected '['")) {
+    return "an item is missing, or a comma follows the last one";
+  }
+  return std::string(what);
 }
 
-// Builds a value, and stops the parser at the first fault. The library's own builder searches an
-// object for each new field, and copies all its values whenever it grows.
+// Builds a value, and stops the parser at the first fault. The library's own builder knows no lines
+// and no limits, and copies all values of an object whenever that grows.
 class JsonBuilder final : public Json::json_sax_t {
  public:
-  JsonBuilder(const std::string& text, const JsonReadOptions& options)
-      : text_(text), options_(options), stream_(text), open_(1) {}
+  JsonBuilder(absl::string_view text, const JsonReadOptions& options)
+      : text_(text), options_(options), stream_(std::span(text)), open_(1) {}
 
-  std::optional<JsonFault> Build(Json* value) {
-    if (!Json::sax_parse(stream_, this)) return std::move(fault_);
-    *value = std::move(open_.front().values.front());
-    return std::nullopt;
+  std::expected<Json, JsonFault> Build() {
+    if (!Json::sax_parse(stream_, this, Json::input_format_t::json, /*strict=*/true,
+                         /*ignore_comments=*/true)) {
+      return std::unexpected(std::move(fault_));
+    }
+    return std::expected<Json, JsonFault>(std::in_place, std::move(open_.front().values.front()));
   }
 
-  bool null() override { return AddScalar(nullptr); }
-  bool boolean(bool value) override { return AddScalar(value); }
-  bool number_integer(number_integer_t value) override { return AddScalar(value); }
-  bool number_unsigned(number_unsigned_t value) override { return AddScalar(value); }
-  bool number_float(number_float_t value, const string_t&) override { return AddScalar(value); }
-  bool string(string_t& value) override { return AddScalar(value); }
-  bool binary(binary_t&) override { return Fail(Kind::kSyntax, "unexpected binary value"); }
+  bool null() override { return Add(nullptr); }
+  bool boolean(bool value) override { return Add(value); }
+  bool number_integer(number_integer_t value) override { return Add(value); }
+  bool number_unsigned(number_unsigned_t value) override { return Add(value); }
+  bool number_float(number_float_t value, const string_t&) override { return Add(value); }
+  bool string(string_t& value) override { return Add(value); }
+  bool binary(binary_t&) override { return Fail("unexpected binary value"); }
   bool start_object(size_t) override { return Enter(); }
   bool start_array(size_t) override { return Enter(); }
   bool end_array() override { return Leave(std::move(open_.back().values)); }
@@ -106,35 +75,30 @@ class JsonBuilder final : public Json::json_sax_t {
     const auto [first, is_new] = container.key_lines.emplace(
         options_.ignore_name_case ? absl::AsciiStrToLower(name) : name, CurrentLine());
     if (!is_new) {
-      fault_ = {Kind::kDuplicateField, "duplicate field", CurrentLine(), 0, name, first->second};
-      return false;
+      fault_.field = name;
+      return Fail(absl::StrCat("duplicate field, already set on line ", first->second));
     }
-    if (options_.lines != nullptr) options_.lines->push_back(first->second);
     container.keys.push_back(name);
-    if (container.keys.size() <= kJsonObjectFieldsMax) return true;
-    return Fail(Kind::kLimit, absl::StrCat("an object has too many fields; expected at most ",
-                                           kJsonObjectFieldsMax));
+    container.lines.push_back(first->second);
+    return container.keys.size() <= kJsonObjectFieldsMax ||
+           Fail(absl::StrCat("an object has too many fields; expected at most ",
+                             kJsonObjectFieldsMax));
   }
 
   // `position` counts from 1.
-  bool parse_error(size_t position, const std::string& last_token,
-                   const Json::exception& error) override {
+  bool parse_error(size_t position, const std::string&, const Json::exception& error) override {
     const absl::string_view before = text_.substr(0, std::max<size_t>(position, 1) - 1);
-    fault_.cause = absl::StartsWith(text_.substr(before.size()), "/*")
-                       ? "invalid comment; missing closing '*/'"
-                       : JsonSyntaxCause(error.what(), last_token);
-    fault_.line = 1 + static_cast<int>(std::count(before.begin(), before.end(), '\n'));
-    const size_t line_end = before.rfind('\n');
-    fault_.column =
-        line_end == absl::string_view::npos ? before.size() + 1 : before.size() - line_end;
+    // On the first line, npos + 1 is 0.
+    const size_t column = 1 + before.size() - (before.rfind('\n') + 1);
+    fault_.message = absl::StrCat("line ", 1 + std::ranges::count(before, '\n'), ", column ",
+                                  column, ": invalid JSON: ", JsonSyntaxCause(error.what()));
     return false;
   }
 
  private:
-  using Kind = JsonFault::Kind;
-
   struct Container {
     Json::array_t values;
+    std::vector<int> lines;         // One for each value.
     std::vector<std::string> keys;  // Of an object; one for each value.
     std::map<std::string, int> key_lines;
   };
@@ -143,49 +107,47 @@ class JsonBuilder final : public Json::json_sax_t {
   int CurrentLine() {
     const auto position =
         static_cast<size_t>(stream_.rdbuf()->pubseekoff(0, std::ios_base::cur, std::ios_base::in));
-    for (; counted_ + 1 < std::min(position, text_.size()); ++counted_) {
+    for (; counted_ + 1 < position; ++counted_) {
       if (text_[counted_] == '\n') ++line_;
     }
     return line_;
   }
 
-  // key() has already noted the line of a field.
-  void NoteValueLine() {
-    if (options_.lines != nullptr && open_.back().keys.empty()) {
-      options_.lines->push_back(CurrentLine());
-    }
-  }
-
-  bool AddScalar(Json value) {
-    NoteValueLine();
+  bool Add(Json value) {
+    // key() has already noted the line of a field.
+    if (open_.back().keys.empty()) open_.back().lines.push_back(CurrentLine());
     open_.back().values.push_back(std::move(value));
     return true;
   }
 
   bool Enter() {
-    NoteValueLine();
+    Add(nullptr);
     open_.emplace_back();
-    if (open_.size() <= options_.depth_max + 1) return true;
-    return Fail(Kind::kLimit,
-                absl::StrCat(options_.subject, " is nested too deeply; expected at most ",
-                             options_.depth_max, " levels"));
+    return open_.size() <= options_.depth_max + 1 ||
+           Fail(absl::StrCat("the JSON is nested too deeply; expected at most ", options_.depth_max,
+                             " levels"));
   }
 
+  // Replaces the null that Enter() has added. Moving a container does not move its items.
   bool Leave(Json container) {
+    if (options_.lines != nullptr) {
+      auto line = open_.back().lines.begin();
+      for (const Json& item : container) (*options_.lines)[&item] = *line++;
+    }
     open_.pop_back();
-    open_.back().values.push_back(std::move(container));
+    open_.back().values.back() = std::move(container);
     return true;
   }
 
-  bool Fail(Kind kind, std::string cause) {
-    fault_ = {kind, std::move(cause), CurrentLine()};
+  bool Fail(absl::string_view cause) {
+    fault_.message = absl::StrCat("line ", CurrentLine(), ": ", cause);
     return false;
   }
 
   const absl::string_view text_;
   const JsonReadOptions& options_;
-  std::istringstream stream_;  // Unlike a string, it tells how far the parser has read.
-  size_t counted_ = 0;         // `line_` is the line of this offset.
+  std::ispanstream stream_;  // Unlike a string, it tells how far the parser has read.
+  size_t counted_ = 0;       // `line_` is the line of this offset.
   int line_ = 1;
   std::vector<Container> open_;  // The document, then each open array or object.
   JsonFault fault_;
@@ -193,14 +155,10 @@ class JsonBuilder final : public Json::json_sax_t {
 
 }  // namespace
 
-std::optional<JsonFault> ReadJson(absl::string_view text, const JsonReadOptions& options,
-                                  nlohmann::ordered_json* value) {
-  absl::StatusOr<std::string> decoded = DecodeText(text);
-  if (!decoded.ok()) {
-    return JsonFault{JsonFault::Kind::kEncoding, std::string(decoded.status().message())};
-  }
-  MakeStrictJson(*decoded, options.allow_trailing_commas);
-  return JsonBuilder(*decoded, options).Build(value);
+std::expected<Json, JsonFault> ReadJson(absl::string_view text, const JsonReadOptions& options) {
+  const absl::StatusOr<std::string> decoded = DecodeText(text);
+  if (!decoded.ok()) return std::unexpected(JsonFault{std::string(decoded.status().message())});
+  return JsonBuilder(*decoded, options).Build();
 }
 
 }  // namespace repotxn::storage

@@ -15,8 +15,8 @@
 // `nodes` are those that the store is founded with. Later it is enough when some of them are there still: the others are learned
 // from them, and addresses that stand here hold (cluster/members.h).
 //
-// Without certificates everything is on loopback. Unknown and duplicate fields are refused. Comments and other
-// encodings are accepted, field names ignore letter case, and a FILE may start with ~. A relative FILE
+// Without certificates everything is on loopback. Unknown and duplicate fields are refused. The text is UTF-8
+// and may have comments (`//` and `/* */`), field names ignore letter case, and a FILE may start with ~. A relative FILE
 // that is not in the working directory is looked for beside the configuration file.
 //
 // Thread-compatible.

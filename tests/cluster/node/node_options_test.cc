@@ -66,10 +66,10 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
 
 TEST(NodeOptionsTest, ReadsAFileAsPeopleWriteIt) {
   const std::string text =
-      "\ufeff// \"b\"\r\n{ # the second node\r\n"
-      "\u00a0\"Store\": \"0123456789ABCDEF0123456789abcdef\", \"NODE\": \"B\", /* a\r\n b */\r\n"
-      "\"nodes\": {\"b\": {\"Peer\": \"h:1 \", \"URL\": \"HTTPS://h:2/#\"},}, \"lease\": \"1 min\",\r\n"
-      "\"etcd\": {\"endpoints\": [\"h:3\",], \"ca\": \"~/ca\", \"certificate\": \"\\\"//\", \"key\": \"k\"},}";
+      "\ufeff// \"b\"\r\n{ // the second node\r\n"
+      "\"Store\": \"0123456789ABCDEF0123456789abcdef\", \"NODE\": \"B\", /* a\r\n b */\r\n"
+      "\"nodes\": {\"b\": {\"Peer\": \"h:1 \", \"URL\": \"HTTPS://h:2/#\"}}, \"lease\": \"1 min\",\r\n"
+      "\"etcd\": {\"endpoints\": [\"h:3\"], \"ca\": \"~/ca\", \"certificate\": \"\\\"//\", \"key\": \"k\"}}";
   const auto options = ParseNodeOptions(text);
 
   ASSERT_THAT(options, IsOk());
@@ -83,25 +83,26 @@ TEST(NodeOptionsTest, ReadsAFileAsPeopleWriteIt) {
 
   std::string utf16 = "\xff\xfe";
   for (const char c : std::string(kValid)) utf16 += {c, '\0'};
-  EXPECT_THAT(ParseNodeOptions(utf16), IsOk());
+  EXPECT_THAT(ParseNodeOptions(utf16).status().ToString(), ::testing::HasSubstr("line 1: the text is not UTF-8"));
 }
 
 TEST(NodeOptionsTest, NamesFileLineAndCause) {
   const struct {
     const char *from, *to, *message;
   } cases[] = {
-      {"\"lease\"", "\"Node\"", "line 2: duplicate field Node: it is already set on line 2"},
-      {"\"b\": {", "\"a\": {", "line 4: duplicate field a: it is already set on line 3"},
+      {"\"lease\"", "\"Node\"", "line 2: duplicate field, already set on line 2: Node"},
+      {"\"b\": {", "\"a\": {", "line 4: duplicate field, already set on line 3: a"},
       {"\"etcd\"", "\"ectd\"", "line 5: the file has an unknown field ectd"},
       {"\"node\": \"b\",", "", "line 1: the field node is missing"},
       {"\"4s\"", "\"4\"", "line 2: invalid lease"},
       {"10.0.0.2:7400", "http://10.0.0.2:7400", "line 4: invalid peer"},
       {"127.0.0.1:2379", "a:1,b:2", "line 5: invalid etcd endpoint"},
-      {"]},", "]}", "line 6: invalid JSON: unexpected string literal"},
+      {"]},", "]}", "line 6, column 16: invalid JSON: unexpected string literal"},
       {"\"ca.pem\"", "\u201cca.pem\u201d",
-       "line 6: invalid JSON: unexpected character; text needs plain"},
-      {"[\"127.0.0.1:2379\"]", "[,]", "line 5: invalid JSON"},
-      {"\"etcd\"", "/* \"etcd\"", "line 5: invalid JSON"},
+       "line 6, column 26: invalid JSON: unexpected character; expected plain double quotes"},
+      {"[\"127.0.0.1:2379\"]", "[,]", "line 5, column 26: invalid JSON"},
+      {"\"]}", "\",]}", "line 5, column 43: invalid JSON: an item is missing, or a comma follows"},
+      {"\"etcd\"", "/* \"etcd\"", "line 6, column 77: invalid JSON: invalid comment"},
   };
   for (const auto& [from, to, message] : cases) {
     const auto options = ParseNodeOptionsFile("b.json", absl::StrReplaceAll(kValid, {{from, to}}));

@@ -1,7 +1,7 @@
 #include "storage/text/json_reader.h"
 
 #include <string>
-#include <vector>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
@@ -11,37 +11,57 @@
 namespace repotxn::storage {
 namespace {
 
-// Returns the value as strict JSON, or the line and cause of the fault.
-std::string Reread(const std::string& text, JsonReadOptions options = {}) {
-  options.depth_max = 3;
-  nlohmann::ordered_json value;
-  const auto fault = ReadJson(text, options, &value);
-  return fault ? absl::StrCat(fault->line, ": ", fault->cause) : value.dump();
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+// Returns the value as strict JSON, or the message of the fault.
+std::string Reread(const std::string& text, bool ignore_name_case = false) {
+  const auto value = ReadJson(text, {.depth_max = 3, .ignore_name_case = ignore_name_case});
+  return value.has_value() ? value->dump() : value.error().message;
 }
 
-TEST(JsonReaderTest, TrailingCommasAreAnOption) {
-  const std::string text = "{\"a\": [True, \",]\", /* , */ ], # b\n}";
-  EXPECT_EQ(Reread(text, {.allow_trailing_commas = true}), R"({"a":[true,",]"]})");
-  EXPECT_THAT(Reread(text), ::testing::StartsWith("1: unexpected ']'"));
-  for (const char* const empty : {"[,]", "{,}", "[1,,]", "{\"a\":,}"}) {
-    EXPECT_THAT(Reread(empty, {.allow_trailing_commas = true}), ::testing::StartsWith("1: unexp"));
+TEST(JsonReaderTest, AcceptsCommentsAndAByteOrderMark) {
+  EXPECT_EQ(Reread("\ufeff// a\r{\"a\": [true, \"//\" /* , */ ]\r\n} // b"),
+            R"({"a":[true,"//"]})");
+}
+
+TEST(JsonReaderTest, NamesWhatJsonDoesNotAllow) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"[1,]", "a comma follows the last"},
+      {"{\"a\":1,}", "a comma follows the last"},
+      {"[1] # secret", "// or /* */ for comments"},
+      {"[True]", "in lower case"},
+      {"[\u00a01]", "plain spaces"},
+      {"['secret']", "plain double quotes"},
+      {"[\"secret", "missing closing quote"},
+      {"[1 /* secret", "missing closing '*/'"},
+      {"[\"secret\xe9\"]", "not UTF-8"},
+      {"[1e999]", "out of range"},
+      {"[[[[]]]]", "nested too deeply"},
+  };
+  for (const auto& [text, cause] : cases) {
+    const std::string message = Reread(absl::StrCat("\r\n", text));
+    EXPECT_THAT(message, StartsWith("line 2")) << text;
+    EXPECT_THAT(message, HasSubstr(cause)) << text;
+    EXPECT_THAT(message, ::testing::Not(HasSubstr("secret")));
   }
 }
 
 TEST(JsonReaderTest, LetterCaseOfNamesIsAnOption) {
   const std::string text = "{\"a\":1,\n\"A\":2}";
   EXPECT_EQ(Reread(text), R"({"a":1,"A":2})");
-  EXPECT_EQ(Reread(text, {.ignore_name_case = true}), "2: duplicate field");
+  EXPECT_EQ(Reread(text, /*ignore_name_case=*/true),
+            "line 2: duplicate field, already set on line 1");
 }
 
 TEST(JsonReaderTest, GivesTheLineOfEveryValue) {
-  std::vector<int> lines;
-  Reread("/* a\n */ {\"a\":\n[1\n, {\n\"b\": 2}],\n\"c\": null}", {.lines = &lines});
-  EXPECT_THAT(lines, ::testing::ElementsAre(2, 2, 3, 4, 5, 6));
-}
-
-TEST(JsonReaderTest, PointsToTheStartOfAnUnclosedComment) {
-  EXPECT_EQ(Reread("[1,\n/* a\n2]"), "2: invalid comment; missing closing '*/'");
+  JsonLines lines;
+  const auto root = ReadJson("/* a\n */ {\"a\":\n[1\n, {\n\"b\": 2}],\n\"c\": null}",
+                             {.depth_max = 3, .lines = &lines});
+  ASSERT_TRUE(root.has_value());
+  const nlohmann::ordered_json& a = root->at("a");
+  EXPECT_EQ(lines,
+            (JsonLines{{&a, 2}, {&a[0], 3}, {&a[1], 4}, {&a[1].at("b"), 5}, {&root->at("c"), 6}}));
 }
 
 }  // namespace
