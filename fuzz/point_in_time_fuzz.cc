@@ -1,6 +1,4 @@
 // An accepted point has a text that names the same point at another time and without a time zone.
-// An accepted TZ rule finds each time again from what its clock shows.
-#include <algorithm>
 #include <cstdint>
 #include <cstdlib>
 
@@ -9,15 +7,12 @@
 #include "admin/base/point_in_time.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using repotxn::admin::LocalZone;
   using repotxn::admin::ParsePointInTime;
   const absl::string_view text(reinterpret_cast<const char*>(data), size);
   const absl::Time now = absl::FromUnixSeconds(1'772'375'400);
-  if (const auto zone = LocalZone::FromRule(text); zone.ok()) {
-    const auto times = zone->TimesOf(zone->ClockAt(now));
-    if (std::count(times.begin(), times.end(), now) != 1) std::abort();
-  }
-  const auto point = ParsePointInTime(text, now, LocalZone::FromRule("CET-1CEST,M3.5.0,M10.5.0/3"));
+  static const bool has_zone = setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1) == 0;
+  if (!has_zone) std::abort();
+  const auto point = ParsePointInTime(text, now, repotxn::admin::LocalTimes::kOfProcess);
   const auto zoned = repotxn::admin::ParseZonedTime(text);
   if (zoned && std::abs(zoned->offset) >= 24 * 3600) std::abort();
   if (!point.ok()) return 0;

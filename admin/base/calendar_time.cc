@@ -1,228 +1,229 @@
 #include "admin/base/calendar_time.h"
 
+#include <regex.h>
+
 #include <algorithm>
-#include <cstdint>
-#include <initializer_list>
+#include <cstdlib>
+#include <cstring>
+#include <ctime>
+#include <set>
 #include <string>
-#include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "absl/time/civil_time.h"
+#include "storage/base/check.h"
+#include "storage/os/c_locale.h"
 #include "storage/status_macros.h"
 #include "storage/text/text_file.h"
 
 namespace repotxn::admin {
 namespace {
 
-// What a text says. Each part may be given once.
-struct CalendarFields {
-  std::optional<int> year, month, day;
-  std::optional<int> weekday;  // From Monday.
-  std::optional<int> days_ago;
-  std::optional<int> hour;
-  int minute = 0, second = 0;
-  absl::Duration fraction;
-  std::optional<bool> is_afternoon;
-  std::optional<int> offset;
-  std::optional<std::string> abbreviation;
+constexpr const char* kDigits = "0123456789";
+constexpr const char* kCapitals = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-  bool is_complete() const {
-    if (is_afternoon && !hour) return false;
-    if (year && month && day) return !days_ago;
-    return hour && !year && !month && !day && !weekday;
-  }
+// What stands before and after the time of day, as formats of strptime(). No format has both the
+// day and the month as numbers before the year, because countries differ on their order.
+struct DateFormat {
+  const char* before;
+  const char* after = "";
+  std::optional<int> days_ago = std::nullopt;  // Only if there is no date.
+};
+constexpr DateFormat kDateFormats[] = {
+    {"%Y-%m-%dT"}, {"%Y-%m-%d"},     {"%b %d", "%Y"},      {"%d %b", "%Y"},      {"%b %d %Y"},
+    {"%d %b %Y"},  {"TODAY", "", 0}, {"YESTERDAY", "", 1}, {"", "YESTERDAY", 1}, {"", "", 0}};
+constexpr const char* kClockFormats[] = {"%I:%M:%S %p",  "%I:%M %p", "%I %p",
+                                         " %p %I:%M:%S", "%H:%M:%S", "%H:%M"};
+
+struct CalendarFields {
+  std::tm parts{};
+  std::optional<int> weekday, days_ago, offset;
+  bool has_clock = false;
+  absl::Duration fraction;
+  std::string abbreviation;
 };
 
-// The position of the name that `word` is, or abbreviates to at least three letters.
-std::optional<int> FindCalendarName(absl::string_view word,
-                                    std::initializer_list<absl::string_view> names) {
-  for (const absl::string_view& name : names) {
-    if (word.size() >= 3 && absl::StartsWith(name, word)) {
-      return static_cast<int>(&name - names.begin());
-    }
+// Advances `text` over `format`. A match may not end inside a number or a word.
+bool TakeFormat(const char*& text, const char* format, std::tm* parts) {
+  std::tm read = *parts;
+  const char* const end = strptime(text, format, &read);
+  if (end == nullptr) return false;
+  if (end != text && (std::strspn(end - 1, kDigits) > 1 || std::strspn(end - 1, kCapitals) > 1)) {
+    return false;
+  }
+  text = end + std::strspn(end, " ");
+  *parts = read;
+  return true;
+}
+
+void TakeClock(const char*& text, CalendarFields* fields) {
+  for (const char* format : kClockFormats) {
+    if (!TakeFormat(text, format, &fields->parts)) continue;
+    fields->has_clock = true;
+    if (!absl::EndsWith(format, "%S") || (*text != '.' && *text != ',')) return;
+    const absl::string_view digits(text + 1, std::strspn(text + 1, kDigits));
+    absl::ParseDuration(absl::StrCat("0.", digits.substr(0, 9), "s"), &fields->fraction);
+    text = digits.end() + std::strspn(digits.end(), " ");
+    return;
+  }
+}
+
+bool TakeZone(const char*& text, CalendarFields* fields) {
+  std::tm zone{};
+  if (fields->offset || !fields->abbreviation.empty()) return false;
+  // In 2026-03-01-14:30, the end is more likely a time of day than an offset.
+  if (*text == '-' && !fields->has_clock && text[-1] != ' ') return false;
+  const size_t letters = std::strspn(text, kCapitals);
+  if (const absl::string_view word(text, letters); letters >= 3 && word != "UTC" && word != "GMT") {
+    fields->abbreviation = std::string(word);
+    return fields->has_clock && TakeFormat(text, fields->abbreviation.c_str(), &zone);
+  }
+  const auto take = [&](const char* format) { return TakeFormat(text, format, &zone); };
+  if (!take("UTC") && !take("GMT") && !take("%z")) return false;
+  fields->offset = static_cast<int>(zone.tm_gmtoff);
+  return std::abs(*fields->offset) < 24 * 3600;
+}
+
+std::optional<CalendarFields> ReadCalendarFields(absl::string_view written) {
+  const std::string whole = absl::StrReplaceAll(
+      absl::AsciiStrToUpper(storage::NormalizeSpaces(storage::StripSpaces(written))),
+      {{", ", " "}});
+  if (absl::StrContains(whole, '\0')) return std::nullopt;
+  // strptime() would read 14:3, which has lost a digit, as 14:03.
+  for (size_t at = whole.find(':'); at != whole.npos; at = whole.find(':', at + 1)) {
+    if (std::strspn(&whole[at + 1], kDigits) != 2) return std::nullopt;
+  }
+  const storage::ScopedCLocale locale;
+  for (const DateFormat& format : kDateFormats) {
+    CalendarFields fields;
+    fields.days_ago = format.days_ago;
+    const char* text = whole.c_str();
+    const auto take = [&](const char* part) { return TakeFormat(text, part, &fields.parts); };
+    if (!format.days_ago && take("%a")) fields.weekday = fields.parts.tm_wday;
+    if (!take(format.before)) continue;
+    TakeClock(text, &fields);
+    if (!fields.has_clock && (format.days_ago || absl::EndsWith(format.before, "T"))) continue;
+    // `date` prints the zone before the year, and Git after it.
+    if (!take(format.after) && !(TakeZone(text, &fields) && take(format.after))) continue;
+    if (*text != '\0' && !(TakeZone(text, &fields) && *text == '\0')) continue;
+    if (format.days_ago || fields.parts.tm_year + 1900 >= 1000) return fields;
   }
   return std::nullopt;
 }
 
-// Reads the parts of lower-case text in any order, which covers the orders of all English locales.
-class CalendarReader {
- public:
-  explicit CalendarReader(absl::string_view text) : rest_(text) {}
-
-  std::optional<CalendarFields> Read() {
-    while (!rest_.empty()) {
-      if (Skip(" ") || Skip(",")) continue;
-      const size_t digits = CountDigits();
-      if (!(digits > 0 ? Numeric(digits) : At('+') || At('-') ? Offset() : Word())) {
-        return std::nullopt;
-      }
-    }
-    return fields_.is_complete() ? std::optional(fields_) : std::nullopt;
-  }
-
- private:
-  template <typename T>
-  static bool SetOnce(std::optional<T>* field, T value) {
-    if (*field) return false;
-    *field = std::move(value);
-    return true;
-  }
-
-  bool At(char c, size_t index = 0) const { return index < rest_.size() && rest_[index] == c; }
-  bool Skip(absl::string_view mark) { return absl::ConsumePrefix(&rest_, mark); }
-  size_t CountDigits() const {
-    return std::min(rest_.find_first_not_of("0123456789"), rest_.size());
-  }
-
-  bool Number(size_t digits, int* value) {
-    if (CountDigits() < digits || !absl::SimpleAtoi(rest_.substr(0, digits), value)) return false;
-    rest_.remove_prefix(digits);
-    return true;
-  }
-  bool TwoDigits(int* value) { return CountDigits() == 2 && Number(2, value); }
-
-  bool Numeric(size_t digits) {
-    int value = 0;
-    if (digits == 4) {
-      return Number(4, &value) && SetOnce(&fields_.year, value) && (!Skip("-") || IsoDate());
-    }
-    if (digits > 2 || !Number(digits, &value)) return false;
-    const absl::string_view next = absl::StripPrefix(rest_, " ");
-    if (At(':') || absl::StartsWith(next, "am") || absl::StartsWith(next, "pm"))
-      return Clock(value);
-    return SetOnce(&fields_.day, value);
-  }
-
-  bool IsoDate() {
-    int month = 0, day = 0, hour = 0;
-    if (!TwoDigits(&month) || !Skip("-") || !TwoDigits(&day)) return false;
-    if (!SetOnce(&fields_.month, month) || !SetOnce(&fields_.day, day)) return false;
-    // Only `date -Ihours` leaves out the minutes, and it prints an offset.
-    return !Skip("t") || (TwoDigits(&hour) && (At(':') || At('+') || At('-')) && Clock(hour));
-  }
-
-  bool Clock(int hour) {
-    if (!SetOnce(&fields_.hour, hour)) return false;
-    if (!Skip(":")) return true;
-    if (!TwoDigits(&fields_.minute)) return false;
-    if (!Skip(":")) return true;
-    if (!TwoDigits(&fields_.second)) return false;
-    if (At(' ', 1) || (!Skip(".") && !Skip(","))) return true;
-    // Digits beyond nanoseconds are dropped.
-    const bool has_digits = CountDigits() > 0;
-    int digit = 0;
-    for (int64_t unit = 100'000'000; Number(1, &digit); unit /= 10) {
-      fields_.fraction += absl::Nanoseconds(unit * digit);
-    }
-    return has_digits;
-  }
-
-  bool Offset() {
-    const int sign = At('-') ? -1 : 1;
-    rest_.remove_prefix(1);
-    int hours = 0, minutes = 0;
-    if (!Number(2, &hours)) return false;
-    if ((Skip(":") || CountDigits() > 0) && !TwoDigits(&minutes)) return false;
-    return hours < 24 && minutes < 60 && !fields_.abbreviation &&
-           SetOnce(&fields_.offset, sign * 60 * (hours * 60 + minutes));
-  }
-
-  bool Word() {
-    const absl::string_view word =
-        rest_.substr(0, rest_.find_first_not_of("abcdefghijklmnopqrstuvwxyz"));
-    rest_.remove_prefix(word.size());
-    if (word == "am" || word == "pm") return SetOnce(&fields_.is_afternoon, word == "pm");
-    if (word == "today") return SetOnce(&fields_.days_ago, 0);
-    if (word == "yesterday") return SetOnce(&fields_.days_ago, 1);
-    if (word == "z" || word == "utc" || word == "gmt") {
-      return !fields_.abbreviation && SetOnce(&fields_.offset, 0);
-    }
-    if (const auto month =
-            FindCalendarName(word, {"january", "february", "march", "april", "may", "june", "july",
-                                    "august", "september", "october", "november", "december"})) {
-      return SetOnce(&fields_.month, *month + 1);
-    }
-    if (const auto weekday = FindCalendarName(
-            word, {"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"})) {
-      return SetOnce(&fields_.weekday, *weekday);
-    }
-    return word.size() >= 3 && fields_.hour && !fields_.offset &&
-           SetOnce(&fields_.abbreviation, absl::AsciiStrToUpper(word));
-  }
-
-  absl::string_view rest_;
-  CalendarFields fields_;
-};
-
+// A leap second counts as the following one, as in Unix time.
 absl::StatusOr<absl::CivilSecond> ClockOfFields(const CalendarFields& fields,
                                                 absl::CivilDay today) {
-  const absl::CivilDay day = fields.year ? absl::CivilDay(*fields.year, *fields.month, *fields.day)
-                                         : today - fields.days_ago.value_or(0);
-  int hour = fields.hour.value_or(0);
-  const bool is_hour_valid = fields.is_afternoon ? hour >= 1 && hour <= 12 : hour <= 23;
-  if (!is_hour_valid || fields.minute > 59 || fields.second > 59 ||
-      (fields.year && (day.month() != fields.month || day.day() != fields.day))) {
+  const std::tm& parts = fields.parts;
+  const absl::CivilDay day =
+      fields.days_ago ? today - *fields.days_ago
+                      : absl::CivilDay(parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday);
+  if (parts.tm_sec > 60 || (!fields.days_ago && day.day() != parts.tm_mday)) {
     return absl::InvalidArgumentError("there is no such date or time of day");
   }
-  if (fields.weekday && *fields.weekday != static_cast<int>(absl::GetWeekday(day))) {
+  if (fields.weekday && *fields.weekday != (static_cast<int>(absl::GetWeekday(day)) + 1) % 7) {
     return absl::InvalidArgumentError("that date is on another day of the week");
   }
-  if (fields.is_afternoon) hour = hour % 12 + (*fields.is_afternoon ? 12 : 0);
-  return absl::CivilSecond(day.year(), day.month(), day.day(), hour, fields.minute, fields.second);
+  return absl::CivilSecond(day.year(), day.month(), day.day(), parts.tm_hour, parts.tm_min,
+                           parts.tm_sec);
 }
 
-std::optional<CalendarFields> ReadCalendarFields(absl::string_view text) {
-  const std::string lower = absl::AsciiStrToLower(storage::NormalizeSpaces(text));
-  return CalendarReader(lower).Read();
+// The C library follows zones and POSIX rules, but takes any other value of TZ for UTC.
+absl::Status CheckProcessZone() {
+  const char* const variable = std::getenv("TZ");
+  const std::string name(absl::StripPrefix(variable != nullptr ? variable : "", ":"));
+  // UTC needs no time zone database.
+  if (absl::TimeZone zone;
+      name.empty() || name == "GMT" || name == "Etc/UTC" || absl::LoadTimeZone(name, &zone)) {
+    return absl::OkStatus();
+  }
+  const std::string pattern = absl::StrReplaceAll(
+      "^{name}{offset}({name}({offset})?(,({day})(/[+-]?[0-9]{1,3}(:[0-5][0-9]){0,2})?){0,2})?$",
+      {{"{name}", "([A-Za-z]{3,}|<[A-Za-z0-9+-]{3,}>)"},
+       {"{offset}", "[+-]?([01]?[0-9]|2[0-4])(:[0-5][0-9]){0,2}"},
+       {"{day}",
+        R"(M([1-9]|1[0-2])\.[1-5]\.[0-6]|0|J?([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5]))"}});
+  regex_t rule;
+  if (regcomp(&rule, pattern.c_str(), REG_EXTENDED | REG_NOSUB) != 0) {
+    return absl::ResourceExhaustedError("not enough memory to check TZ");
+  }
+  const bool is_rule = regexec(&rule, name.c_str(), 0, nullptr, 0) == 0;
+  regfree(&rule);
+  // A rule has both of its dates, or neither.
+  if (is_rule && std::ranges::count(name, ',') != 1) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "TZ is \"", absl::CHexEscape(name),
+      "\": expected an installed zone such as Europe/Berlin, or a rule such as JST-9"));
+}
+
+std::tm LocalParts(absl::Time time) {
+  const std::time_t seconds = absl::ToTimeT(time);
+  std::tm parts{};
+  tzset();
+  [[maybe_unused]] const bool does_year_fit = localtime_r(&seconds, &parts) != nullptr;
+  REPOTXN_DCHECK(does_year_fit);
+  return parts;
+}
+
+absl::StatusOr<absl::Time> LocalTimeOf(absl::CivilSecond clock, absl::string_view abbreviation) {
+  const absl::Time as_utc = absl::FromCivil(clock, absl::UTCTimeZone());
+  std::set<absl::Time> times;
+  // mktime() would choose silently. No zone changes its offset twice within a day.
+  for (const int hours : {-24, 0, 24}) {
+    const auto offset = LocalParts(as_utc + absl::Hours(hours)).tm_gmtoff;
+    const absl::Time time = as_utc - absl::Seconds(offset);
+    if (LocalParts(time).tm_gmtoff == offset) times.insert(time);
+  }
+  const auto has_other_name = [&](absl::Time time) {
+    return !abbreviation.empty() && !absl::EqualsIgnoreCase(LocalParts(time).tm_zone, abbreviation);
+  };
+  if (std::erase_if(times, has_other_name) > 0 && times.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        abbreviation, " is not the local time zone at that time; write an offset such as +01:00"));
+  }
+  if (times.size() == 1) return *times.begin();
+  return absl::InvalidArgumentError(
+      "the local clock skips or repeats this time; add an offset such as +01:00");
 }
 
 }  // namespace
 
 std::optional<ZonedTime> ParseZonedTime(absl::string_view text) {
-  std::optional<CalendarFields> fields = ReadCalendarFields(text);
-  if (!fields || !fields->year || !fields->hour || !fields->offset) return std::nullopt;
-  // RFC 3339 allows a leap second, which Unix time counts as the following one.
-  const int leap = fields->second == 60 ? 1 : 0;
-  fields->second -= leap;
+  const std::optional<CalendarFields> fields = ReadCalendarFields(text);
+  if (!fields || fields->days_ago || !fields->has_clock || !fields->offset) return std::nullopt;
   const absl::StatusOr<absl::CivilSecond> clock = ClockOfFields(*fields, absl::CivilDay());
   if (!clock.ok()) return std::nullopt;
-  const absl::Time time = absl::FromCivil(*clock + leap, absl::FixedTimeZone(*fields->offset));
+  const absl::Time time = absl::FromCivil(*clock, absl::FixedTimeZone(*fields->offset));
   return ZonedTime{time + fields->fraction, *fields->offset};
 }
 
-absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(
-    absl::string_view text, absl::Time now, const absl::StatusOr<LocalZone>& local) {
+absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(absl::string_view text, absl::Time now,
+                                                            LocalTimes local) {
   const std::optional<CalendarFields> fields = ReadCalendarFields(text);
   if (!fields) return std::nullopt;
-  if (!fields->offset) REPOTXN_RETURN_IF_ERROR(local.status());
-  const LocalZone zone = fields->offset ? LocalZone(absl::FixedTimeZone(*fields->offset)) : *local;
-  REPOTXN_ASSIGN_OR_RETURN(const absl::CivilSecond clock,
-                           ClockOfFields(*fields, absl::CivilDay(zone.ClockAt(now))));
-  std::vector<absl::Time> times = zone.TimesOf(clock);
-  if (fields->abbreviation && !times.empty()) {
-    std::erase_if(times, [&](absl::Time time) {
-      return !absl::EqualsIgnoreCase(zone.At(time).abbreviation, *fields->abbreviation);
-    });
-    if (times.empty()) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(*fields->abbreviation,
-                       " is not the local time zone at that time; write an offset such as +01:00"));
-    }
+  if (!fields->offset && local == LocalTimes::kRefused) {
+    return absl::InvalidArgumentError("expected a time zone, such as Z or +01:00");
   }
-  if (times.size() != 1) {
-    return absl::InvalidArgumentError(
-        "the local clock skips or repeats this time; add an offset such as +01:00");
+  if (!fields->offset) REPOTXN_RETURN_IF_ERROR(CheckProcessZone());
+  const absl::TimeZone zone = absl::FixedTimeZone(
+      fields->offset ? *fields->offset : static_cast<int>(LocalParts(now).tm_gmtoff));
+  REPOTXN_ASSIGN_OR_RETURN(const absl::CivilSecond clock,
+                           ClockOfFields(*fields, absl::ToCivilDay(now, zone)));
+  absl::Time time = absl::FromCivil(clock, zone);
+  if (!fields->offset) {
+    REPOTXN_ASSIGN_OR_RETURN(time, LocalTimeOf(clock, fields->abbreviation));
   }
   // Whoever types 23:50 shortly after midnight does not mean the present state.
-  if (!fields->year && times.front() > now) {
+  if (fields->days_ago && time > now) {
     return absl::InvalidArgumentError(
         "that time of day is still to come; add \"yesterday\" or a date");
   }
-  return times.front() + fields->fraction;
+  return time + fields->fraction;
 }
 
 }  // namespace repotxn::admin

@@ -8,7 +8,7 @@
 //   Sun, 1 Mar 2026 14:30:00 +0100     RFC 2822
 //   14:30, 2:30pm, yesterday 14:30     today, unless it says otherwise
 //
-// Thread-safe.
+// Thread-safe, provided that nothing modifies the environment.
 #ifndef REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_
 #define REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_
 
@@ -17,18 +17,20 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "admin/base/local_zone.h"
 
 namespace repotxn::admin {
 
+// A server refuses a time without a zone, because it does not know the caller's. The zone of a
+// process is the system's, or in TZ either a name or a POSIX rule such as JST-9.
+enum class LocalTimes : bool { kRefused, kOfProcess };
+
 // Returns nothing if `text` has none of these forms. An abbreviation other than UTC and GMT must be
-// that of `local`, since many stand for several zones.
+// that of the local zone, since many stand for several zones.
 //
-// Errors: kInvalidArgument for a day or time that does not exist, a wrong weekday, a local time
-// that is skipped or repeated, and a time of today that is still to come; that of `local` if it is
-// needed.
+// Errors: kInvalidArgument for a day or time that does not exist, a wrong weekday, a time of today
+// that is still to come, and a local time that is refused, skipped, repeated or of an unknown TZ.
 absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(absl::string_view text, absl::Time now,
-                                                            const absl::StatusOr<LocalZone>& local);
+                                                            LocalTimes local);
 
 struct ZonedTime {
   absl::Time time;

@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "admin/base/calendar_time.h"
 #include "admin/base/position.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -62,8 +61,7 @@ absl::StatusOr<absl::Time> ParseEpochTime(absl::string_view text) {
   return absl::FromUnixSeconds(seconds) + absl::Nanoseconds(nanoseconds);
 }
 
-absl::StatusOr<absl::Time> ParseMoment(absl::string_view text, absl::Time now,
-                                       const absl::StatusOr<LocalZone>& local) {
+absl::StatusOr<absl::Time> ParseMoment(absl::string_view text, absl::Time now, LocalTimes local) {
   const std::string lower = absl::AsciiStrToLower(text);
   if (lower == "now") return now;
   if (lower == "yesterday") return now - absl::Hours(24);
@@ -92,10 +90,6 @@ absl::StatusOr<absl::Time> ParseMoment(absl::string_view text, absl::Time now,
 
 }  // namespace
 
-absl::Status UnknownLocalZone() {
-  return absl::InvalidArgumentError("expected a time zone, such as Z or +01:00");
-}
-
 absl::Status PointInTime::CheckIncarnation(const StoreId& actual) const {
   if (!incarnation || *incarnation == actual) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
@@ -109,7 +103,7 @@ std::string PointInTime::ToString() const {
 }
 
 absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time now,
-                                             const absl::StatusOr<LocalZone>& local) {
+                                             LocalTimes local) {
   text = absl::StripAsciiWhitespace(text);
   PointInTime point;
   absl::string_view number = text;
@@ -133,7 +127,7 @@ absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time 
 }
 
 absl::StatusOr<PointInTime> ParseLocalPointInTime(absl::string_view text) {
-  return ParsePointInTime(text, storage::Clock::System()->Now(), LocalZone::OfProcess());
+  return ParsePointInTime(text, storage::Clock::System()->Now(), LocalTimes::kOfProcess);
 }
 
 absl::StatusOr<std::string> ResolvePointInTime(absl::string_view text) {

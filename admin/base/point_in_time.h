@@ -18,7 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "admin/base/local_zone.h"
+#include "admin/base/calendar_time.h"
 #include "storage/id128.h"
 #include "wal/lsn.h"
 
@@ -38,14 +38,9 @@ struct PointInTime {
   friend bool operator==(const PointInTime&, const PointInTime&) = default;
 };
 
-// The `local` of a server, which does not know the caller's zone.
-absl::Status UnknownLocalZone();
-
-// Returns kInvalidArgument for malformed text, for a local time that `local` skips or repeats, and
-// for any local time if `local` is an error.
-absl::StatusOr<PointInTime> ParsePointInTime(
-    absl::string_view text, absl::Time now,
-    const absl::StatusOr<LocalZone>& local = UnknownLocalZone());
+// Returns kInvalidArgument for malformed text, and the errors of ParseCalendarTime().
+absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time now,
+                                             LocalTimes local = LocalTimes::kRefused);
 
 // For a command line: parses `text` with this machine's clock and time zone.
 absl::StatusOr<PointInTime> ParseLocalPointInTime(absl::string_view text);

@@ -162,6 +162,15 @@ CallOr KeyList(const Arguments& a) {
   }
   return call;
 }
+
+// Says why a text that has the form of a date or a time of day names no moment.
+absl::Status CheckCalendarTime(absl::string_view option, absl::string_view text) {
+  const auto time = admin::ParseCalendarTime(text, absl::Now(), admin::LocalTimes::kOfProcess);
+  if (time.ok()) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("invalid value for ", option, ": ", time.status().message()));
+}
+
 CallOr OutcomeCall(const Arguments& a) {
   const bool by_request = a.options.count("request") > 0;
   if (by_request == !a.operands.empty()) {
@@ -169,6 +178,7 @@ CallOr OutcomeCall(const Arguments& a) {
   }
   if (!by_request) return Of("GET", "transactions/" + a.Operand(0), a);
   Call call = Of("GET", "requests", a);
+  REPOTXN_RETURN_IF_ERROR(CheckCalendarTime("--issued-at", a.Option("issued-at")));
   // Only this machine knows the local time zone. The route judges whatever is not a time here.
   const auto point = admin::ParseLocalPointInTime(a.Option("issued-at"));
   const std::string issued_at = point.ok() ? point->ToString() : a.Option("issued-at");
@@ -182,6 +192,7 @@ absl::StatusOr<int64_t> ReadGrace(const std::string& text) {
   const absl::StatusOr<absl::Duration> grace =
       storage::ParseTimeSpan(text, absl::Hours(24) * kGraceDaysMax, storage::BareNumber::kRefused);
   if (grace.ok()) return absl::ToInt64Seconds(absl::Ceil(*grace, absl::Seconds(1)));
+  REPOTXN_RETURN_IF_ERROR(CheckCalendarTime("--expire", text));
   if (const auto time = admin::ParseLocalPointInTime(text).value_or(admin::PointInTime()).time) {
     const absl::Duration age = absl::Now() - *time;
     if (age >= absl::ZeroDuration() && age <= absl::Hours(24) * kGraceDaysMax) {

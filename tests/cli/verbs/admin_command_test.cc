@@ -326,6 +326,10 @@ TEST_P(AdminCommandTest, HousekeepingIsPlannedRunAndTold) {
                              Words{"repo", "show", "demo", "--all"}}) {
     EXPECT_EQ(Run(words).code, ExitCode::kUsage) << words[1] << " " << words.back();
   }
+  for (const Words& words : {Words{"housekeeping", "run", "demo", "--expire", "2026-02-30Z"},
+                             Words{"outcome", "--request", "r", "--issued-at", "2026-02-30Z"}}) {
+    EXPECT_THAT(Run(words).err, ::testing::HasSubstr("no such date")) << words[0];
+  }
 }
 
 TEST_P(AdminCommandTest, HousekeepingThatSomethingStoodInTheWayOfIsNoSuccess) {
