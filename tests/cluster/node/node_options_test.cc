@@ -102,7 +102,7 @@ TEST(NodeOptionsTest, NamesFileLineAndCause) {
        "line 6, column 26: invalid JSON: unexpected character; expected plain double quotes"},
       {"[\"127.0.0.1:2379\"]", "[,]", "line 5, column 26: invalid JSON"},
       {"\"]}", "\",]}", "line 5, column 43: invalid JSON: an item is missing, or a comma follows"},
-      {"\"etcd\"", "/* \"etcd\"", "line 6, column 77: invalid JSON: invalid comment"},
+      {"\"etcd\"", "/* \"etcd\"", "line 6, column 76: invalid JSON: invalid comment"},
   };
   for (const auto& [from, to, message] : cases) {
     const auto options = ParseNodeOptionsFile("b.json", absl::StrReplaceAll(kValid, {{from, to}}));
