@@ -28,7 +28,7 @@ absl::Status InvalidPoint(absl::string_view why) {
 absl::Status MalformedPoint() {
   return InvalidPoint(
       "expected an LSN such as 57, a time such as 2026-03-01T14:30:00Z, 14:30 or @1772375400, or "
-      "an age such as \"2 hours ago\", 5min or 5mo");
+      "an age such as \"2 hours ago\", 5min or 5mo; a date in numbers is YYYY-MM-DD");
 }
 
 bool IsPointNumber(absl::string_view text) {

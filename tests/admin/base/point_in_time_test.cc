@@ -103,6 +103,7 @@ TEST(PointInTimeTest, RefusesWhatIsMalformedOrAmbiguous) {
         "Sun 14:30", "2026-04-31"}) {
     EXPECT_THAT(ParsedPoint(text), ::testing::StartsWith("INVALID_ARGUMENT")) << text;
   }
+  EXPECT_THAT(ParsedPoint("03/01/2026"), ::testing::HasSubstr("YYYY-MM-DD"));
   for (const char* text : {"2026-03-01 14:30", "14:30"}) {
     EXPECT_THAT(ParsedPoint(text, "CET-1", LocalTimes::kRefused),
                 ::testing::HasSubstr("time zone"));
