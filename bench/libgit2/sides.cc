@@ -18,6 +18,7 @@
 #include "bench/support/many_refs.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
+#include "tests/support/descriptor_reader.h"
 
 namespace repotxn::bench {
 namespace {
@@ -88,7 +89,7 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartPeer() {
 // peer_main.cc lists the commands.
 absl::StatusOr<std::string> AskPeer(const storage::ChildProcess& peer, const std::string& command) {
   REPOTXN_RETURN_IF_ERROR(storage::WriteDescriptor(peer.stdin_descriptor(), command + "\n"));
-  auto line = storage::DescriptorReader(peer.stdout_descriptor()).ReadLine(size_t{64} << 20);
+  auto line = testing::DescriptorReader(peer.stdout_descriptor()).ReadLine(size_t{64} << 20);
   if (!line.ok()) return absl::UnavailableError("libgit2_peer did not answer");
   return line;
 }

@@ -12,6 +12,7 @@
 #include "bench/support/logged_errors.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
+#include "tests/support/descriptor_reader.h"
 
 // Linters parse this file without the flags of the benchmarks.
 #ifndef REPOTXND_PATH
@@ -35,7 +36,7 @@ absl::StatusOr<ServerProcess> ServerProcess::Start(const std::string& store,
   auto child = storage::ChildProcess::Start(options);
   close(log);
   REPOTXN_ASSIGN_OR_RETURN(server.child_, std::move(child));
-  const auto line = storage::DescriptorReader(server.child_->stdout_descriptor()).ReadLine(1000);
+  const auto line = testing::DescriptorReader(server.child_->stdout_descriptor()).ReadLine(1000);
   if (!line.ok() || !absl::SimpleAtoi(line->substr(line->rfind(':') + 1), &server.port_)) {
     return absl::UnavailableError("repotxnd did not start: " + server.ReadLog());
   }

@@ -19,8 +19,6 @@
 namespace repotxn::storage {
 namespace {
 
-constexpr size_t kReadBytes = 64 << 10;
-
 // Keeps the SIGPIPE of a write from the process: held back while this lives, and taken out if the
 // write raised it. The embedder's handlers and masks stay as they are.
 class NoSigpipe {
@@ -156,51 +154,6 @@ absl::Status WriteDescriptor(int fd, absl::string_view data) {
 
 absl::StatusOr<bool> WaitReadable(int fd, absl::Duration timeout) {
   return WaitFor(fd, POLLIN, timeout);
-}
-
-absl::StatusOr<bool> DescriptorReader::Fill() {
-  if (consumed_ > 0) {
-    buffer_.erase(0, consumed_);
-    consumed_ = 0;
-  }
-  const size_t old_size = buffer_.size();
-  buffer_.resize(old_size + kReadBytes);
-  const absl::StatusOr<size_t> got =
-      ReadDescriptor(fd_, absl::MakeSpan(buffer_.data() + old_size, kReadBytes));
-  buffer_.resize(old_size + (got.ok() ? *got : 0));
-  REPOTXN_RETURN_IF_ERROR(got.status());
-  return *got > 0;
-}
-
-absl::StatusOr<std::string> DescriptorReader::ReadLine(size_t bytes_max, std::string* unfinished) {
-  size_t searched = 0;  // bytes after consumed_ known to hold no newline
-  while (true) {
-    const size_t newline = buffer_.find('\n', consumed_ + searched);
-    const size_t length = (newline == std::string::npos ? buffer_.size() : newline) - consumed_;
-    if (length > bytes_max) return absl::ResourceExhaustedError("line is too long");
-    if (newline != std::string::npos) {
-      std::string line = buffer_.substr(consumed_, length);
-      consumed_ = newline + 1;
-      return line;
-    }
-    searched = length;
-    REPOTXN_ASSIGN_OR_RETURN(const bool more, Fill());
-    if (!more) {
-      if (unfinished != nullptr) *unfinished = buffer_;
-      buffer_.clear();
-      return absl::OutOfRangeError("end of stream");
-    }
-  }
-}
-
-absl::StatusOr<std::string> DescriptorReader::ReadExactly(size_t size) {
-  while (buffer_.size() - consumed_ < size) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool more, Fill());
-    if (!more) return absl::OutOfRangeError("end of stream");
-  }
-  std::string data = buffer_.substr(consumed_, size);
-  consumed_ += size;
-  return data;
 }
 
 }  // namespace repotxn::storage

@@ -1,8 +1,8 @@
 // Owned descriptors and the few calls on pipes and sockets that the code above needs, so that it
 // includes no system header.
 //
-// Thread-safety: functions are Thread-safe; OwnedDescriptor and DescriptorReader are Externally
-// synchronised by their owner.
+// Thread-safety: functions are Thread-safe; OwnedDescriptor is Externally synchronised by its
+// owner.
 #ifndef REPOTXN_STORAGE_DESCRIPTOR_H_
 #define REPOTXN_STORAGE_DESCRIPTOR_H_
 
@@ -47,26 +47,6 @@ absl::Status WriteDescriptor(int fd, absl::string_view data);
 absl::StatusOr<size_t> WriteSomeDescriptor(int fd, absl::string_view data);
 // Whether a read would not block (data or the end) before `timeout` has passed.
 absl::StatusOr<bool> WaitReadable(int fd, absl::Duration timeout);
-
-// Buffered reading of lines and counted bytes from one descriptor, which it borrows.
-class DescriptorReader {
- public:
-  explicit DescriptorReader(int fd) : fd_(fd) {}
-
-  // Next line without its newline. kOutOfRange at the end (an unfinished last line included:
-  // `*unfinished` gets it when not null), kResourceExhausted when longer than `bytes_max`.
-  absl::StatusOr<std::string> ReadLine(size_t bytes_max, std::string* unfinished = nullptr);
-  // Exactly `size` bytes; kOutOfRange when the end comes first.
-  absl::StatusOr<std::string> ReadExactly(size_t size);
-
- private:
-  // Appends what one read gives; false at the end.
-  absl::StatusOr<bool> Fill();
-
-  const int fd_;
-  std::string buffer_;
-  size_t consumed_ = 0;  // bytes of buffer_ that were handed out
-};
 
 }  // namespace repotxn::storage
 

@@ -13,6 +13,7 @@
 #include "storage/child_process.h"
 #include "storage/os/descriptor.h"
 #include "tests/daemon/served_store.h"
+#include "tests/support/descriptor_reader.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -150,7 +151,7 @@ TEST_F(DaemonProgramTest, SaysWhereItListensAndStopsCleanlyOnASignal) {
     auto child = Start({"serve", "--store", options_.store, "--listen", "127.0.0.1:0",
                         "--create-on-push"});
     ASSERT_NE(child, nullptr);
-    storage::DescriptorReader reader(child->stdout_descriptor());
+    testing::DescriptorReader reader(child->stdout_descriptor());
     const absl::StatusOr<std::string> line = reader.ReadLine(200);
     ASSERT_THAT(line, IsOk());
     ASSERT_THAT(*line, StartsWith("listening on http://127.0.0.1:"));

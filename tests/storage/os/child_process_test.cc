@@ -24,6 +24,7 @@
 #include "storage/os/descriptor.h"
 #include "storage/posix_file_system.h"
 #include "tests/runner/labels.h"
+#include "tests/support/descriptor_reader.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 
@@ -144,7 +145,7 @@ TEST(ChildProcess, StreamsMayCrossOver) {
   EXPECT_EQ(child->stdout_descriptor(), -1);
   ASSERT_OK_AND_ASSIGN(const ExitStatus exit, child->Wait(kPatience));
   EXPECT_TRUE(exit.ok());
-  DescriptorReader reader(pipe.reader.get());
+  testing::DescriptorReader reader(pipe.reader.get());
   EXPECT_THAT(reader.ReadLine(100), IsOkAndHolds("out"));
   EXPECT_THAT(reader.ReadLine(100), IsOkAndHolds("err"));
 }
@@ -281,7 +282,7 @@ TEST(ChildProcess, NothingOfTheGroupSurvives) {
   options.inherited_descriptors = {pipe.writer.get()};
   ASSERT_OK_AND_ASSIGN(auto child, ChildProcess::Start(options));
   pipe.writer.Reset();
-  DescriptorReader reader(child->stdout_descriptor());
+  testing::DescriptorReader reader(child->stdout_descriptor());
   ASSERT_OK_AND_ASSIGN(const std::string line, reader.ReadLine(100));
   int background = 0;
   ASSERT_TRUE(absl::SimpleAtoi(line, &background));
@@ -346,7 +347,7 @@ TEST(ChildProcess, DiesWithItsParent) {
   options.inherited_descriptors = {pipe.writer.get()};
   ASSERT_OK_AND_ASSIGN(const auto parent, ChildProcess::Start(options));
   pipe.writer.Reset();
-  DescriptorReader reader(parent->stderr_descriptor());
+  testing::DescriptorReader reader(parent->stderr_descriptor());
   ASSERT_OK_AND_ASSIGN(const std::string line, reader.ReadLine(100));
   int grandchild = 0;
   ASSERT_TRUE(absl::SimpleAtoi(line, &grandchild)) << line;
@@ -377,28 +378,6 @@ TEST(Descriptor, AWriteWithoutAReaderFailsQuietly) {
   pipe.reader.Reset();
   // SIGPIPE has its default action in tests: it would end the process.
   EXPECT_THAT(WriteDescriptor(pipe.writer.get(), "x"), StatusIs(absl::StatusCode::kUnavailable));
-}
-
-TEST(Descriptor, LinesAndCountedBytesShareOneStream) {
-  ASSERT_OK_AND_ASSIGN(Pipe pipe, MakePipe());
-  ASSERT_OK(WriteDescriptor(pipe.writer.get(), "one\n\n12345three\nunfinished"));
-  pipe.writer.Reset();
-  DescriptorReader reader(pipe.reader.get());
-  EXPECT_THAT(reader.ReadLine(3), IsOkAndHolds("one"));
-  EXPECT_THAT(reader.ReadLine(3), IsOkAndHolds(""));
-  EXPECT_THAT(reader.ReadExactly(5), IsOkAndHolds("12345"));
-  EXPECT_THAT(reader.ReadLine(100), IsOkAndHolds("three"));
-  std::string unfinished;
-  EXPECT_THAT(reader.ReadLine(100, &unfinished), StatusIs(absl::StatusCode::kOutOfRange));
-  EXPECT_EQ(unfinished, "unfinished");
-  EXPECT_THAT(reader.ReadExactly(1), StatusIs(absl::StatusCode::kOutOfRange));
-}
-
-TEST(Descriptor, ALineKeepsItsBound) {
-  ASSERT_OK_AND_ASSIGN(const Pipe pipe, MakePipe());
-  ASSERT_OK(WriteDescriptor(pipe.writer.get(), "12345\n"));
-  DescriptorReader reader(pipe.reader.get());
-  EXPECT_THAT(reader.ReadLine(4), StatusIs(absl::StatusCode::kResourceExhausted));
 }
 
 }  // namespace

@@ -26,6 +26,7 @@
 #include "storage/os/child_spawner.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
+#include "tests/support/descriptor_reader.h"
 #include "tests/support/in_fork.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
@@ -93,7 +94,7 @@ TEST_F(HostProcessTest, AForkedProcessDrawsOtherIdsThanItsParent) {
   draw();
   InFork([&] { EXPECT_OK(WriteDescriptor(pipe.writer.get(), draw() + "\n")); });
   if (IsSkipped() || HasFailure()) return;
-  EXPECT_THAT(DescriptorReader(pipe.reader.get()).ReadLine(100),
+  EXPECT_THAT(testing::DescriptorReader(pipe.reader.get()).ReadLine(100),
               IsOkAndHolds(::testing::Ne(draw())));
 }
 
@@ -117,7 +118,7 @@ TEST_F(HostProcessTest, GrandchildrenEndWithTheProcess) {
   std::unique_ptr<ChildProcess> child;
   InFork([&] {
     ASSERT_OK_AND_ASSIGN(child, Start("sleep 1000 & echo; wait", {pipe.writer.get()}));
-    EXPECT_OK(DescriptorReader(child->stdout_descriptor()).ReadLine(1));
+    EXPECT_OK(testing::DescriptorReader(child->stdout_descriptor()).ReadLine(1));
   });
   EXPECT_TRUE(HoldersEnd(&pipe));
 }
@@ -138,7 +139,7 @@ TEST_F(HostProcessTest, AReleasedGroupOutlivesTheProcess) {
   if (IsSkipped()) return;
   from_job.writer.Reset();
   ASSERT_OK(WriteDescriptor(to_job.writer.get(), "alive\n"));
-  EXPECT_THAT(DescriptorReader(from_job.reader.get()).ReadLine(10), IsOkAndHolds("alive"));
+  EXPECT_THAT(testing::DescriptorReader(from_job.reader.get()).ReadLine(10), IsOkAndHolds("alive"));
 }
 
 TEST_F(HostProcessTest, AScopeEndsOnlyItsOwnChildrenThatInheritADescriptor) {

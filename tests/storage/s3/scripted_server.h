@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
+#include "tests/support/descriptor_reader.h"
 #include "tests/support/require.h"
 
 namespace repotxn::storage::bucket_test {
@@ -72,7 +73,7 @@ class ScriptedServer {
   void Accept() {
     for (int fd = 0; (fd = accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC)) >= 0;) {
       const auto serve = [this, fd] {
-        for (DescriptorReader reader(fd); Serve(fd, reader).ok();) {
+        for (testing::DescriptorReader reader(fd); Serve(fd, reader).ok();) {
         }
         shutdown(fd, SHUT_RDWR);
       };
@@ -81,7 +82,7 @@ class ScriptedServer {
     }
   }
 
-  absl::Status Serve(int fd, DescriptorReader& reader) {
+  absl::Status Serve(int fd, testing::DescriptorReader& reader) {
     std::string head;
     size_t length = 0;
     for (std::string line; line != "\r"; head += line) {
