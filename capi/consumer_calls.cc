@@ -1,4 +1,6 @@
 // Log consumers in the C interface.
+#include <algorithm>
+#include <functional>
 #include <stop_token>
 #include <vector>
 
@@ -10,12 +12,27 @@
 namespace repotxn::capi {
 namespace {
 
-static_assert(REPOTXN_MOVED == static_cast<int>(txn::ConsumedRepositoryChange::Kind::kMoved));
+// C has a coarser view of the catalogue, in the order of the ids. A purge is no change there,
+// because the repository went when it was deleted.
+std::vector<repotxn_repository_change> RepositoryChangesOf(
+    Output& out, std::vector<txn::ConsumedCatalogueChange> catalogue) {
+  using enum txn::ConsumedCatalogueChange::Kind;
+  std::ranges::stable_sort(catalogue, std::less(), &txn::ConsumedCatalogueChange::repository);
+  std::vector<repotxn_repository_change> changes;
+  for (const txn::ConsumedCatalogueChange& change : catalogue) {
+    if (change.kind == kCreated || change.kind == kAdopted) {
+      changes.push_back({REPOTXN_CREATED, ToC(change.repository), out.Bytes(change.path)});
+    } else if (change.kind == kUndeleted || change.kind == kMoved) {
+      changes.push_back({REPOTXN_MOVED, ToC(change.repository), out.Bytes(change.path)});
+    } else if (change.kind == kDeleted) {
+      changes.push_back({REPOTXN_REMOVED, ToC(change.repository), out.Bytes("")});
+    }
+  }
+  return changes;
+}
 
 repotxn_entry EntryOf(Output& out, const txn::ConsumedEntry& entry) {
-  const auto repository = [&](const txn::ConsumedRepositoryChange& c) -> repotxn_repository_change {
-    return {static_cast<int32_t>(c.kind), ToC(c.repository), out.Bytes(c.path)};
-  };
+  const auto repositories = RepositoryChangesOf(out, entry.catalogue_changes);
   const auto ref = [&](const txn::ConsumedRefChange& c) -> repotxn_ref_change {
     return {ToC(c.repository), out.Bytes(c.path), out.Bytes(c.ref), out.RefValue(c.old_value),
             out.RefValue(c.new_value)};
@@ -35,8 +52,8 @@ repotxn_entry EntryOf(Output& out, const txn::ConsumedEntry& entry) {
           .actor = out.Bytes(entry.actor),
           .origin = out.Bytes(entry.origin),
           .push_options = out.Strings(entry.push_options),
-          .repositories = out.Array(entry.repository_changes, repository),
-          .repository_count = entry.repository_changes.size(),
+          .repositories = out.Array(repositories, [](repotxn_repository_change c) { return c; }),
+          .repository_count = repositories.size(),
           .refs = out.Array(entry.ref_changes, ref),
           .ref_count = entry.ref_changes.size(),
           .files = out.Array(entry.file_changes, file),

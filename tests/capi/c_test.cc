@@ -6,6 +6,7 @@
 
 #include <cstring>
 #include <fstream>
+#include <span>
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
@@ -289,6 +290,32 @@ TEST_F(CInterfaceTest, CancellationEndsOnlyItsOwnCalls) {
   C_OK(repotxn_consumer_next(store_, kKey, nullptr, entries.out()));
   ASSERT_EQ(entries->items[0]->ref_count, 1U);
   EXPECT_STREQ(entries->items[0]->refs[0].new_value.oid.hex, tip_.oid.hex);
+}
+
+TEST_F(CInterfaceTest, AConsumerSeesRepositoriesComeAndGo) {
+  C_OK(repotxn_repository_delete(tx_, app_));
+  C_OK(repotxn_tx_commit(tx_, nullptr));
+  Begin();
+  C_OK(repotxn_repository_undelete(tx_, app_, Bytes("group/back")));
+  C_OK(repotxn_tx_commit(tx_, nullptr));
+  auto start = Defaults<repotxn_consumer_options>();
+  start.from_lsn = 1;
+  C_OK(repotxn_consumer_create(store_, kKey, &start));
+
+  Owned<repotxn_entries> entries;
+  C_OK(repotxn_consumer_next(store_, kKey, nullptr, entries.out()));
+
+  using Change = std::pair<int32_t, std::string>;
+  std::vector<Change> changes;
+  for (const repotxn_entry* entry : std::span(entries->items, entries->count)) {
+    for (const auto& change : std::span(entry->repositories, entry->repository_count)) {
+      EXPECT_EQ(std::memcmp(&change.repository, &app_, sizeof app_), 0);
+      changes.emplace_back(change.kind, std::string(change.path.data, change.path.size));
+    }
+  }
+  const std::vector<Change> expected = {
+      {REPOTXN_CREATED, "app"}, {REPOTXN_REMOVED, ""}, {REPOTXN_MOVED, "group/back"}};
+  EXPECT_EQ(changes, expected);
 }
 
 TEST_F(CInterfaceTest, PolicyJudgesAPushOverASocket) {

@@ -19,25 +19,11 @@ constexpr size_t kNameBytesMax = 64;
 constexpr int kEntriesMax = 10'000;
 constexpr int64_t kEntryOverheadBytes = 200;
 
-std::vector<ConsumedRepositoryChange> RepositoryChangesOf(const wal::Manifest& manifest) {
-  std::vector<ConsumedRepositoryChange> changes;
-  for (const wal::Operation& operation : manifest.operations) {
-    if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
-      changes.push_back({ConsumedRepositoryChange::Kind::kCreated, create->id, create->path});
-    } else if (const auto* remove = std::get_if<wal::RemoveRepository>(&operation)) {
-      if (!remove->purge) changes.push_back({ConsumedRepositoryChange::Kind::kRemoved, remove->id, ""});
-    } else if (const auto* move = std::get_if<wal::SetPath>(&operation)) {
-      changes.push_back({ConsumedRepositoryChange::Kind::kMoved, move->id, move->path});
-    }
-  }
-  return changes;
-}
-
 // About what the entry takes; bounds an answer.
 int64_t BytesOf(const ConsumedEntry& entry) {
   size_t bytes = entry.actor.size() + entry.origin.size();
   for (const std::string& option : entry.push_options) bytes += option.size();
-  for (const ConsumedRepositoryChange& change : entry.repository_changes) bytes += change.path.size();
+  for (const auto& change : entry.catalogue_changes) bytes += change.path.size() + change.old_path.size();
   for (const ConsumedRefChange& change : entry.ref_changes) bytes += change.ref.size() + change.path.size();
   for (const auto& change : entry.file_changes) bytes += change.path.size() + (change.content ? change.content->size() : 0);
   for (const auto& change : entry.key_changes) bytes += change.key.size() + (change.value ? change.value->size() : 0);
@@ -214,7 +200,6 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   consumed.actor = manifest.note.actor;
   consumed.origin = manifest.note.origin;
   consumed.push_options = manifest.note.push_options;
-  consumed.repository_changes = RepositoryChangesOf(manifest);
   consumed.catalogue_changes = DecodeCatalogueChanges(manifest);
   for (const wal::RefFormatChange& change : manifest.note.ref_formats) {
     consumed.ref_format_changes.push_back({change.id, change.format});
@@ -229,8 +214,10 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   REPOTXN_ASSIGN_OR_RETURN(consumed.file_changes, DecodeFileChanges(manifest, read));
   REPOTXN_ASSIGN_OR_RETURN(consumed.key_changes, DecodeKeyChanges(manifest));
   std::map<RepositoryId, std::string> paths;
-  for (const ConsumedRepositoryChange& change : consumed.repository_changes) {
-    if (change.kind != ConsumedRepositoryChange::Kind::kRemoved) paths[change.repository] = change.path;
+  for (const ConsumedCatalogueChange& change : consumed.catalogue_changes) {
+    using enum ConsumedCatalogueChange::Kind;
+    if (change.kind == kCreated || change.kind == kAdopted || change.kind == kUndeleted || change.kind == kMoved)
+      paths[change.repository] = change.path;
   }
   const ScopedSnapshot snapshot(state_->registry());
   for (const wal::RefChange& change : manifest.note.ref_changes) {

@@ -90,17 +90,6 @@ struct ConsumedRefChange {
   friend bool operator==(const ConsumedRefChange&, const ConsumedRefChange&) = default;
 };
 
-// A repository that came, went, or has another path. One that is brought back has another path than none: kMoved. Its
-// purge is no change: it went when it was deleted. ConsumedCatalogueChange tells more.
-struct ConsumedRepositoryChange {
-  enum class Kind : uint8_t { kCreated, kRemoved, kMoved };
-  Kind kind = Kind::kCreated;
-  RepositoryId repository;
-  std::string path;  // the new one
-
-  friend bool operator==(const ConsumedRepositoryChange&, const ConsumedRepositoryChange&) = default;
-};
-
 // A change to the repositories, their links or the groups. An entry lists them in the order of `Kind`. They take effect
 // together, so two repositories may swap paths.
 struct ConsumedCatalogueChange {
@@ -174,7 +163,6 @@ struct ConsumedEntry {
   absl::Time created_at;
   std::string actor, origin;
   std::vector<std::string> push_options;
-  std::vector<ConsumedRepositoryChange> repository_changes;
   std::vector<ConsumedRefChange> ref_changes;
   std::vector<ConsumedCatalogueChange> catalogue_changes{};
   std::vector<ConsumedFileChange> file_changes{};

@@ -121,8 +121,8 @@ class ConsumersTest : public ::testing::Test {
   int large_ = 0;
 };
 
-TEST_F(ConsumersTest, IsToldOnceThatARepositoryWentThoughItIsPurgedLater) {
-  using Kind = txn::ConsumedRepositoryChange::Kind;
+TEST_F(ConsumersTest, TellsADeletionFromThePurgeThatFollows) {
+  using Kind = txn::ConsumedCatalogueChange::Kind;
   Create("c");
   ASSERT_TRUE(store().Run({}, [&](Transaction& txn) { return txn.DeleteRepository(id_); }).committed());
   ASSERT_TRUE(store().Run({}, [&](Transaction& txn) { return txn.UndeleteRepository(id_, Path("s")); }).committed());
@@ -131,13 +131,11 @@ TEST_F(ConsumersTest, IsToldOnceThatARepositoryWentThoughItIsPurgedLater) {
   ASSERT_THAT(store().RunBackgroundWork(), IsOk());
   ASSERT_FALSE(*storage::Exists(world_.fs(), txn::layout::RepositoryDirectory(id_)));
 
-  std::vector<txn::ConsumedRepositoryChange> changes;
+  std::vector<Kind> kinds;
   for (const ConsumedEntry& entry : Next("c")) {
-    changes.insert(changes.end(), entry.repository_changes.begin(), entry.repository_changes.end());
+    for (const txn::ConsumedCatalogueChange& change : entry.catalogue_changes) kinds.push_back(change.kind);
   }
-  const std::vector<txn::ConsumedRepositoryChange> expected = {
-      {Kind::kRemoved, id_, ""}, {Kind::kMoved, id_, "s"}, {Kind::kRemoved, id_, ""}};
-  EXPECT_EQ(changes, expected);
+  EXPECT_THAT(kinds, ElementsAre(Kind::kDeleted, Kind::kUndeleted, Kind::kDeleted, Kind::kPurged));
 }
 
 // LOG-23, C093
@@ -177,8 +175,10 @@ TEST_F(ConsumersTest, IsToldOfCreatedRepositoriesWithThePathsTheirEntryGaveThem)
 
   const std::vector<ConsumedEntry> entries = Next("c");
   ASSERT_EQ(entries.size(), 1u);
-  EXPECT_THAT(entries[0].repository_changes,
-              ElementsAre(txn::ConsumedRepositoryChange{txn::ConsumedRepositoryChange::Kind::kCreated, made, "g/new"}));
+  const txn::ConsumedCatalogueChange& created = entries[0].catalogue_changes.back();
+  EXPECT_EQ(created.kind, txn::ConsumedCatalogueChange::Kind::kCreated);
+  EXPECT_EQ(created.repository, made);
+  EXPECT_EQ(created.path, "g/new");
   for (const txn::ConsumedRefChange& change : entries[0].ref_changes) EXPECT_EQ(change.path, "g/new");
 }
 
