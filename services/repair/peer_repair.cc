@@ -93,7 +93,6 @@ struct PeerRepair::PeerListing {
 
 struct PeerRepair::Attempt {
   std::shared_ptr<RepositoryState> state;
-  Refs refs = Refs::kByFile;
   RepositoryInspector::ExactInventory own;
   std::vector<RepositoryId> alternates;
   std::vector<PeerListing> peers;
@@ -109,7 +108,7 @@ struct PeerRepair::Attempt {
                             [&](const PeerListing& peer) { return peer.files.contains(name); });
   }
   bool IsKnownBad(const std::vector<FileDamage>& damage, const std::string& name) const {
-    if (refs == Refs::kByFile || name != kRefsItem) return NamesFile(damage, name);
+    if (name != kRefsItem) return NamesFile(damage, name);
     return own.files.at(name) == kUnreadableItem ||
            absl::c_any_of(damage, [&](const FileDamage& one) {
              return refs::MayBeRefStorage(one.file) && !own.files.contains(one.file);
@@ -137,10 +136,6 @@ PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, Snapshot
       keeper_(keeper),
       source_(root, inspector, replica, link) {}
 
-PeerRepair::Refs PeerRepair::HowRefsAreCompared() const {
-  return root_->format_level() >= wal::kReftableFormatLevel ? Refs::kByContent : Refs::kByFile;
-}
-
 PeerRepair::Result PeerRepair::Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
                                    const objects::ReadPacer& pacer) {
   Result result;
@@ -166,7 +161,6 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   }
   if (!record) return absl::UnavailableError("store has no replicas yet");
   Attempt attempt;
-  attempt.refs = HowRefsAreCompared();
   attempt.majority = static_cast<int64_t>(record->majority());
   attempt.own_vote = record->HasReplica(log->self()) ? 1 : 0;
   attempt.other_replicas = std::ssize(record->replicas) - attempt.own_vote;
@@ -174,9 +168,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
 
   // The usual case ends here, after two small calls and without a lock on any node.
-  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, source_.QuickDigest(id, attempt.refs));
-  const absl::string_view method =
-      attempt.refs == Refs::kByFile ? kScrubDigestMethod : kScrubContentDigestMethod;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, source_.QuickDigest(id));
   const auto has_same_directories = [&](const wal::NodeName& node) {
     const absl::StatusOr<DirectoryNames> theirs = AskForDirectories(link_, node, id);
     return !theirs.ok() || theirs == ListOrdinaryDirectories(*fs_, id);
@@ -186,7 +178,8 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   for (const wal::NodeName& node : record->replicas) {
     if (node != log->self()) {
       REPOTXN_RETURN_IF_ERROR(pacer(0));
-      const auto theirs = link_->Call(node, method, id.bytes(), {}, {}, kScrubDigestTimeout);
+      const auto theirs =
+          link_->Call(node, kScrubDigestMethod, id.bytes(), {}, {}, kScrubDigestTimeout);
       if (theirs.ok()) reachable.push_back(node);
       if (theirs.ok() && *theirs == digest && has_same_directories(node)) ++agreeing;
     }
@@ -202,9 +195,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   attempt.pacer = pacer;
   REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
   REPOTXN_ASSIGN_OR_RETURN(attempt.alternates, inspector_->AlternatesOf(id));
-  REPOTXN_ASSIGN_OR_RETURN(attempt.own,
-                           inspector_->TakeExactInventory(attempt.state.get(), attempt.refs));
-  if (HowRefsAreCompared() != attempt.refs) return absl::AbortedError("format level has risen");
+  REPOTXN_ASSIGN_OR_RETURN(attempt.own, inspector_->TakeExactInventory(attempt.state.get()));
   absl::Status refusal;
   for (const wal::NodeName& node : reachable) {
     auto listing = AskForListing(node, attempt);
@@ -226,8 +217,8 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
     return peer.files.at(kRefsItem) != attempt.own.files.at(kRefsItem);
   };
   // The digest covers peeled ids, which were unknown for a tag whose object was damaged.
-  if (status.ok() && attempt.refs == Refs::kByContent &&
-      result->repaired.size() > repaired_before && absl::c_any_of(attempt.peers, has_other_refs)) {
+  if (status.ok() && result->repaired.size() > repaired_before &&
+      absl::c_any_of(attempt.peers, has_other_refs)) {
     return absl::AbortedError("objects were repaired after the refs had been compared");
   }
   status.Update(RepairPlainFiles(attempt, result));
@@ -264,12 +255,10 @@ absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::Nod
   std::string header(attempt.state->id().bytes());
   wal::Append64(attempt.own.lsn.value(), &header);
   const wal::ByteSink feed = [&](absl::string_view bytes) { return reader.Feed(bytes); };
-  const absl::string_view method =
-      attempt.refs == Refs::kByFile ? kScrubListMethod : kScrubContentListMethod;
-  REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
-                           link_->Call(node, method, header, {}, feed, kScrubTransferTimeout));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string answer, link_->Call(node, kScrubListMethod, header, {},
+                                                                 feed, kScrubTransferTimeout));
   REPOTXN_RETURN_IF_ERROR(reader.Finish());
-  if (attempt.refs == Refs::kByContent && !listing.files.contains(kRefsItem)) {
+  if (!listing.files.contains(kRefsItem)) {
     return absl::DataLossError("invalid response: expected a digest of the refs");
   }
   listing.directories = AskForDirectories(link_, node, attempt.state->id());
@@ -373,7 +362,6 @@ absl::Status PeerRepair::RestoreObjectFile(const Attempt& attempt, const std::st
 absl::Status PeerRepair::RepairByInventory(Attempt* attempt, Result* result) {
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, attempt->state->Inventory());
   if (!inventory) return absl::OkStatus();
-  if (attempt->refs != Refs::kByContent) return absl::AbortedError("format level has risen");
   REPOTXN_ASSIGN_OR_RETURN(auto damage, inspector_->Scan(attempt->state->id(), ScanDepth::kNames));
   const auto is_in_refs = [&](const FileDamage& one) {
     return refs::MayBeRefStorage(one.file) && inventory->Find(one.file) == nullptr;
@@ -592,8 +580,7 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
   }
   if (names.empty()) return absl::UnavailableError("no majority of the nodes has the same files");
   // All refs come from a minority, not only the damaged ones. That must not give it another vote.
-  if (votes < attempt.majority && attempt.refs == Refs::kByContent &&
-      absl::c_linear_search(names, kRefsItem)) {
+  if (votes < attempt.majority && absl::c_linear_search(names, kRefsItem)) {
     REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Add(attempt.state->id()));
   }
   absl::Status replaced = ReplacePlainFiles(attempt, *source, names);
@@ -614,7 +601,7 @@ absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerLis
   RepositoryState* const state = attempt.state.get();
   std::string content;
   const refs::RefBackend* backend = nullptr;  // Set if all refs are replaced.
-  if (attempt.refs == Refs::kByContent && absl::c_linear_search(names, kRefsItem)) {
+  if (absl::c_linear_search(names, kRefsItem)) {
     REPOTXN_ASSIGN_OR_RETURN(content, FetchRefs(attempt, source));
     REPOTXN_ASSIGN_OR_RETURN(backend, BackendOfRefContent(content));
     // Rewriting the refs clears the directories of all backends, ordinary files included.

@@ -15,16 +15,14 @@
 // lists describe the same state. Otherwise the plain files are left for another attempt.
 //
 //   call           header           stream                           answer
-//   scrub.digest   id                                                SHA-256 of the inventory
-//   scrub.list     id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
+//   scrub.digest3  id                                                SHA-256 of the inventory
+//   scrub.list3    id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
 //   scrub.read     id, file name    content                          mode (4 bytes)
 //   scrub.dirs     id               names (directory_vote.h)
-//
-// From format level 3 on, equal refs can lie in different files. All refs are then one item of the
-// inventory, and are replaced together. The level of the node that asks decides:
-//
-//   scrub.digest3, scrub.list3      as above, for TakeInventoryByContent()
 //   scrub.refs     id               ref_content.h
+//
+// Equal refs can lie in different files, so all refs are one item of the inventory, and are
+// replaced together.
 //
 // A new file is verified and synced before it is renamed into place. A crash leaves some files
 // repaired and the others for the next scrub.
@@ -70,9 +68,6 @@ class PeerRepair {
  private:
   struct PeerListing;
   struct Attempt;
-  using Refs = RepositoryInspector::Refs;
-
-  Refs HowRefsAreCompared() const;
 
   absl::Status CompareAndRepair(const RepositoryId& id, const std::vector<FileDamage>& damage,
                                 const objects::ReadPacer& pacer, Result* result);

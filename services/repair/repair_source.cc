@@ -17,9 +17,9 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::string_view kScrubMethods[] = {
-    kScrubDigestMethod,      kScrubListMethod, kScrubReadMethod,       kScrubContentDigestMethod,
-    kScrubContentListMethod, kScrubRefsMethod, kScrubDirectoriesMethod};
+constexpr absl::string_view kScrubMethods[] = {kScrubDigestMethod, kScrubListMethod,
+                                               kScrubReadMethod, kScrubRefsMethod,
+                                               kScrubDirectoriesMethod};
 constexpr size_t kScrubRefsPieceBytes = 1 << 20;
 constexpr absl::Duration kScrubCatchUpTimeout = absl::Seconds(2);
 
@@ -57,10 +57,6 @@ absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request
   REPOTXN_ASSIGN_OR_RETURN(const auto id,
                            RepositoryId::FromBytes(header.substr(0, RepositoryId::kBytes)));
   const absl::string_view argument = header.substr(RepositoryId::kBytes);
-  const Refs refs =
-      request.method == kScrubContentDigestMethod || request.method == kScrubContentListMethod
-          ? Refs::kByContent
-          : Refs::kByFile;
   if (request.method == kScrubRefsMethod) {
     REPOTXN_RETURN_IF_ERROR(AnswerRefs(id, reply));
     return std::string();
@@ -72,13 +68,13 @@ absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request
     if (!rows.empty()) REPOTXN_RETURN_IF_ERROR(reply(rows));
     return std::string();
   }
-  if (request.method == kScrubDigestMethod || request.method == kScrubContentDigestMethod) {
+  if (request.method == kScrubDigestMethod) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-    return is_disputed ? std::string() : QuickDigest(id, refs);
+    return is_disputed ? std::string() : QuickDigest(id);
   }
-  if (request.method == kScrubListMethod || request.method == kScrubContentListMethod) {
+  if (request.method == kScrubListMethod) {
     if (argument.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
-    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), refs, reply);
+    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), reply);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto path, layout::RepositoryDirectory(id).Child(argument));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(path));
@@ -92,17 +88,17 @@ absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request
 }
 
 absl::StatusOr<std::string> RepairSource::AnswerList(const RepositoryId& id, wal::Lsn at_least,
-                                                     Refs refs, const wal::ByteSink& reply) {
+                                                     const wal::ByteSink& reply) {
   REPOTXN_RETURN_IF_ERROR(CatchUp(at_least));
   if (!inspector_->state()->inventories()->is_caught_up())
     REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get(), refs));
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get()));
   REPOTXN_RETURN_IF_ERROR(inventory.materialized);
   const wal::LogPosition position = publisher_->committed_position();
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->Scan(id, ScanDepth::kNames));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-  const bool has_refs = refs == Refs::kByFile || inventory.files.at(kRefsItem) != kUnreadableItem;
+  const bool has_refs = inventory.files.at(kRefsItem) != kUnreadableItem;
   const bool is_undamaged =
       !is_disputed && has_refs &&
       absl::c_all_of(damage, [](const FileDamage& one) { return objects::IsObjectFile(one.file); });
@@ -124,8 +120,8 @@ absl::Status RepairSource::AnswerRefs(const RepositoryId& id, const wal::ByteSin
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> RepairSource::QuickDigest(const RepositoryId& id, Refs refs) {
-  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id, refs));
+absl::StatusOr<std::string> RepairSource::QuickDigest(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id));
   return storage::Sha256(EncodeInventory(inventory));
 }
 

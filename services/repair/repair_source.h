@@ -16,18 +16,14 @@
 
 namespace repotxn::txn {
 
-inline constexpr absl::string_view kScrubDigestMethod = "scrub.digest";
-inline constexpr absl::string_view kScrubListMethod = "scrub.list";
+inline constexpr absl::string_view kScrubDigestMethod = "scrub.digest3";
+inline constexpr absl::string_view kScrubListMethod = "scrub.list3";
 inline constexpr absl::string_view kScrubReadMethod = "scrub.read";
-inline constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
-inline constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
 inline constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
 inline constexpr absl::string_view kScrubDirectoriesMethod = "scrub.dirs";
 
 class RepairSource {
  public:
-  using Refs = RepositoryInspector::Refs;
-
   RepairSource(StoreRoot* root, RepositoryInspector* inspector, ReplicaEngine* replica,
                wal::PeerLink* link);
   RepairSource(const RepairSource&) = delete;
@@ -35,7 +31,7 @@ class RepairSource {
   ~RepairSource();
 
   // What this node answers when it is asked for a digest. Errors: those of the file system.
-  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id, Refs refs);
+  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id);
   // Both return kUnavailable if the node does not get there within seconds. At the present end of
   // the log, the disk is not ahead of it any more.
   absl::Status CatchUp(wal::Lsn lsn);
@@ -43,7 +39,7 @@ class RepairSource {
 
  private:
   absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
-  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least, Refs refs,
+  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least,
                                          const wal::ByteSink& reply);
   absl::Status AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply);
 

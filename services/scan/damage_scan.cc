@@ -288,14 +288,8 @@ bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& 
 }
 
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
-                                        const storage::StorePath& repository, PackFilter is_live) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto names, ListRepositoryFiles(fs, repository, is_live));
-  return DigestFiles(fs, repository, names);
-}
-
-absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
-                                                 const storage::StorePath& repository,
-                                                 ObjectFormat format, PackFilter is_live) {
+                                        const storage::StorePath& repository, ObjectFormat format,
+                                        PackFilter is_live) {
   REPOTXN_ASSIGN_OR_RETURN(auto names, ListRepositoryFiles(fs, repository, is_live));
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* backend, BackendForScan(fs, repository));
   if (backend == nullptr) backend = &refs::RefBackend::Of(RefFormat::kFiles);

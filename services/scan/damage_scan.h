@@ -56,14 +56,10 @@ bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& 
 
 // File name to SHA-256. Object files verify themselves and have an empty digest.
 using Inventory = std::map<std::string, std::string>;
+// The files of the refs are replaced by one item, kRefsItem, with the digest of ReadRefContent().
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
-                                        const storage::StorePath& repository, PackFilter is_live);
-
-// The same, except that the files of the refs are replaced by one item, kRefsItem. Its digest is
-// that of ReadRefContent().
-absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
-                                                 const storage::StorePath& repository,
-                                                 ObjectFormat format, PackFilter is_live);
+                                        const storage::StorePath& repository, ObjectFormat format,
+                                        PackFilter is_live);
 
 // The digest of an item that is damaged.
 inline constexpr const char* kUnreadableItem = "unreadable";

@@ -443,30 +443,25 @@ absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
   return chain.size() > 1 && absl::IsFailedPrecondition(lookup.status());
 }
 
-absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id, Refs refs) {
+absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id) {
   const auto is_live = [&](absl::string_view pack) {
     return !state_->condemned().Contains(id, pack);
   };
-  const storage::StorePath directory = layout::RepositoryDirectory(id);
-  if (refs == Refs::kByFile) return TakeInventory(*fs_, directory, is_live);
   // A follower that lags may not know the repository yet. Its inventory is empty in either format.
   const ObjectFormat format = RowOf(id).value_or(RepositoryRow()).format;
-  return TakeInventoryByContent(*fs_, directory, format, is_live);
+  return TakeInventory(*fs_, layout::RepositoryDirectory(id), format, is_live);
 }
 
 absl::StatusOr<RepositoryInspector::ExactInventory> RepositoryInspector::TakeExactInventory(
-    RepositoryState* state, Refs refs) {
+    RepositoryState* state) {
   ExactInventory inventory;
   REPOTXN_RETURN_IF_ERROR(ReadLatched(
       state,
       [&](wal::Lsn lsn, const absl::Status& materialized, PackFilter is_live) -> absl::Status {
         inventory.lsn = lsn;
         inventory.materialized = materialized;
-        REPOTXN_ASSIGN_OR_RETURN(
-            inventory.files,
-            refs == Refs::kByFile
-                ? TakeInventory(*fs_, state->directory(), is_live)
-                : TakeInventoryByContent(*fs_, state->directory(), state->format(), is_live));
+        REPOTXN_ASSIGN_OR_RETURN(inventory.files,
+                                 TakeInventory(*fs_, state->directory(), state->format(), is_live));
         return absl::OkStatus();
       }));
   return inventory;

@@ -55,18 +55,15 @@ class RepositoryInspector {
   // kUnavailable if the log has stopped; those of `pacer`.
   absl::Status AwaitDirectoryWork(const objects::ReadPacer& pacer);
 
-  // How an inventory describes the refs: see TakeInventory() and TakeInventoryByContent().
-  enum class Refs : uint8_t { kByFile, kByContent };
-
   // Whatever is on disk now. It may lag behind the log or mix several states.
-  absl::StatusOr<Inventory> QuickInventory(const RepositoryId& id, Refs refs);
+  absl::StatusOr<Inventory> QuickInventory(const RepositoryId& id);
 
   struct ExactInventory {
     Inventory files;
     wal::Lsn lsn;
     absl::Status materialized;  // Not OK if the directory could not be brought up to `lsn`.
   };
-  absl::StatusOr<ExactInventory> TakeExactInventory(RepositoryState* state, Refs refs);
+  absl::StatusOr<ExactInventory> TakeExactInventory(RepositoryState* state);
 
   Materializer* materializer() const { return applier_->materializer(); }
   CommittedState* state() const { return state_; }
