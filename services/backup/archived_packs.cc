@@ -80,8 +80,6 @@ absl::StatusOr<bool> SegmentEntryWriter::MaySplice(const ArchivedPack& pack) {
                              HasFile(directory_, SegmentPath(incarnation_, pack.segment)));
     if (!exists) return false;
   }
-  // Nodes may share the directory, and a version reads splices if it reads this level.
-  if (splices_.empty()) REPOTXN_RETURN_IF_ERROR(source_->CheckAllRead(wal::kSharingFormatLevel));
   return true;
 }
 

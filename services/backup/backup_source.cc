@@ -9,7 +9,6 @@
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/history_claims.h"
-#include "services/replica/replica_role.h"
 #include "services/scan/copy_walk.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
@@ -55,13 +54,6 @@ absl::StatusOr<std::unique_ptr<Directory>> BackupSource::OpenDirectory(
   REPOTXN_RETURN_IF_ERROR(store.ok() ? storage::MakeRootDirectoryLike(path, *store)
                                      : storage::MakeRootDirectory(path));
   return OpenBackupDirectory(path);
-}
-
-absl::Status BackupSource::CheckAllRead(wal::FormatLevel level) const {
-  if (is_only_copy() || root_->format_level() >= level) return absl::OkStatus();
-  if (!is_replica() || root_->is_closed())
-    return absl::UnavailableError("the other members cannot be asked");
-  return static_cast<ReplicaRole*>(role_)->levels()->CheckMembers(level);
 }
 
 wal::Lsn BackupSource::NewestStarted() const {

@@ -67,8 +67,6 @@ class BackupSource {
   absl::StatusOr<std::unique_ptr<Directory>> OpenDirectory(
       const std::string& location, const storage::CancellationToken& cancel,
       const storage::BucketOptions& options = {}) const;
-  // OK on a single server, and if every member of the cluster reads `level`.
-  absl::Status CheckAllRead(wal::FormatLevel level) const;
   // No later entry has touched a repository so far. It may not be visible yet.
   wal::Lsn NewestStarted() const;
   // No node of the cluster had a later entry when the call began. Only the owner can tell, by

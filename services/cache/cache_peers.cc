@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "services/replica/level_agreement.h"
 #include "services/replica/other_nodes.h"
 #include "services/scan/copy_stream.h"
 #include "storage/base/check.h"
@@ -75,10 +74,6 @@ absl::StatusOr<std::vector<Source>> CachePeers::Disks(const RepositoryId& id,
     });
   }
   return sources;
-}
-
-bool CachePeers::AllRead(wal::FormatLevel level) {
-  return replica_ == nullptr || CheckOtherNodesRead(*replica_->log(), *link_, level).ok();
 }
 
 void CachePeers::Suspect(const RepositoryId& id) {

@@ -61,8 +61,6 @@ class CachePeers {
   // Passes an operator's claim to the members that answer. No node can ask for it, because an image
   // of that node could too.
   void GrantToMembers(const storage::CancellationToken& cancel);
-  // Whether every other node answers that it reads `level`. Readers and joining nodes count too.
-  bool AllRead(wal::FormatLevel level);
 
  private:
   // Members, and nodes that join or only read.

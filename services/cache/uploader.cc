@@ -19,14 +19,11 @@ absl::StatusOr<bool> Uploader::MayShare() {
   const StoreRoot& root = records_->root();
   const absl::Duration now = root.clock()->Monotonic();
   if (const storage::MutexLock lock(&mutex_); now < ask_level_at_) return false;
-  if (root.format_level() >= wal::kSharingFormatLevel ||
-      peers_->AllRead(wal::kSharingFormatLevel)) {
-    absl::Status allowed = records_->AllowSharers();
-    if (allowed.ok()) return true;
-    // A second copy stays for good. That is the price of not waiting for another node, but an error
-    // of the disk is worth a retry.
-    if (!peers_->is_cluster() || storage::ErrnoOf(allowed) != 0) return allowed;
-  }
+  absl::Status allowed = records_->AllowSharers();
+  if (allowed.ok()) return true;
+  // A second copy stays for good. That is the price of not waiting for another node, but an error
+  // of the disk is worth a retry.
+  if (!peers_->is_cluster() || storage::ErrnoOf(allowed) != 0) return allowed;
   const storage::MutexLock lock(&mutex_);
   ask_level_at_ = now + kSharingLevelPause;
   return false;

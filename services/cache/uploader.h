@@ -48,7 +48,7 @@ class Uploader {
     std::optional<RepositoryId> twin{};  // Whose object it shares. Unset if the object is new.
   };
 
-  // Raises the format level if every node reads it. Until then each repository gets its own copy.
+  // Raises the format level. While a member is away for that, each repository gets its own copy.
   absl::StatusOr<bool> MayShare() ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives `upload` an intact object of a twin, if there is one.
   absl::Status FindShared(const RepositoryId& id, Upload* upload,

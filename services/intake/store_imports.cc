@@ -22,7 +22,6 @@
 #include "services/intake/ref_budget.h"
 #include "services/intake/stream_format.h"
 #include "services/intake/unpacked_repository.h"
-#include "services/replica/replica_role.h"
 #include "services/scan/scan_copy.h"
 #include "storage/base/client_message.h"
 #include "storage/log.h"
@@ -39,7 +38,6 @@
 #include "txn/state/file_hold.h"
 #include "txn/state/leftovers.h"
 #include "txn/store.h"
-#include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
 
 namespace repotxn::txn {
@@ -295,18 +293,13 @@ class StoreImports::Job {
     return AcceptIfSupported();
   }
 
-  // kFailedPrecondition if Git or a node of the cluster is too old for the repository.
+  // kFailedPrecondition if Git is too old for the repository.
   absl::Status CheckIsSupported() const {
     // Git also has to read the source, to verify it.
     for (const RefFormat format : {unpacked_.ref_format(), report_.ref_format}) {
       REPOTXN_RETURN_IF_ERROR(RequireGitFor(format));
     }
-    if (!owner_.role_->is_replica()) return absl::OkStatus();
-    // Only the commit may raise the level, because no node can be downgraded afterwards.
-    return static_cast<ReplicaRole*>(owner_.role_)
-        ->levels()
-        ->CheckMembers(
-            std::max(wal::FormatLevelOfPath(path_.text()), wal::FormatLevelOf(report_.ref_format)));
+    return absl::OkStatus();
   }
 
   void RefusePath(absl::string_view why) {

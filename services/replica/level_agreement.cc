@@ -29,31 +29,20 @@ absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level
 absl::Status CheckNodeReads(wal::PeerLink& link, const wal::NodeName& node,
                             wal::FormatLevel level) {
   const auto answer = link.Call(node, kNewestLevelMethod, "", {}, {}, kLevelQueryTimeout);
-  // Release 0.1.0 does not know the method. Neither does a node that is still opening its store.
-  wal::FormatLevel newest = wal::kBaseFormatLevel;
-  if (!absl::IsUnimplemented(answer.status())) {
-    if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
-    if (!absl::SimpleAtoi(*answer, &newest)) {
-      return LevelNotConfirmed(node, level, absl::DataLossError("its answer is not a number"));
-    }
-  }
+  // A node serves the method only once it has opened its store.
+  if (absl::IsUnimplemented(answer.status()))
+    return LevelNotConfirmed(node, level, absl::UnavailableError("it is still starting"));
+  if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
+  wal::FormatLevel newest = 0;
+  if (!absl::SimpleAtoi(*answer, &newest))
+    return LevelNotConfirmed(node, level, absl::DataLossError("its answer is not a number"));
   if (newest >= level) return absl::OkStatus();
   return absl::FailedPreconditionError(
       absl::StrCat("the change needs format level ", level, ", but node ", node.plain().text(),
-                   " reads only level ", newest, ": upgrade that node",
-                   answer.ok() ? "" : ", or wait if it is starting"));
+                   " reads only level ", newest, ": upgrade that node"));
 }
 
 }  // namespace
-
-absl::StatusOr<std::set<wal::NodeName>> CheckOtherNodesRead(wal::SequencedReplicator& log,
-                                                            wal::PeerLink& link,
-                                                            wal::FormatLevel level) {
-  REPOTXN_ASSIGN_OR_RETURN(auto nodes, ReadOtherNodes(log));
-  for (const wal::NodeName& node : nodes)
-    REPOTXN_RETURN_IF_ERROR(CheckNodeReads(link, node, level));
-  return nodes;
-}
 
 LevelAgreement::LevelAgreement(StoreRoot* root, const Replication& replication,
                                wal::SequencedReplicator* log)
@@ -147,18 +136,6 @@ absl::Status LevelAgreement::Note(wal::FormatLevel level, std::vector<wal::Expec
   return sequencer_->Propose(note, kLevelQueryTimeout).status();
 }
 
-absl::Status LevelAgreement::CheckMembers(wal::FormatLevel level) {
-  if (level <= agreed_.load()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
-  if (is_noted) return absl::OkStatus();
-  const auto record = log_->record();
-  if (!record) return absl::UnavailableError("this node does not own the store");
-  for (const wal::NodeName& node : record->replicas) {
-    if (node != log_->self()) REPOTXN_RETURN_IF_ERROR(CheckNodeReads(*link_, node, level));
-  }
-  return absl::OkStatus();
-}
-
 absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
   if (level <= agreed_.load()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
@@ -169,7 +146,10 @@ absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
 }
 
 absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto nodes, CheckOtherNodesRead(*log_, *link_, level));
+  // An old reader could not copy the store afterwards.
+  REPOTXN_ASSIGN_OR_RETURN(const auto nodes, ReadOtherNodes(*log_));
+  for (const wal::NodeName& node : nodes)
+    REPOTXN_RETURN_IF_ERROR(CheckNodeReads(*link_, node, level));
   REPOTXN_RETURN_IF_ERROR(Agree(level));
   // Agree() raises only members, and no entry brings this level to the other nodes.
   return RaiseNodes({nodes.begin(), nodes.end()}, level);

@@ -13,7 +13,6 @@
 #define REPOTXN_TXN_REPLICATION_LEVEL_AGREEMENT_H_
 
 #include <atomic>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -27,13 +26,6 @@ namespace repotxn::txn {
 
 // A node answers with the newest level that it reads, in decimal.
 inline constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
-
-// Returns the nodes of ReadOtherNodes() if each answers that it reads `level`. A level that no
-// commit needs must wait for this, because an old reader could not copy the store afterwards.
-// Changes nothing. The errors are those of LevelAgreement::Agree().
-absl::StatusOr<std::set<wal::NodeName>> CheckOtherNodesRead(wal::SequencedReplicator& log,
-                                                            wal::PeerLink& link,
-                                                            wal::FormatLevel level);
 
 class LevelAgreement {
  public:
@@ -51,8 +43,6 @@ class LevelAgreement {
   absl::Status Agree(wal::FormatLevel level);
   // Agree(), but a level that is not noted yet also needs every reader to read it. The same errors.
   absl::Status AgreeOnOptional(wal::FormatLevel level);
-  // Step 1 alone, so nothing changes. The same errors.
-  absl::Status CheckMembers(wal::FormatLevel level);
   // Steps 1 and 2 for `nodes` and this node. The same errors.
   absl::Status RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level);
   // Steps 1, 2 and 4 for this node's level, before a store gets `members`. The same errors.
