@@ -5,10 +5,12 @@
 #include <vector>
 
 #include "objects/format/indexed_pack.h"
+#include "refs/ref_storage.h"
 #include "services/repair/scrub_schedule.h"
 #include "services/repair/scrubber.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
+#include "services/scan/ref_content.h"
 #include "tests/runner/labels.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/support/prune_all.h"
@@ -300,7 +302,8 @@ class ClusterScrubTest : public ::testing::Test {
       Write(i, stem_ + ".rev", pack.reverse_index);
       ASSERT_THAT(store(i).Checkpoint(), IsOk());
     }
-    good_ = Files(0);
+    good_ = Contents(0);
+    good_files_ = Files(0);
   }
   txn::Store& store(size_t node) { return nodes_.world(node).store(); }
   MemoryFileSystem& fs(size_t node) { return nodes_.world(node).fs(); }
@@ -321,22 +324,34 @@ class ClusterScrubTest : public ::testing::Test {
       files[name] = storage::ReadFile(fs(node), PathOf(name)).value();
     return files;
   }
+  // A repair packs the refs, so they count by their values.
+  std::map<std::string, std::string> Contents(size_t node) {
+    std::map<std::string, std::string> files = Files(node);
+    std::erase_if(files, [](const auto& file) { return refs::MayBeRefStorage(file.first); });
+    files[txn::kRefsItem] =
+        txn::ReadRefContent(fs(node), txn::layout::RepositoryDirectory(id_), ObjectFormat::kSha1)
+            .value_or("unreadable");
+    return files;
+  }
 
   Replicas nodes_{3};
   RepositoryId id_;
   std::string stem_;
-  std::map<std::string, std::string> good_;
+  std::map<std::string, std::string> good_, good_files_;
 };
 
 TEST_F(ClusterScrubTest, RepairsEachFileOnOwnerAndFollower) {
   for (const size_t node : {size_t{0}, size_t{2}}) {
-    for (const auto& [name, content] : good_) {
+    for (const auto& [name, content] : good_files_) {
       for (const Harm harm : kAllHarms) {
         SCOPED_TRACE(absl::StrCat(node, " ", name, " ", static_cast<int>(harm)));
         HarmFile(fs(node), PathOf(name), harm);
         ASSERT_THAT(ScrubAndNameDamage(store(1)), ::testing::IsEmpty());
         ASSERT_THAT(ScrubAndNameDamage(store(node)), ::testing::IsEmpty());
-        ASSERT_EQ(Files(node), good_);
+        ASSERT_EQ(Contents(node), good_);
+        // The next harm needs the loose ref again.
+        ASSERT_THAT(storage::RemoveTree(fs(node), PathOf("packed-refs")), IsOk());
+        Write(node, "refs/heads/main", good_files_["refs/heads/main"]);
       }
     }
   }
@@ -350,7 +365,7 @@ TEST_F(ClusterScrubTest, RestoresAWholePackOrRepositoryDurably) {
   ASSERT_THAT(fs(2).SyncAll(), IsOk());
   EXPECT_THAT(ScrubAndNameDamage(store(2)), ::testing::IsEmpty());
   nodes_.Crash(2);
-  EXPECT_EQ(Files(2), good_);
+  EXPECT_EQ(Contents(2), good_);
 }
 
 TEST_F(ClusterScrubTest, TheOnlyGoodCopyWins) {
@@ -360,7 +375,7 @@ TEST_F(ClusterScrubTest, TheOnlyGoodCopyWins) {
   }
   for (size_t node = 3; node-- > 0;) {
     EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::IsEmpty());
-    EXPECT_EQ(Files(node), good_);
+    EXPECT_EQ(Contents(node), good_);
   }
 }
 
@@ -370,9 +385,9 @@ TEST_F(ClusterScrubTest, AWrongRefWaitsForAMajority) {
   ASSERT_THAT(nodes_.Open(2), IsOk());
   nodes_.Crash(1);
   for (const size_t node : {size_t{0}, size_t{2}}) {
-    EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::ElementsAre("refs/heads/main"));
+    EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::ElementsAre(txn::kRefsItem));
   }
-  EXPECT_EQ(Files(0), good_);
+  EXPECT_EQ(Contents(0), good_);
   EXPECT_EQ(nodes_.world(2).Read(id_, Branch("main")), World::At(2));
 
   ASSERT_THAT(nodes_.Open(1), IsOk());
@@ -413,11 +428,11 @@ TEST_F(ClusterScrubTest, CopyKeepsGoodFilesWhenTheSourceIsDamaged) {
   for (const Harm harm : kAllHarms) {
     for (const std::string& name :
          {stem_ + ".pack", std::string("config"), std::string("refs/heads/main")}) {
-      Write(0, name, good_[name]);
+      Write(0, name, good_files_[name]);
       HarmFile(fs(0), PathOf(name), harm);
     }
     ASSERT_THAT(nodes_.Copy(2, 0, {Node(1)}), IsOk());
-    EXPECT_EQ(Files(2), good_);
+    EXPECT_EQ(Contents(2), good_);
   }
 }
 
@@ -427,7 +442,7 @@ TEST_F(ClusterScrubTest, CopyToAnEmptyDiskFallsBackToAWitness) {
   HarmFile(fs(0), PathOf("refs/heads/main"), Harm::kTruncate);
   HarmFile(fs(0), PathOf("config"), Harm::kDelete);
   ASSERT_THAT(nodes_.Copy(2, 0, {Node(1)}), IsOk());
-  EXPECT_EQ(Files(2), good_);
+  EXPECT_EQ(Contents(2), good_);
 }
 
 TEST_F(ClusterScrubTest, CopyDoesNotBreakATieUntilTheOperatorChooses) {
@@ -447,15 +462,15 @@ TEST_F(ClusterScrubTest, CopyDoesNotBreakATieUntilTheOperatorChooses) {
         for (int i = 0; i < 2; ++i) copy(2, source, {});
         ASSERT_THAT(nodes_.Open(2), IsOk());
         for (size_t node = 0; node < 3; ++node)
-          EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::ElementsAre(name));
-        ASSERT_EQ(Files(0), good_);
+          EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::ElementsAre(txn::kRefsItem));
+        ASSERT_EQ(Contents(0), good_);
 
         nodes_.Crash(repaired);
         copy(repaired, 0, Node(0));
         ASSERT_THAT(nodes_.Open(repaired), IsOk());
         for (size_t node = 0; node < 3; ++node) {
           EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::IsEmpty());
-          ASSERT_EQ(Files(node), good_);
+          ASSERT_EQ(Contents(node), good_);
           EXPECT_FALSE(txn::Disputes(&fs(node)).Contains(id_).value());
         }
       }
@@ -516,7 +531,7 @@ TEST_F(ClusterScrubTest, CopyKeepsTheLastCopyOfAPackUnlessItIsRedundant) {
   ASSERT_EQ(kept.size(), 1u);
   const storage::StorePath backup = txn::layout::LostFound() / kept[0].name;
   EXPECT_EQ(storage::ReadFile(fs(2), backup / PathOf(stem_ + ".pack").text()).value(),
-            good_[stem_ + ".pack"]);
+            good_files_[stem_ + ".pack"]);
 
   nodes_.Crash(1);
   nodes_.world(0).PutObject(id_, MakeLooseObject("blob", "blob"));
