@@ -60,7 +60,7 @@ class Benchmark:
             path.write_text(json.dumps(config))
         self._cluster.start()
         self._tool("cluster", "transfer", self._owner.name)
-        # Inventories need a format level that the cluster takes on only while every member is up.
+        # If a member was still starting at the founding, the first commit raises the format level.
         self._tool("repo", "create", "first")
         header = Path(self._node.store, "STORE")
         wait_for("inventories", lambda: not header.read_text().splitlines()[0].endswith(" 1"), 60)

@@ -17,6 +17,8 @@ Outcome RunInit(const CommandLine& command, const std::string& root, std::ostrea
     return Outcome::Refused(absl::AlreadyExistsError("a store already exists in this directory"));
   txn::StoreOptions options = OpenOptions();
   options.create_if_missing = true;
+  // A new store has no earlier release to go back to.
+  options.take_compact_format = true;
   Outcome outcome = WithStore(root, options, [](txn::Store&) { return Outcome{}; });
   if (outcome.code != ExitCode::kOk) return outcome;
   if (command.json) {

@@ -123,10 +123,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
       {"scrub-rate", SizeValue(&store.scrub_bytes_per_second),
        "maximum bytes per second read by scrubbing"},
       {"object-cache", SizeValue(&store.object_cache_bytes), "memory for inflated objects"},
-      {"inventories", SwitchValue(&store.keep_inventories),
-       "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
       {"compact-format", SwitchValue(&store.take_compact_format),
-       "take format level 7 at the first commit; `--compact-format=off` keeps a downgrade possible"},
+       "take format level 7; `--compact-format=off` keeps a downgrade possible"},
   });
   add_group("backups", {
       {"backup-directory", DirectoryOrBucketValue(&o.backup_directory),

@@ -134,9 +134,6 @@ absl::Status CheckCacheOptions(const ServerOptions& options) {
     return bucket.cache_bytes > 0 ? absl::InvalidArgumentError("--cache-size needs --bucket URL")
                                   : absl::OkStatus();
   }
-  if (!options.store_options.keep_inventories) {
-    return absl::InvalidArgumentError("--bucket cannot be combined with --inventories=off");
-  }
   return admin::CheckPackBucket(bucket.url, options.bucket_endpoint, options.store);
 }
 

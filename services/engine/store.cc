@@ -66,7 +66,6 @@ absl::Status CheckBucketOptions(const StoreOptions& options) {
   ranges.NotNegative("interval", bucket.interval);
   REPOTXN_RETURN_IF_ERROR(ranges.status());
   if (bucket.url.empty() && bucket.bucket == nullptr) return absl::OkStatus();
-  if (!options.keep_inventories) return absl::InvalidArgumentError("a bucket needs inventories, which are turned off");
   return bucket.bucket != nullptr ? absl::OkStatus() : storage::OpenBucket(bucket.url, {.endpoint = bucket.endpoint}).status();
 }
 

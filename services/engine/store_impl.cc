@@ -71,7 +71,7 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
     if (state->condemned().HasRemovedUpTo(repository.id(), committed) && pipeline->FlushLog().ok())
       UnlinkMergedPacks(*state, *applier, repository, committed);
   });
-  if (!root->options().keep_inventories) return;
+  if (root->writes_as_first_release()) return;
   // The adoption has checked the objects, as far as its caller wanted.
   importer.set_after_adoption([this](const RepositoryId& id) {
     const auto alone = [](const RepositoryId&) { return absl::OkStatus(); };
@@ -203,6 +203,8 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
 
   state_->Start(tail);
   if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(ForgetFeatureLevel(*state_->metadata()));
+  if (role_->is_only_copy() && tail.last == wal::Lsn::Zero())
+    REPOTXN_RETURN_IF_ERROR(BeginFeatureLevel(*state_->metadata(), root_.format_level()));
   // In a cluster, a higher level is no sign of a bucket. On a single node the level has to decide,
   // because a rebuilt catalogue lacks the attachment.
   if (root_.format_level() > wal::kBucketFormatLevel) {
@@ -226,7 +228,7 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
   REPOTXN_RETURN_IF_ERROR(state_->inventories()->Open(
       applied,
       {.is_replica = role_->is_replica(),
-       .begins_at_creation = role_->is_only_copy() && root_.options().keep_inventories,
+       .begins_at_creation = role_->is_only_copy() && !root_.writes_as_first_release(),
        .keeps_rows = !role_->is_replica() || root_.format_level() >= wal::kInventoryFormatLevel,
        .changed_ref_files =
            std::bind_front(&FileChecksums::ChangedRefFiles, applier_->checksums_or_hints()),

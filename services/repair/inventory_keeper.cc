@@ -99,7 +99,7 @@ absl::Status InventoryKeeper::Establish(const RepositoryId& id, ScanDepth depth,
 }
 
 absl::Status InventoryKeeper::CheckCanLog() {
-  if (!root_->options().keep_inventories) {
+  if (root_->writes_as_first_release()) {
     return absl::FailedPreconditionError("inventories are turned off");
   }
   // A single node keeps its level until a scan has passed.

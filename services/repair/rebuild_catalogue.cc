@@ -235,8 +235,7 @@ absl::StatusOr<RebuildReport> FinishRebuild(const Environment& environment, Stor
   REPOTXN_ASSIGN_OR_RETURN(const auto deleted, store->ListDeletedRepositories());
   REPOTXN_ASSIGN_OR_RETURN(const std::string notes, storage::ReadFile(fs, RebuildNotes()));
   // A repository that fails its scan is served without an inventory, and `status` lists it.
-  if (const absl::Status taken = store->EstablishInventories();
-      !taken.ok() && options.keep_inventories) {
+  if (const absl::Status taken = store->EstablishInventories(); !taken.ok()) {
     storage::LogWarning(taken.message());
   }
   REPOTXN_RETURN_IF_ERROR(store->Close());

@@ -1,6 +1,5 @@
 #include "services/replica/level_agreement.h"
 
-#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,7 +16,6 @@ namespace {
 constexpr absl::string_view kRaiseLevelMethod = "format.raise_level";
 constexpr absl::Duration kLevelQueryTimeout = absl::Seconds(2);
 constexpr absl::Duration kLevelRaiseTimeout = absl::Seconds(10);
-constexpr absl::Duration kJournalLevelPause = absl::Seconds(10);
 
 absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level,
                                const absl::Status& why) {
@@ -118,6 +116,13 @@ absl::Status LevelAgreement::Found(const std::vector<wal::NodeName>& members) {
   return Note(level, {{log_->keys().record(), std::nullopt}});
 }
 
+absl::Status LevelAgreement::RaiseNewCluster(const std::vector<wal::NodeName>& members) {
+  const wal::FormatLevel level = root_->optional_level();
+  if (level <= root_->format_level()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(RaiseNodes(members, level));
+  return Note(level);
+}
+
 absl::Status LevelAgreement::Restore(const std::vector<wal::NodeName>& members) {
   for (wal::FormatLevel level = root_->format_level(); level > wal::kBaseFormatLevel; --level) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
@@ -145,7 +150,9 @@ absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
   return absl::OkStatus();
 }
 
-absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
+absl::Status LevelAgreement::AgreeOnOptional(wal::FormatLevel level) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+  if (is_noted) return Agree(level);
   // An old reader could not copy the store afterwards.
   REPOTXN_ASSIGN_OR_RETURN(const auto nodes, ReadOtherNodes(*log_));
   for (const wal::NodeName& node : nodes)
@@ -153,27 +160,6 @@ absl::Status LevelAgreement::AgreeWithReaders(wal::FormatLevel level) {
   REPOTXN_RETURN_IF_ERROR(Agree(level));
   // Agree() raises only members, and no entry brings this level to the other nodes.
   return RaiseNodes({nodes.begin(), nodes.end()}, level);
-}
-
-absl::Status LevelAgreement::AgreeOnOptional(wal::FormatLevel level) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
-  return is_noted ? Agree(level) : AgreeWithReaders(level);
-}
-
-void LevelAgreement::TryJournalLevel() {
-  int64_t due = journal_level_due_ns_.load();
-  if (due == INT64_MAX || !root_->options().keep_inventories) return;
-  const absl::Duration begun = root_->clock()->Monotonic();
-  if (absl::ToInt64Nanoseconds(begun) < due ||
-      !journal_level_due_ns_.compare_exchange_strong(due, INT64_MAX))
-    return;
-  if (root_->format_level() >= wal::kJournalFormatLevel ||
-      AgreeWithReaders(wal::kJournalFormatLevel).ok())
-    return;
-  // A silent node costs a timeout each time, which few commits should have to wait for.
-  const absl::Duration spent = root_->clock()->Monotonic() - begun;
-  journal_level_due_ns_.store(
-      absl::ToInt64Nanoseconds(begun + std::max(kJournalLevelPause, 30 * spent)));
 }
 
 }  // namespace repotxn::txn

@@ -47,16 +47,14 @@ class LevelAgreement {
   absl::Status RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level);
   // Steps 1, 2 and 4 for this node's level, before a store gets `members`. The same errors.
   absl::Status Found(const std::vector<wal::NodeName>& members);
-  // The same after the sequencer has lost rows, for the highest level up to this node's that all of
-  // `members` read. They are those that are not given up, and none of them owns the log.
+  // Steps 1, 2 and 4 for StoreRoot::optional_level(), between the founding of an empty store with
+  // `members` and its first owner. The same errors.
+  absl::Status RaiseNewCluster(const std::vector<wal::NodeName>& members);
+  // As Found() after the sequencer has lost rows, for the highest level up to this node's that all
+  // of `members` read. They are those that are not given up, and none of them owns the log.
   absl::Status Restore(const std::vector<wal::NodeName>& members);
-  // Agrees on the level of the payload journal, unless a member or reader is too old or away. No
-  // commit needs that, so only one caller waits, and a failure is followed by a pause. Does nothing
-  // in a store without inventories, which is how an operator keeps its level.
-  void TryJournalLevel();
 
  private:
-  absl::Status AgreeWithReaders(wal::FormatLevel level);
   absl::Status Note(wal::FormatLevel level, std::vector<wal::Expectation> expected = {});
   absl::StatusOr<bool> IsNoted(wal::FormatLevel level);
   absl::Status RaiseMembers(wal::FormatLevel level);
@@ -67,7 +65,6 @@ class LevelAgreement {
   wal::SequencedReplicator* const log_;
   const std::string key_;
   std::atomic<wal::FormatLevel> agreed_{wal::kBaseFormatLevel};
-  std::atomic<int64_t> journal_level_due_ns_{INT64_MIN};  // Monotonic.
 };
 
 }  // namespace repotxn::txn

@@ -89,7 +89,11 @@ absl::Status ReplicaEngine::Found(std::vector<wal::NodeName> replicas) {
   REPOTXN_RETURN_IF_ERROR(role_->levels()->Found(replicas));
   // Where it stands durably: the others begin with a copy of that.
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
-  return log_->Found(std::move(replicas), state_->publisher()->committed_position());
+  const wal::LogPosition start = state_->publisher()->committed_position();
+  REPOTXN_RETURN_IF_ERROR(log_->Found(replicas, start));
+  // If a member is old or still starting, a commit raises the level later.
+  if (start.lsn == wal::Lsn::Zero()) role_->levels()->RaiseNewCluster(replicas).IgnoreError();
+  return absl::OkStatus();
 }
 
 void ReplicaEngine::StepAside() {

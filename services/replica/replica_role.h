@@ -41,7 +41,6 @@ class ReplicaRole final : public NodeRole {
   absl::Status AgreeOnOptionalLevel(wal::FormatLevel level) override {
     return levels_->AgreeOnOptional(level);
   }
-  void TryJournalLevel() override { levels_->TryJournalLevel(); }
   void AddCheckpointRows(storage::MetadataBatch* rows) override {
     memory_->AddHistory(log_->history(), rows);
   }

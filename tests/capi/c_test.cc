@@ -310,7 +310,7 @@ TEST_F(CInterfaceTest, AConsumerSeesRepositoriesComeAndGo) {
   for (const repotxn_entry* entry : std::span(entries->items, entries->count)) {
     for (const auto& change : std::span(entry->repositories, entry->repository_count)) {
       EXPECT_EQ(std::memcmp(&change.repository, &app_, sizeof app_), 0);
-      changes.emplace_back(change.kind, std::string(change.path.data, change.path.size));
+      changes.emplace_back(change.kind, std::string(change.path.data, change.path.length));
     }
   }
   const std::vector<Change> expected = {

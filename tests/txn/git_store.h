@@ -15,6 +15,7 @@
 #include "objects/git_child.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
+#include "storage/posix_file_system.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/world.h"
@@ -59,6 +60,11 @@ class GitStore {
     auto opened = txn::Store::Open(git_.path() + "/store", options);
     ASSERT_THAT(opened, IsOk());
     store_ = *std::move(opened);
+  }
+  // New repositories then get no inventory.
+  void OpenAsFirstRelease() {
+    ASSERT_OK_AND_ASSIGN(own_fs_, storage::OpenPosixFileSystem(git_.path() + "/store"));
+    ASSERT_OK_AND_ASSIGN(store_, txn::Store::Open({.file_system = own_fs_.get(), .writes_as_first_release = true}, Options()));
   }
   // Over the store's directory as `fs` shows it, which must outlive the store.
   void OpenOn(storage::FileSystem* fs, storage::Clock* clock = nullptr, const txn::StoreOptions& options = Options()) {
@@ -141,6 +147,7 @@ class GitStore {
  private:
   const ObjectFormat format_;
   GitSandbox git_;
+  std::unique_ptr<storage::FileSystem> own_fs_;
   std::unique_ptr<txn::Store> store_;
 };
 

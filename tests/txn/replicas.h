@@ -42,18 +42,35 @@ class Replicas {
     Connect(node);
     nodes_[node]->replication.is_reader = true;
   }
-  // Nodes that are opened from now on give repositories no inventory, as in a cluster with a released node.
+  // Nodes that are opened from now on give repositories no inventory, and take no level that no commit needs.
   void KeepNoInventories() { keeps_inventories_ = false; }
-  // Nodes that are opened from now on raise the format level only for the features that need it.
+  void KeepInventories() { keeps_inventories_ = true; }
+  // The node answers that it reads no level above `level`, until it is opened again.
+  void LetRead(size_t node, wal::FormatLevel level) {
+    link(node)->Serve("format.newest_level", [level](const auto&...) { return absl::StatusOr<std::string>(absl::StrCat(level)); });
+  }
+  // Founds a store at level 1, as old releases did. The nodes then run with today's defaults.
+  absl::Status FoundAtBaseLevel() {
+    KeepNoInventories();
+    for (size_t i = 0; i < nodes_.size(); ++i) REPOTXN_RETURN_IF_ERROR(Open(i));
+    REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
+    KeepInventories();
+    for (size_t i = 0; i < nodes_.size(); ++i) {
+      world(i).Drop();
+      REPOTXN_RETURN_IF_ERROR(Open(i));
+    }
+    return replica(0).TakeOver();
+  }
+  // Nodes that are opened from now on do not raise the format level to that of the compact format.
   void TakeNoCompactFormat() { takes_compact_format_ = false; }
   absl::Status Open(size_t node, txn::StoreOptions options = World::Options()) {
     options.take_compact_format &= takes_compact_format_;
-    options.keep_inventories &= keeps_inventories_;
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
     member.faulty.push_back(std::make_unique<FaultFileSystem>(&member.world.fs()));
-    return member.world.OpenIn({&faulty(node), &member.world.clock(), &member.world.random(), &member.replication},
-                               options);
+    txn::Environment environment{&faulty(node), &member.world.clock(), &member.world.random(), &member.replication};
+    environment.writes_as_first_release = !keeps_inventories_;
+    return member.world.OpenIn(environment, options);
   }
   // Makes the disk of a node that is not open a copy of another's.
   absl::StatusOr<txn::CopiedStore> Copy(size_t node, size_t from, const std::vector<wal::NodeName>& witnesses = {}) {

@@ -104,7 +104,7 @@ class World {
     return options;
   }
 
-  // From the next opening on, new repositories are like those of a release without inventories.
+  // From the next opening on, the store writes as a release without inventories did.
   void KeepNoInventories() { keeps_inventories_ = false; }
   // From the next opening on, the format level rises only for the features that need it.
   void TakeNoCompactFormat() { takes_compact_format_ = false; }
@@ -114,9 +114,10 @@ class World {
   }
   absl::Status OpenIn(const txn::Environment& environment, const txn::StoreOptions& options = Options()) {
     txn::StoreOptions chosen = options;
-    chosen.keep_inventories = options.keep_inventories && keeps_inventories_;
     chosen.take_compact_format = options.take_compact_format && takes_compact_format_;
-    auto store = txn::Store::Open(environment, chosen);
+    txn::Environment seams = environment;
+    seams.writes_as_first_release |= !keeps_inventories_;
+    auto store = txn::Store::Open(seams, chosen);
     if (!store.ok()) return store.status();
     store_ = *std::move(store);
     return absl::OkStatus();

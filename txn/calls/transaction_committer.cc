@@ -227,7 +227,7 @@ absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const StagedChanges&
   REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest,
                            BuildManifest(*root_, changes, cleanup->payload.get()));
   EntryLevels levels{.required = wal::FormatLevelOf(manifest)};
-  if (logs_inventories && root_->options().keep_inventories && pipeline_->is_replicated()) {
+  if (logs_inventories && pipeline_->is_replicated()) {
     const bool had_none = manifest.note.inventories.empty();
     LogNewInventories(changes, *pipeline_, &manifest.note);
     levels.has_optional_inventories = had_none && !manifest.note.inventories.empty();
@@ -239,8 +239,6 @@ absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const StagedChanges&
     cleanup->created.push_back(operation.id);
   cleanup->manifest_bytes = commit->prepared.body_payload.size;
   REPOTXN_RETURN_IF_ERROR(prepared);
-  levels.has_payload = cleanup->payload != nullptr && pipeline_->is_replicated() &&
-                       !cleanup->payload->files().empty();
   return levels;
 }
 

@@ -323,7 +323,7 @@ class RepackStaging {
       return absl::FailedPreconditionError(absl::StrCat(
           "cannot prune objects while repository ", user.ToHex(), " has no inventory: ",
           row && row->is_removed() ? "it is deleted, so purge or undelete it"
-                                   : "let a server without --inventories=off take one; `status` tells what is in the way"));
+                                   : "let a server take one; `status` tells what is in the way"));
     }
     return absl::OkStatus();
   }

@@ -147,43 +147,59 @@ absl::Status CommitPipeline::RequireFormatLevel(wal::FormatLevel level) {
   return absl::OkStatus();
 }
 
-absl::Status CommitPipeline::TakeCompactLevel() {
-  if (role_->is_replica()) return role_->AgreeOnOptionalLevel(wal::kCompactFormatLevel);
+absl::Status CommitPipeline::TakeOptionalLevel(wal::FormatLevel level) {
+  if (role_->is_replica()) {
+    absl::Status agreed = role_->AgreeOnOptionalLevel(level);
+    // A node that is too old for the compact format still reads inventories and the journal.
+    if (absl::IsFailedPrecondition(agreed) && level > wal::kJournalFormatLevel &&
+        root_->format_level() < wal::kJournalFormatLevel)
+      agreed.Update(role_->AgreeOnOptionalLevel(wal::kJournalFormatLevel));
+    return agreed;
+  }
+  REPOTXN_DCHECK(level == wal::kCompactFormatLevel);
   const storage::MutexLock lock(&feature_mutex_);
-  const wal::FormatLevel level = root_->format_level();
-  if (level >= wal::kCompactFormatLevel) return absl::OkStatus();
+  const wal::FormatLevel stored = root_->format_level();
+  if (stored >= level) return absl::OkStatus();
   // A write that fails for lack of space would stop the metadata store for a mere optimization.
   REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
-  REPOTXN_RETURN_IF_ERROR(WriteFeatureLevel(*state_->metadata(), level));
-  return root_->RaiseFormatLevel(wal::kCompactFormatLevel);
+  REPOTXN_RETURN_IF_ERROR(WriteFeatureLevel(*state_->metadata(), stored));
+  return root_->RaiseFormatLevel(level);
 }
 
-bool CommitPipeline::IsCompactLevelDue(const PendingCommit& commit) const {
+bool CommitPipeline::IsLevelPauseOver() const {
+  return absl::ToInt64Nanoseconds(root_->clock()->Monotonic()) >= optional_level_due_ns_.load();
+}
+
+bool CommitPipeline::IsOptionalLevelDue(const PendingCommit& commit) const {
   if (is_compact_.load(std::memory_order_acquire)) return false;
-  // Turning inventories off is the older way to keep a store's level.
-  const StoreOptions& options = root_->options();
-  const bool may_raise =
-      !commit.is_of_store && options.take_compact_format && options.keep_inventories;
-  return (may_raise || root_->format_level() >= wal::kCompactFormatLevel) &&
-         absl::ToInt64Nanoseconds(root_->clock()->Monotonic()) >= compact_level_due_ns_.load();
+  const wal::FormatLevel level = root_->format_level();
+  const bool may_raise = !commit.is_of_store && level < root_->optional_level();
+  return (may_raise || level >= wal::kCompactFormatLevel) && IsLevelPauseOver();
 }
 
-bool CommitPipeline::TryCompactLevel() {
+bool CommitPipeline::TryOptionalLevel() {
   constexpr absl::Duration kPauseMin = absl::Seconds(10);
-  const bool has_level = root_->format_level() >= wal::kCompactFormatLevel;
-  int64_t due = compact_level_due_ns_.load();
+  const wal::FormatLevel before = root_->format_level();
+  const wal::FormatLevel level = std::max(before, root_->optional_level());
+  int64_t due = optional_level_due_ns_.load();
   const absl::Duration begun = root_->clock()->Monotonic();
   if (absl::ToInt64Nanoseconds(begun) < due ||
-      !compact_level_due_ns_.compare_exchange_strong(due, std::numeric_limits<int64_t>::max()))
+      !optional_level_due_ns_.compare_exchange_strong(due, std::numeric_limits<int64_t>::max()))
     return false;
-  if (!TakeCompactLevel().ok()) {
+  if (!TakeOptionalLevel(level).ok()) {
     // A silent node costs a timeout each time, which few commits should have to wait for.
     const absl::Duration spent = root_->clock()->Monotonic() - begun;
-    compact_level_due_ns_.store(absl::ToInt64Nanoseconds(begun + std::max(kPauseMin, 30 * spent)));
+    optional_level_due_ns_.store(absl::ToInt64Nanoseconds(begun + std::max(kPauseMin, 30 * spent)));
     return false;
   }
-  REPOTXN_DCHECK(root_->format_level() >= wal::kCompactFormatLevel);
-  if (!has_level) {
+  REPOTXN_DCHECK(root_->format_level() >= level);
+  if (level < wal::kCompactFormatLevel) {
+    // Another owner may yet raise this node, which then uses the compact format too.
+    optional_level_due_ns_.store(due);
+    return false;
+  }
+  // Nobody takes a store without entries back to an earlier release.
+  if (before < level && state_->committed_lsn() > wal::Lsn::Zero()) {
     storage::LogInfo(absl::StrCat("raised the store to format level ", wal::kCompactFormatLevel,
                                   ", which release 0.7.0 cannot open"));
   }
@@ -196,8 +212,8 @@ std::string CommitPipeline::EncodeForLog(const wal::Manifest& manifest) const {
 }
 
 bool CommitPipeline::MayLogInventories() const {
-  return refusal().ok() &&
-         absl::ToInt64Nanoseconds(root_->clock()->Monotonic()) >= inventory_level_due_ns_.load();
+  return !root_->writes_as_first_release() && refusal().ok() &&
+         (root_->format_level() >= wal::kInventoryFormatLevel || IsLevelPauseOver());
 }
 
 absl::Status CommitPipeline::ForeseeRefusal(const PendingCommit& commit) {
@@ -214,26 +230,23 @@ absl::StatusOr<bool> CommitPipeline::RaiseLevelsFor(const EntryLevels& levels,
                                       ? std::max(levels.required, wal::kInventoryFormatLevel)
                                       : levels.required;
   const wal::FormatLevel level = root_->format_level();
-  bool wants_journal = levels.has_payload && role_->is_replica() &&
-                       root_->options().keep_inventories && level < wal::kJournalFormatLevel;
-  bool wants_compact = IsCompactLevelDue(*commit);
-  if (needed > level || wants_journal || wants_compact) {
+  bool wants_optional = IsOptionalLevelDue(*commit);
+  if (needed > level || wants_optional) {
     if (absl::Status refused = ForeseeRefusal(*commit); !refused.ok()) {
       if (needed > level) return refused;
       // The reservation finds the same, and also tells the next attempt where to stand in line.
-      wants_journal = wants_compact = false;
+      wants_optional = false;
     }
   }
   // This is the only raise that can refuse the commit, so it is the first.
   REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(levels.required));
-  if (levels.has_optional_inventories && !RequireFormatLevel(wal::kInventoryFormatLevel).ok()) {
-    constexpr absl::Duration kPause = absl::Seconds(10);
-    inventory_level_due_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic() + kPause));
+  const bool has_become_compact = wants_optional && TryOptionalLevel();
+  // This node's level is not enough, because an interrupted agreement may have raised it alone.
+  if (levels.has_optional_inventories && (root_->format_level() < wal::kInventoryFormatLevel ||
+                                          !RequireFormatLevel(wal::kInventoryFormatLevel).ok()))
     return false;
-  }
-  if (wants_journal) role_->TryJournalLevel();
   // An entry is valid in either encoding, and one in a payload file is not worth sending again.
-  if (wants_compact && TryCompactLevel() && !commit->prepared.body_is_payload()) {
+  if (has_become_compact && !commit->prepared.body_is_payload()) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest,
                              wal::DecodeManifest(commit->prepared.body));
     REPOTXN_ASSIGN_OR_RETURN(commit->prepared, wal::PrepareCompactEntry(manifest));
@@ -339,9 +352,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
       reads.whole_repositories.push_back(inventory.id);
     REPOTXN_RETURN_IF_ERROR(PrepareManifest(manifest, reads, &payload, commit.get()));
     REPOTXN_RETURN_IF_ERROR(FillEffectsToPublish(manifest, nullptr, &commit->effects));
-    const EntryLevels levels{.required = wal::FormatLevelOf(manifest),
-                             .has_payload = !payload->files().empty()};
-    return RaiseLevelsFor(levels, commit.get()).status();
+    return RaiseLevelsFor({.required = wal::FormatLevelOf(manifest)}, commit.get()).status();
   };
   if (absl::Status prepared = prepare(); !prepared.ok()) {
     return NotCommitted(manifest.transaction_id, std::move(prepared));

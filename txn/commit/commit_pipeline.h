@@ -32,8 +32,6 @@ struct EntryLevels {
   wal::FormatLevel required = wal::kBaseFormatLevel;
   // It logs inventories that it could do without, and `required` does not count them.
   bool has_optional_inventories = false;
-  // It has payload files, which a cluster sends faster at the level of the journal.
-  bool has_payload = false;
 };
 
 class CommitPipeline {
@@ -58,8 +56,8 @@ class CommitPipeline {
   absl::StatusOr<bool> RaiseLevelsFor(const EntryLevels& levels, PendingCommit* commit);
   // Raises the format level of the store, and of its cluster, for work that precedes its entry.
   absl::Status RequireFormatLevel(wal::FormatLevel level);
-  // Whether an entry should have optional inventories. It is false for a while after
-  // RaiseLevelsFor() has returned false, so that few commits wait for the other nodes.
+  // Whether an entry should have optional inventories. It is false while a cluster lacks their
+  // level and may not try to take it, so that few commits wait for the other nodes.
   bool MayLogInventories() const;
   // Both return kAborted with the conflict if a locked key was written after the snapshot.
   absl::Status CheckFootprint(const PendingCommit& check);
@@ -112,13 +110,15 @@ class CommitPipeline {
   void AddTo(StoreMetrics* metrics) const;
 
  private:
-  // Whether TryCompactLevel() should be called before `commit` is logged.
-  bool IsCompactLevelDue(const PendingCommit& commit) const;
-  // Returns whether entries get the compact encoding from now on. No commit fails for that, only
-  // one waits, and a failure is followed by a pause.
-  bool TryCompactLevel();
-  absl::Status TakeCompactLevel();
-  // Encodes `manifest` as TryCompactLevel() has last allowed.
+  // Whether TryOptionalLevel() should be called before `commit` is logged.
+  bool IsOptionalLevelDue(const PendingCommit& commit) const;
+  bool IsLevelPauseOver() const;
+  // Raises the store to StoreRoot::optional_level(), and returns whether entries get the compact
+  // encoding from now on. No commit fails for that, only one waits, and a failure is followed by a
+  // pause.
+  bool TryOptionalLevel();
+  absl::Status TakeOptionalLevel(wal::FormatLevel level);
+  // Encodes `manifest` as TryOptionalLevel() has last allowed.
   std::string EncodeForLog(const wal::Manifest& manifest) const;
   // What Committer::Reserve() would refuse `commit` with, as far as that is known already.
   absl::Status ForeseeRefusal(const PendingCommit& commit);
@@ -142,12 +142,11 @@ class CommitPipeline {
   std::atomic<int64_t> log_syncs_{0};
   storage::TimeHistogram payload_times_;
   std::atomic<bool> is_compact_{false};
-  std::atomic<int64_t> compact_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
+  std::atomic<int64_t> optional_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
   // Keeps the row of txn/commit/feature_level.h in step with the format level of a single node.
   storage::Mutex feature_mutex_{storage::MutexRank::kMaterializer};
   std::atomic<wal::FormatLevel> noted_feature_level_{wal::kBaseFormatLevel};
   std::unique_ptr<AsyncCommits> async_;  // last, because its threads use the members above
-  std::atomic<int64_t> inventory_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
 };
 
 }  // namespace repotxn::txn

@@ -37,6 +37,12 @@ absl::Status WriteFeatureLevel(storage::MetadataStore& metadata, wal::FormatLeve
   return metadata.Write(batch, storage::MetadataSync::kSynced);
 }
 
+absl::Status BeginFeatureLevel(storage::MetadataStore& metadata, wal::FormatLevel stored) {
+  if (stored < wal::kCompactFormatLevel) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, ReadFeatureRow(metadata));
+  return row ? absl::OkStatus() : WriteFeatureLevel(metadata, wal::kBaseFormatLevel);
+}
+
 absl::Status RaiseFeatureLevel(storage::MetadataStore& metadata, wal::FormatLevel level) {
   REPOTXN_ASSIGN_OR_RETURN(const auto row, ReadFeatureRow(metadata));
   return row && *row < level ? WriteFeatureLevel(metadata, level) : absl::OkStatus();

@@ -2,8 +2,8 @@
 //
 // Nearly every store reaches wal::kCompactFormatLevel, so that level says nothing about reftables
 // or a bucket, and a store that has neither must not pay for them. A single node therefore keeps
-// its former level in a row, and raises that row before it uses a further feature. Without the row,
-// as in a cluster, any feature may be in use.
+// that level in a row, and raises the row before it uses a further feature. Without the row, as in
+// a cluster, any feature may be in use.
 //
 // The caller makes one change at a time. Errors are those of the metadata store.
 #ifndef REPOTXN_TXN_COMMIT_FEATURE_LEVEL_H_
@@ -23,6 +23,8 @@ absl::StatusOr<wal::FormatLevel> ReadFeatureLevel(storage::MetadataStore& metada
                                                   wal::FormatLevel stored);
 // Call it with the store's format level before that becomes compact. Durable on return.
 absl::Status WriteFeatureLevel(storage::MetadataStore& metadata, wal::FormatLevel level);
+// Gives a compact store with an empty log the row, if it lacks one. Durable on return.
+absl::Status BeginFeatureLevel(storage::MetadataStore& metadata, wal::FormatLevel stored);
 // Raises the row to at least `level`, if there is a row. Durable on return.
 absl::Status RaiseFeatureLevel(storage::MetadataStore& metadata, wal::FormatLevel level);
 // For a node of a cluster, which does not keep the row up to date. Not synced. A row that rules out

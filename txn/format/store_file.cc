@@ -17,10 +17,6 @@ constexpr absl::string_view kStoreFileDamaged = "STORE is damaged: restore it fr
 
 }  // namespace
 
-std::string StoreFileContent(const StoreId& id, const StoreId& incarnation) {
-  return StoreFileContent(id, incarnation, wal::kBaseFormatLevel);
-}
-
 std::string StoreFileContent(const StoreId& id, const StoreId& incarnation, wal::FormatLevel level) {
   return absl::StrCat(kFormatPrefix, level, "\nid ", id.ToHex(), "\nincarnation ", incarnation.ToHex(), "\n");
 }

@@ -14,8 +14,6 @@
 
 namespace repotxn::txn {
 
-// At the base level.
-std::string StoreFileContent(const StoreId& id, const StoreId& incarnation);
 std::string StoreFileContent(const StoreId& id, const StoreId& incarnation, wal::FormatLevel level);
 // Reads only the format line. Errors as below.
 absl::StatusOr<wal::FormatLevel> StoreFileLevel(absl::string_view content);

@@ -34,8 +34,6 @@ class NodeRole {
   virtual absl::Status AgreeOnFormatLevel(wal::FormatLevel level) = 0;
   // Adds what the node has to remember of the entries that a checkpoint lets go.
   virtual void AddCheckpointRows(storage::MetadataBatch* /*rows*/) {}
-  // On the owner: lets the cluster journal its payload, once every node can. Rarely waits for them.
-  virtual void TryJournalLevel() {}
   // AgreeOnFormatLevel() for a level that no commit needs, which also waits for old readers.
   virtual absl::Status AgreeOnOptionalLevel(wal::FormatLevel level) {
     return AgreeOnFormatLevel(level);

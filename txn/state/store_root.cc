@@ -54,6 +54,7 @@ StoreRoot::StoreRoot(const Environment& environment, std::shared_ptr<storage::Fi
       clock_(environment.clock),
       random_(environment.random),
       options_(options),
+      writes_as_first_release_(environment.writes_as_first_release),
       space_(fs_, clock_, options.reserve_bytes) {}
 
 StoreRoot::~StoreRoot() = default;
@@ -105,9 +106,11 @@ absl::Status StoreRoot::CreateRoot(const Replication* replication) {
   // Replicas are one store.
   store_id_ = replication != nullptr ? replication->store : storage::NewId<StoreId>(*random_);
   incarnation_ = replication != nullptr ? replication->store : storage::NewId<StoreId>(*random_);
+  // A new node may be about to join a cluster of any level, so only the members can raise it.
+  const wal::FormatLevel level = is_replica_ ? wal::kBaseFormatLevel : optional_level();
   const storage::StorePath temporary = layout::Staging() / "STORE";
   REPOTXN_RETURN_IF_ERROR(
-      storage::WriteFileSynced(*fs_, temporary, StoreFileContent(store_id_, incarnation_)));
+      storage::WriteFileSynced(*fs_, temporary, StoreFileContent(store_id_, incarnation_, level)));
   REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(layout::Repositories()));
   REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(storage::StorePath()));
   REPOTXN_RETURN_IF_ERROR(fs_->Rename(temporary, layout::StoreFile()));
@@ -140,6 +143,7 @@ absl::Status StoreRoot::CheckNotClosed() const {
 }
 
 absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
+  is_replica_ = replication != nullptr;
   REPOTXN_ASSIGN_OR_RETURN(const bool wants_copy, storage::Exists(*fs_, layout::CopyMarker()));
   if (wants_copy)
     return absl::FailedPreconditionError("this node must first copy the store from another node");
@@ -171,7 +175,6 @@ absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
         "store, set \"store\" in every node's cluster file to the id line of its file STORE");
   }
   // Of a store that one node had before: all nodes tell the same.
-  is_replica_ = replication != nullptr;
   if (is_replica_) incarnation_ = store_id_;
   return has_data;
 }
@@ -218,6 +221,12 @@ absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> res
     if (!has(directory)) REPOTXN_RETURN_IF_ERROR(MakeTopDirectory(*fs_, directory));
   }
   return WipeTemporary();
+}
+
+wal::FormatLevel StoreRoot::optional_level() const {
+  if (writes_as_first_release_) return wal::kBaseFormatLevel;
+  if (options_.take_compact_format) return wal::kCompactFormatLevel;
+  return is_replica_ ? wal::kJournalFormatLevel : wal::kBaseFormatLevel;
 }
 
 absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {

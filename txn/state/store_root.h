@@ -46,6 +46,10 @@ class StoreRoot {
   absl::Status RaiseFormatLevel(wal::FormatLevel level) ABSL_LOCKS_EXCLUDED(level_mutex_);
   // The level that STORE is known to record durably.
   wal::FormatLevel format_level() const { return format_level_.load(); }
+  // The level that the store takes although no commit needs it. Call it after Open().
+  wal::FormatLevel optional_level() const;
+  // See Environment.
+  bool writes_as_first_release() const { return writes_as_first_release_; }
 
   bool is_closed() const { return is_closed_.load(); }
   // kUnavailable after Close().
@@ -88,6 +92,7 @@ class StoreRoot {
   storage::Clock* const clock_;
   storage::Random* const random_;
   const StoreOptions options_;
+  const bool writes_as_first_release_;
   DiskSpace space_;
   mutable Leftovers leftovers_;
   StoreId store_id_, incarnation_;

@@ -153,17 +153,14 @@ struct StoreOptions {
   absl::Duration archive_interval = absl::Seconds(10);
   // Bytes of log and payload that are kept for the archive. Beyond this the archive gets a gap.
   int64_t archive_lag_bytes_max = int64_t{16} << 30;
-  // Whether repositories get an inventory (txn/inventory.h). One that has it keeps it in any case. Logging one, for an existing
-  // or adopted repository or in a cluster, raises the format level to 4.
-  bool keep_inventories = true;
   // Period in which the background looks whether a repository lacks its inventory; zero: only EstablishInventories() does.
   absl::Duration inventory_interval = absl::Seconds(5);
-  // Packs in object storage, with this disk as their cache. Needs inventories.
+  // Packs in object storage, with this disk as their cache.
   BucketCacheOptions bucket{};
   // Memory for inflated objects, which all repositories share. Zero: none are kept.
   int64_t object_cache_bytes = 32 << 20;
-  // Whether the first commit raises the format level to 7, which makes commits cheaper, and which release 0.7.0 cannot read.
-  // Needs keep_inventories. A store that has the level uses it in any case.
+  // Whether a new store starts at format level 7, and the first commit raises an older one to it. That level makes commits
+  // cheaper, and release 0.7.0 cannot read it. A store that has the level uses it in any case.
   bool take_compact_format = true;
 };
 
@@ -178,6 +175,8 @@ struct Environment {
   std::function<absl::StatusOr<std::unique_ptr<storage::MetadataStore>>()> open_metadata = nullptr;
   // The caller has written the log for Open() to replay, as a restore does, so its tail is no sign of a crash.
   bool has_prepared_log = false;
+  // For tests that need old data: no repository gets an inventory, and the format level rises only as far as commits need.
+  bool writes_as_first_release = false;
 };
 
 struct BeginOptions {
@@ -484,7 +483,7 @@ class Store {
   absl::StatusOr<InventorySummary> Inventory(const RepositoryPath& path);
   // Logs an inventory for each repository that has none, as the background does: after the deepest scan passes and, in a cluster,
   // a majority agrees. Returns the first error, after trying all: kDataLoss damage; kUnavailable this node does not own the log,
-  // or another does not answer; kFailedPrecondition another node is too old, or keep_inventories is off; kAborted constant writes.
+  // or another does not answer; kFailedPrecondition another node is too old; kAborted constant writes.
   absl::Status EstablishInventories();
   // Logs what this node's disk holds as the inventory, which unblocks the repository, and returns the differences. Durable on
   // success. Open transactions that use the repository are aborted, other nodes adopt the state, and the log archive needs a new

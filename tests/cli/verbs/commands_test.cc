@@ -119,6 +119,9 @@ TEST_F(CommandsTest, ExitCodesTellUsageAbsenceAndRefusalApart) {
   EXPECT_EQ(Run({"verify"}).code, ExitCode::kCannotOpen);
   EXPECT_FALSE(fs::exists(root())) << "a question made a store";
   MakeStore();
+  std::string format;
+  std::getline(std::ifstream(fs::path(root()) / "STORE"), format);
+  EXPECT_EQ(format, "repotxn store, format 7");
 
   EXPECT_EQ(Run({"init"}).code, ExitCode::kRefused);
   EXPECT_EQ(Run({"repo", "create", "demo"}).code, ExitCode::kRefused);

@@ -124,7 +124,7 @@ TEST_F(DiskNameTest, IsNotGivenToAnotherStore) {
   EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), IsOk());
   ASSERT_THAT(storage::MakeDirectories(disk_, txn::layout::RepositoryDirectory({})), IsOk());
   EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), StatusIs(absl::StatusCode::kFailedPrecondition));
-  ASSERT_THAT(storage::WriteFile(disk_, txn::layout::StoreFile(), txn::StoreFileContent(ours, ours)), IsOk());
+  ASSERT_THAT(storage::WriteFile(disk_, txn::layout::StoreFile(), txn::StoreFileContent(ours, ours, wal::kBaseFormatLevel)), IsOk());
   EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), IsOk());
   EXPECT_THAT(CheckDiskIsOfStore(&disk_, StoreId()), StatusIs(absl::StatusCode::kFailedPrecondition));
 }

@@ -34,6 +34,17 @@ TEST_F(CommandLineTest, TakesABucketFromTheConfiguration) {
   EXPECT_EQ(bucket.grace, absl::Hours(48));
 }
 
+TEST_F(CommandLineTest, RefusesTheRemovedSwitchForInventoriesByName) {
+  for (const char* word : {"--inventories=off", "--inventories=on", "--inventories"}) {
+    EXPECT_THAT(Parse({"serve", "--store=/s", "--listen=127.0.0.1:0", word}).status().message(),
+                HasSubstr("unknown option --inventories"));
+  }
+  const auto line = ParseCommandLine({"serve", "--config", "/c"}, [](const std::string&) {
+    return std::string("store = /s\nlisten = 127.0.0.1:0\ninventories = off\n");
+  });
+  EXPECT_THAT(line.status().message(), HasSubstr("line 3: unknown key inventories"));
+}
+
 TEST_F(CommandLineTest, RefusesBucketOptionsThatCannotWork) {
   const auto refusal = [](std::vector<std::string> words) {
     words.insert(words.begin(), {"serve", "--store=/s", "--listen=127.0.0.1:0"});
@@ -44,7 +55,6 @@ TEST_F(CommandLineTest, RefusesBucketOptionsThatCannotWork) {
   EXPECT_THAT(refusal({"--bucket=/packs"}), HasSubstr("expected s3://NAME/PREFIX"));
   EXPECT_THAT(refusal({"--bucket=file://packs"}), HasSubstr("absolute path"));
   EXPECT_THAT(refusal({"--bucket=file:///t/../s/packs"}), HasSubstr("inside the store"));
-  EXPECT_THAT(refusal({"--bucket=file:///packs", "--inventories=off"}), HasSubstr("--inventories"));
   EXPECT_THAT(refusal({"--bucket=file:///packs", "--bucket-grace=7"}), HasSubstr("--bucket-grace"));
   EXPECT_THAT(refusal({"--bucket=gs://user:secret@packs"}),
               ::testing::AllOf(HasSubstr("not supported"), ::testing::Not(HasSubstr("secret"))));

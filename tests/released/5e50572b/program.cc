@@ -110,7 +110,7 @@ txn::StoreOptions EveryStoreOption() {
   o.unreachable_grace = o.repack_interval = o.indexes_interval = o.idle_lease = absl::Hours(1);
   o.outcome_retention = o.undelete_retention = o.ref_history_retention = absl::Hours(1);
   o.ref_history_objects_kept = absl::Hours(1);
-  o.intent_queue = o.background_thread = o.keep_inventories = o.take_compact_format = true;
+  o.intent_queue = o.background_thread = o.take_compact_format = true;
   o.archive_directory = "";
   return o;
 }

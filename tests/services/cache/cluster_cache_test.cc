@@ -19,9 +19,9 @@ class ClusterCacheTest : public ::testing::Test {
  protected:
   void SetUp() override {
     for (size_t node = 0; node < 3; ++node) ASSERT_OK(nodes_.Open(node, options_));
+    Prepare();
     ASSERT_OK(nodes_.replica(0).Found(nodes_.names()));
     ASSERT_OK(nodes_.replica(0).TakeOver());
-    Prepare();
     id_ = AddTaggedBlob(store(0), "a", "one");
     AddTaggedBlob(store(0), "a", "two");
     ASSERT_OK(cache(0).Upload({}));
@@ -116,19 +116,14 @@ TEST(ClusterWithoutBucketTest, RunsNoCacheAtTheLevelOfItsJournalUntilOneIsAttach
 
 class MixedClusterCacheTest : public ClusterCacheTest {
  protected:
-  void Prepare() override { LetLastNodeRead(wal::kBucketFormatLevel); }
-  void LetLastNodeRead(wal::FormatLevel level) {
-    nodes_.link(2)->Serve("format.newest_level", [level](const auto&...) {
-      return absl::StatusOr<std::string>(absl::StrCat(level));
-    });
-  }
+  void Prepare() override { nodes_.LetRead(2, wal::kBucketFormatLevel); }
 };
 
 TEST_F(MixedClusterCacheTest, ForksShareAnObjectOnlyOnceEveryNodeReadsThat) {
   CreateInNetwork(store(0), "up");
   AddTaggedBlob(store(0), "up", "one");
   for (const wal::FormatLevel level : {wal::kBucketFormatLevel, wal::kSharingFormatLevel}) {
-    LetLastNodeRead(level);
+    nodes_.LetRead(2, level);
     const std::string fork = absl::StrCat("fork", level);
     ForkAtPath(store(0), "up", fork);
     nodes_.world(0).clock().Advance(absl::Minutes(1));

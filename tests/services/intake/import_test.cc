@@ -214,7 +214,7 @@ TEST(ImportTest, CopiesAFileWithATemporaryNameButNoLock) {
 TEST(ImportTest, RaisesTheFormatLevelOnlyWhenItCommits) {
   ImportHost host;
   Replicas cluster(3);
-  ASSERT_THAT(cluster.Found(), IsOk());
+  ASSERT_THAT(cluster.FoundAtBaseLevel(), IsOk());
   const auto run = [&](bool dry_run) {
     return ImportStatus(txn::ImportDirectory(host.fs, "/site/a.git", Path("team/.github"),
                                              *cluster.world(0).store().imports(),
@@ -224,11 +224,8 @@ TEST(ImportTest, RaisesTheFormatLevelOnlyWhenItCommits) {
     return *storage::ReadFile(cluster.world(1).fs(), txn::layout::StoreFile());
   };
   const std::string before = store_file();
-  // Release 0.1.0 does not know this method.
-  cluster.link(2)->Serve("format.newest_level", nullptr);
-  for (const bool dry_run : {true, false})
-    EXPECT_THAT(run(dry_run).ToString(), HasSubstr("node n2 reads only level 1"));
   cluster.Crash(2);
+  EXPECT_THAT(run(false).ToString(), HasSubstr("which node n2 has not confirmed"));
   ASSERT_THAT(cluster.Open(2), IsOk());
   EXPECT_THAT(run(true), IsOk());
   EXPECT_EQ(store_file(), before);

@@ -313,26 +313,14 @@ TEST_F(ReftableTransferTest, AdoptionAcceptsDirectoriesThatHoldNoRefsOfAMigratio
 TEST_F(ReftableTransferTest, ImportRaisesTheLevelOfAClusterOnlyForAReftableRepository) {
   TableSource source(&host_, "site/a.git");
   Replicas cluster(3);
-  cluster.TakeNoCompactFormat();
+  cluster.KeepNoInventories();
   ASSERT_OK(cluster.Found());
-  // Release 0.1.0 does not know this method.
-  cluster.link(2)->Serve("format.newest_level", nullptr);
-  bool has_sent_objects = false;
   txn::DirectoryImportOptions options;
-  options.progress = [&](const storage::Progress& progress) {
-    has_sent_objects |= absl::StrContains(progress.step, "objects");
-  };
-  EXPECT_THAT(Import(cluster.world(0), options)->ToStatus().ToString(),
-              ::testing::HasSubstr("node n2 reads only level 1"));
-  EXPECT_FALSE(has_sent_objects);
   options.ref_format = RefFormat::kFiles;
   ASSERT_OK_AND_ASSIGN(const txn::ImportReport as_files,
                        txn::ImportDirectory(host_, "/site/a.git", Path("b"),
                                             *cluster.world(0).store().imports(), options));
   ASSERT_OK(as_files.ToStatus());
-  EXPECT_TRUE(has_sent_objects);
-  cluster.Crash(2);
-  ASSERT_OK(cluster.Open(2));
   EXPECT_OK(Import(cluster.world(0), {.dry_run = true})->ToStatus());
   EXPECT_EQ(txn::ReadStoredLevel(cluster.world(0).fs()).value(), 1u);
 

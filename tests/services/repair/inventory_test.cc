@@ -257,10 +257,8 @@ class FirstInventoryTest : public ::testing::TestWithParam<ObjectFormat> {
  protected:
   // A repository with two packs, as a store without inventories leaves it.
   void SetUp() override {
-    txn::StoreOptions options = GitStore::Options();
-    options.keep_inventories = false;
     store_.Close();
-    store_.Open(options);
+    store_.OpenAsFirstRelease();
     id_ = store_.Create("r");
     store_.git().Run(absl::StrCat("git init -q --object-format=", ObjectFormatName(GetParam()),
                                   " w && cd w && git commit -q --allow-empty -m one && "

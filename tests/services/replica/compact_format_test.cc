@@ -3,8 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "services/bucket_cache.h"
 #include "services/scan/offline_options.h"
+#include "storage/log.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
@@ -20,6 +22,8 @@ namespace repotxn::testing {
 namespace {
 
 using ::testing::Each;
+using ::testing::HasSubstr;
+using ::testing::Not;
 
 class CompactFormatTest : public ::testing::Test {
  protected:
@@ -63,6 +67,23 @@ class CompactFormatTest : public ::testing::Test {
   static absl::Status CreateDotGroup(World& world) {
     return world.store().Run({}, [](auto& txn) { return txn.EnsureGroup(".a"); }).status;
   }
+  // Makes an empty store at level 1, and opens it on `fs` with the default options.
+  static void OpenOldStore(World& world, storage::FileSystem* fs) {
+    txn::StoreOptions kept = World::Options();
+    kept.take_compact_format = false;
+    ASSERT_OK(world.Open(kept));
+    world.Drop();
+    ASSERT_OK(world.OpenOn(fs));
+  }
+  template <typename Work>
+  static std::string LogOf(Work work) {
+    std::string lines;
+    storage::SetLogLevel(storage::LogLevel::kInfo);
+    storage::SetLogSink([&](auto, absl::string_view line) { absl::StrAppend(&lines, line, "\n"); });
+    const absl::Cleanup restore = [] { storage::SetLogSink(nullptr); };
+    work();
+    return lines;
+  }
   static void Rebuild(World& world) {
     world.Drop();
     ASSERT_OK(storage::RemoveTree(world.fs(), txn::layout::Metadata()));
@@ -98,6 +119,31 @@ class CompactFormatTest : public ::testing::Test {
   World world_;
 };
 
+TEST_F(CompactFormatTest, ANewStoreStartsWithItAndLogsNothing) {
+  const std::string log = LogOf([&] {
+    ASSERT_OK(world_.Open());
+    EXPECT_EQ(LevelOf(world_), wal::kNewestFormatLevel);
+    Move(world_, world_.Create("a"), 1);
+  });
+  EXPECT_EQ(log, "");
+  EXPECT_FALSE(LogsRefFile(world_, 1));
+}
+
+TEST_F(CompactFormatTest, NoCrashDuringTheCreationLeavesAStoreThatPaysForUnusedFeatures) {
+  CrashSweep sweep(&world_.fs());
+  sweep.Record([&] { ASSERT_OK(world_.Open()); });
+  ASSERT_FALSE(sweep.images().empty());
+  for (CrashSweep::Image& image : sweep.images()) {
+    SCOPED_TRACE(image.when);
+    World after(7);
+    after.owned_fs() = std::move(image.fs);
+    ASSERT_OK(after.Open());
+    EXPECT_EQ(LevelOf(after), kCompact);
+    EXPECT_FALSE(after.store().cache()->is_in_use());
+    EXPECT_EQ(FeatureLevelOf(after), wal::kBaseFormatLevel);
+  }
+}
+
 TEST_F(CompactFormatTest, ARefusedWriteRaisesNoLevel) {
   txn::StoreOptions kept = World::Options();
   kept.take_compact_format = false;
@@ -111,7 +157,7 @@ TEST_F(CompactFormatTest, ARefusedWriteRaisesNoLevel) {
 
 TEST_F(CompactFormatTest, AWriteThatHasLostAConflictRaisesNoLevel) {
   FaultFileSystem fault(&world_.fs());
-  ASSERT_OK(world_.OpenOn(&fault));
+  OpenOldStore(world_, &fault);
   // The winner commits during the pause after a failed raise.
   fault.AddRule({.operation = FileOperation::kRename, .status = absl::UnavailableError("rename")});
   const RepositoryId id = world_.Create("a");
@@ -143,7 +189,8 @@ TEST_F(CompactFormatTest, TheFirstCommitTakesItAndOlderOutcomesStay) {
   ASSERT_OK(world_.Reopen());
   EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
 
-  const txn::CommitResult compact = Move(world_, id, 2);
+  txn::CommitResult compact;
+  EXPECT_THAT(LogOf([&] { compact = Move(world_, id, 2); }), HasSubstr("0.7.0 cannot open"));
   EXPECT_EQ(LevelOf(world_), kCompact);
   EXPECT_FALSE(LogsRefFile(world_, 2));
   world_.Drop();
@@ -160,17 +207,13 @@ TEST_F(CompactFormatTest, TheFirstCommitTakesItAndOlderOutcomesStay) {
   EXPECT_FALSE(LogsRefFile(world_, 3));
 }
 
-TEST_F(CompactFormatTest, IsNotTakenWithoutInventoriesOrByAnOfflineTool) {
-  world_.KeepNoInventories();
-  ASSERT_OK(world_.Open());
-  Move(world_, world_.Create("a"), 1);
-  EXPECT_EQ(LevelOf(world_), wal::kBaseFormatLevel);
+TEST_F(CompactFormatTest, IsNotTakenByAnOfflineTool) {
   EXPECT_FALSE(txn::OfflineStoreOptions().take_compact_format);
 }
 
 TEST_F(CompactFormatTest, AFailedRaiseFailsNoCommitAndIsRepeatedAfterAPause) {
   FaultFileSystem fault(&world_.fs());
-  ASSERT_OK(world_.OpenOn(&fault));
+  OpenOldStore(world_, &fault);
   fault.AddRule({.operation = FileOperation::kRename, .status = absl::UnavailableError("rename")});
   const RepositoryId id = world_.Create("a");
   world_.clock().Advance(absl::Seconds(9));
@@ -261,30 +304,96 @@ TEST_F(CompactFormatTest, ARestoreKeepsOutcomesAndFindsTheFeatureLevel) {
 
 TEST_F(CompactFormatTest, ARefusedWriteRaisesNoNodeOfACluster) {
   Replicas nodes(3);
-  txn::StoreOptions kept = World::Options();
-  kept.keep_inventories = false;
-  for (size_t node = 0; node < nodes.size(); ++node) ASSERT_OK(nodes.Open(node, kept));
-  ASSERT_OK(nodes.replica(0).Found(nodes.names()));
-  ASSERT_OK(nodes.replica(0).TakeOver());
+  nodes.KeepNoInventories();
+  ASSERT_OK(nodes.Found());
   const RepositoryId id = nodes.Create(0, "a"), frozen = nodes.Create(0, "b");
   RefuseWrites(nodes.world(0), id, frozen, [&] {
     nodes.world(0).Drop();
+    nodes.KeepInventories();
     ASSERT_OK(nodes.Open(0));
     ASSERT_OK(nodes.replica(0).TakeOver());
   });
   for (size_t node = 0; node < nodes.size(); ++node)
     EXPECT_EQ(LevelOf(nodes.world(node)), wal::kBaseFormatLevel);
 
-  // An old member refuses the dot name. It only costs an ordinary repository its inventory.
+  // An absent member refuses the dot name. It only costs an ordinary repository its inventory.
   nodes.link(2)->Serve("format.newest_level", nullptr);
-  EXPECT_THAT(CreateDotGroup(nodes.world(0)), StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(CreateDotGroup(nodes.world(0)), StatusIs(absl::StatusCode::kUnavailable));
   Move(nodes.world(0), nodes.Create(0, "c"), 1);
   EXPECT_EQ(LevelOf(nodes.world(0)), wal::kBaseFormatLevel);
 }
 
+class NewClusterTest : public CompactFormatTest {
+ protected:
+  void ExpectLevels(wal::FormatLevel level) {
+    for (size_t node = 0; node < nodes_.size(); ++node)
+      EXPECT_EQ(LevelOf(nodes_.world(node)), level) << node;
+  }
+  void OpenAll() {
+    for (size_t node = 0; node < nodes_.size(); ++node) ASSERT_OK(nodes_.Open(node));
+  }
+  void FoundOpenNodes() {
+    ASSERT_OK(nodes_.replica(0).Found(nodes_.names()));
+    ASSERT_OK(nodes_.replica(0).TakeOver());
+  }
+
+  Replicas nodes_{3};
+};
+
+TEST_F(NewClusterTest, StartsWithItAndNeedsNoFurtherAnswer) {
+  const std::string log = LogOf([&] {
+    ASSERT_OK(nodes_.Found());
+    ExpectLevels(wal::kNewestFormatLevel);
+    nodes_.Crash(2);
+    EXPECT_OK(CreateDotGroup(nodes_.world(0)));
+  });
+  EXPECT_THAT(log, Not(HasSubstr("format level")));
+}
+
+TEST_F(NewClusterTest, StopsAtTheJournalIfItKeepsItsLevel) {
+  nodes_.TakeNoCompactFormat();
+  ASSERT_OK(nodes_.Found());
+  Move(nodes_.world(0), nodes_.Create(0, "a"), 1);
+  ExpectLevels(wal::kJournalFormatLevel);
+}
+
+TEST_F(NewClusterTest, IsFoundedWhileAMemberIsStartingAndRisesSilently) {
+  OpenAll();
+  nodes_.link(2)->Serve("format.newest_level", nullptr);
+  FoundOpenNodes();
+  ExpectLevels(wal::kBaseFormatLevel);
+
+  nodes_.LetRead(2, kCompact);
+  EXPECT_THAT(LogOf([&] { nodes_.Create(0, "a"); }), Not(HasSubstr("format level")));
+  ExpectLevels(kCompact);
+}
+
+TEST_F(NewClusterTest, DoesNotLockAnOlderMemberOut) {
+  OpenAll();
+  nodes_.LetRead(2, kCompact - 1);
+  FoundOpenNodes();
+  Move(nodes_.world(0), nodes_.Create(0, "a"), 1);
+  ExpectLevels(kCompact - 1);
+}
+
+TEST_F(NewClusterTest, AnEmptyNodeDoesNotRaiseTheClusterThatItJoins) {
+  txn::StoreOptions kept = World::Options();
+  kept.take_compact_format = false;
+  for (size_t node = 0; node < nodes_.size(); ++node) ASSERT_OK(nodes_.Open(node, kept));
+  FoundOpenNodes();
+  const size_t joining = nodes_.Grow();
+  ASSERT_OK(nodes_.Open(joining));
+
+  EXPECT_THAT(nodes_.replica(joining).Found(nodes_.names()),
+              StatusIs(absl::StatusCode::kAlreadyExists));
+  ASSERT_OK(nodes_.replica(0).ChangeMembers({Node(joining), {}}));
+
+  ExpectLevels(wal::kJournalFormatLevel);
+}
+
 class CompactClusterTest : public CompactFormatTest {
  protected:
-  void SetUp() override { ASSERT_OK(nodes_.Found()); }
+  void SetUp() override { ASSERT_OK(nodes_.FoundAtBaseLevel()); }
   void LetRead(size_t node, wal::FormatLevel level) {
     nodes_.link(node)->Serve("format.newest_level", [this, level](const auto&...) {
       ++questions_;
@@ -318,7 +427,8 @@ TEST_F(CompactClusterTest, WaitsForAnOldMemberWithoutAskingAtEachCommit) {
   EXPECT_FALSE(WritesCompact(0, id, 4));
   EXPECT_EQ(questions_, 1);
   ASSERT_OK(nodes_.FollowAll());
-  EXPECT_THAT(Levels(), Each(wal::kInventoryFormatLevel));
+  EXPECT_THAT(Levels(), Each(wal::kJournalFormatLevel));
+  EXPECT_OK(nodes_.world(0).store().Inventory(Path("a")));
 
   LetRead(2, kCompact);
   nodes_.world(0).clock().Advance(absl::Seconds(10));
@@ -330,6 +440,25 @@ TEST_F(CompactClusterTest, WaitsForAnOldMemberWithoutAskingAtEachCommit) {
   nodes_.Crash(0);
   ASSERT_OK(nodes_.replica(1).TakeOver());
   EXPECT_TRUE(WritesCompact(1, id, 6));
+}
+
+TEST_F(CompactClusterTest, TheFirstRepositoryHasAnInventory) {
+  nodes_.Create(0, "a");
+  EXPECT_THAT(Levels(), Each(kCompact));
+  EXPECT_OK(nodes_.world(0).store().Inventory(Path("a")));
+}
+
+TEST_F(CompactClusterTest, AnAbsentMemberCostsARepositoryOnlyItsInventory) {
+  nodes_.Crash(2);
+  nodes_.world(0).Create("a");
+  EXPECT_THAT(nodes_.world(0).store().Inventory(Path("a")),
+              StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(Levels(), Each(wal::kBaseFormatLevel));
+
+  ASSERT_OK(nodes_.Open(2));
+  nodes_.world(0).clock().Advance(absl::Seconds(10));
+  nodes_.Create(0, "b");
+  EXPECT_OK(nodes_.world(0).store().Inventory(Path("b")));
 }
 
 TEST_F(CompactClusterTest, ANodeThatWasRaisedAloneKeepsTheOldEncoding) {

@@ -134,13 +134,11 @@ TEST(FormatLevelTest, WritesTheFilesAgainAfterAFailedSync) {
 class ClusterFormatLevelTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    // A cluster that logs inventories has the newest level from its first repository on.
+    // A cluster that logs inventories has the newest level from its start on.
     nodes_.KeepNoInventories();
     ASSERT_THAT(nodes_.Found(), IsOk());
   }
 
-  // The node answers as release 0.1.0 does, until it is opened again.
-  void ActAsReleased(size_t node) { nodes_.link(node)->Serve("format.newest_level", nullptr); }
   std::vector<wal::FormatLevel> Levels() {
     std::vector<wal::FormatLevel> levels;
     levels.reserve(nodes_.size());
@@ -158,10 +156,14 @@ class ClusterFormatLevelTest : public ::testing::Test {
 
 TEST_F(ClusterFormatLevelTest, WaitsForEveryMember) {
   const auto rows = RowsButTheBarrier();
-  ActAsReleased(2);
+  nodes_.LetRead(2, 1);
   const absl::Status old = CreateAtPath(nodes_.world(0), ".a");
   EXPECT_THAT(old, StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_THAT(old.ToString(), HasSubstr("node n2 reads only level 1"));
+  nodes_.link(2)->Serve("format.newest_level", nullptr);
+  const absl::Status starting = CreateAtPath(nodes_.world(0), ".a");
+  EXPECT_THAT(starting, StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_THAT(starting.ToString(), HasSubstr("node n2 has not confirmed (it is still starting)"));
   nodes_.Crash(2);
   const absl::Status down = CreateAtPath(nodes_.world(0), ".a");
   EXPECT_THAT(down, StatusIs(absl::StatusCode::kUnavailable));
@@ -186,7 +188,7 @@ TEST_F(ClusterFormatLevelTest, RaisesANodeThatFollowsAndAddsNoOlderOne) {
   ASSERT_THAT(CreateAtPath(nodes_.world(0), ".a"), IsOk());
   const size_t joining = nodes_.Grow();
   ASSERT_THAT(nodes_.Open(joining), IsOk());
-  ActAsReleased(joining);
+  nodes_.LetRead(joining, 1);
   const absl::Status added = nodes_.replica(0).ChangeMembers({Node(joining), {}});
   EXPECT_THAT(added, StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_THAT(added.ToString(), HasSubstr("node n3 reads only level 1"));

@@ -18,11 +18,17 @@ namespace {
 
 class PushedCluster {
  public:
-  // The first push raises the cluster to the level of the journal, and to no higher one.
-  PushedCluster() {
+  // It has the level of the journal, and no higher one. If it `is_old`, a push has to raise it.
+  explicit PushedCluster(bool is_old = false) {
     nodes.TakeNoCompactFormat();
+    if (is_old) nodes.KeepNoInventories();
     EXPECT_OK(nodes.Found());
     id_ = nodes.world(0).Create("r");
+    if (!is_old) return;
+    nodes.world(0).Drop();
+    nodes.KeepInventories();
+    EXPECT_OK(nodes.Open(0));
+    EXPECT_OK(nodes.replica(0).TakeOver());
   }
 
   // Commits a pack with one blob, and a tag for it.
@@ -73,7 +79,7 @@ class PushedCluster {
 bool CutPowerAt(uint64_t step) {
   PushedCluster cluster;
   Replicas& nodes = cluster.nodes;
-  EXPECT_TRUE(cluster.Push());  // It raises the format level.
+  EXPECT_TRUE(cluster.Push());  // It begins the journals.
   std::array<std::unique_ptr<MemoryFileSystem>, 3> disks;
   const auto cut = [&] {
     for (size_t i = 0; i < disks.size(); ++i) {
@@ -145,7 +151,7 @@ TEST(PowerCutTest, RefusesAPushThatTheOwnerOrAMajorityFailsToSync) {
 }
 
 TEST(PowerCutTest, NoNodeHasAJournalUntilAllReadOne) {
-  PushedCluster cluster;
+  PushedCluster cluster(/*is_old=*/true);
   for (const std::string level : {"5", "6"}) {
     cluster.nodes.link(2)->Serve(txn::kNewestLevelMethod,
                                  [level](const auto&, const auto&, const auto&) {
@@ -161,7 +167,7 @@ TEST(PowerCutTest, NoNodeHasAJournalUntilAllReadOne) {
 }
 
 TEST(PowerCutTest, NoNodeHasAJournalWhileAListedReaderIsAway) {
-  PushedCluster cluster;
+  PushedCluster cluster(/*is_old=*/true);
   Replicas& nodes = cluster.nodes;
   const size_t reader = nodes.Grow();
   ASSERT_OK(nodes.Open(reader));

@@ -484,17 +484,15 @@ INSTANTIATE_TEST_SUITE_P(Formats, NetworkTest,
 
 // Releases before 0.8.0 adopted a pack under any name.
 TEST_P(NetworkTest, TwoPacksOfOneNameLoseNoObjectInAForkOrAShare) {
-  txn::StoreOptions options = GitStore::Options();
-  options.keep_inventories = false;
   world_.Close();
   git().Run("rm -r store && mkdir store");
-  world_.Open(options);
+  world_.OpenAsFirstRelease();
   const auto rename = [&](const RepositoryId& id, const std::string& name) {
     world_.Close();
     git().Run(absl::StrCat("cd ", GitStore::Directory(id),
                            "/objects/pack && for file in pack-*; do mv $file ", name,
                            ".${file#*.}; done"));
-    world_.Open(options);
+    world_.OpenAsFirstRelease();
   };
   const auto name_in = [&](const RepositoryId& id) {
     world_.WritePacks();
@@ -515,7 +513,7 @@ TEST_P(NetworkTest, TwoPacksOfOneNameLoseNoObjectInAForkOrAShare) {
     world_.Close();
     for (const RepositoryId& id : {founder, member, fork}) EXPECT_EQ(world_.Fsck(id), "") << path;
     EXPECT_EQ(Files("*.pack", pool), "2\n");
-    world_.Open(options);
+    world_.OpenAsFirstRelease();
   }
 }
 
