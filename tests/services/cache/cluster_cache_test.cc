@@ -116,7 +116,15 @@ TEST(ClusterWithoutBucketTest, RunsNoCacheAtTheLevelOfItsJournalUntilOneIsAttach
 
 class MixedClusterCacheTest : public ClusterCacheTest {
  protected:
-  void Prepare() override { nodes_.LetRead(2, wal::kBucketFormatLevel); }
+  // The cluster has the level of inventories, and its last node keeps it from that of sharing.
+  void Prepare() override {
+    for (size_t node = 0; node < 3; ++node) {
+      nodes_.world(node).Drop();
+      ASSERT_OK(txn::RaiseStoredLevel(nodes_.world(node).fs(), wal::kInventoryFormatLevel));
+      ASSERT_OK(nodes_.Open(node, options_));
+    }
+    nodes_.LetRead(2, wal::kBucketFormatLevel);
+  }
 };
 
 TEST_F(MixedClusterCacheTest, ForksShareAnObjectOnlyOnceEveryNodeReadsThat) {

@@ -168,7 +168,7 @@ TEST_F(ClusterInventoryTest, EveryNodeDoubtsARepositoryWhoseLostPackWasAccepted)
 
 TEST(ClusterWithoutInventoriesTest, RefusesNoCreationWhileAMemberCannotConfirmTheLevel) {
   Replicas nodes(3);
-  ASSERT_OK(nodes.Found());
+  ASSERT_OK(nodes.FoundAtBaseLevel());
   nodes.network().SetDown(Node(2), true);
   const RepositoryId id = nodes.Create(0, "r");
   txn::Store& owner = nodes.world(0).store();

@@ -411,6 +411,7 @@ TEST_F(ClusterScrubTest, LagIsNotDamage) {
 
 TEST_F(ClusterScrubTest, RepairDoesNotUndoAConcurrentCommit) {
   HarmFile(fs(0), PathOf("refs/heads/main"), Harm::kDelete);
+  HarmFile(fs(0), PathOf("config"), Harm::kDelete);  // Only a file is fetched into staging/.
   bool has_committed = false;
   fs(0).SetMutationHook([&](int64_t, absl::string_view, const storage::StorePath& path) {
     if (!absl::StrContains(path.text(), "staging/repair-") || std::exchange(has_committed, true))
@@ -420,6 +421,7 @@ TEST_F(ClusterScrubTest, RepairDoesNotUndoAConcurrentCommit) {
   });
   EXPECT_THAT(ScrubAndNameDamage(store(0)), ::testing::IsEmpty());
   fs(0).SetMutationHook({});
+  EXPECT_TRUE(has_committed);
   EXPECT_EQ(nodes_.world(0).Read(id_, Branch("main")), World::At(5));
 }
 

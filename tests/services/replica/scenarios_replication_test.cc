@@ -37,7 +37,7 @@ TEST_F(ReplicationScenarioTest, TakesAStoreThatOneNodeHadWithItsLsnsGoingOn) {
   // In life the nodes' configuration names the store that is there; here it is the other way round.
   const StoreId replicated = *StoreId::FromHex(std::string(32, 'a'));
   const StoreId before = *StoreId::FromHex(std::string(32, 'b'));
-  ASSERT_THAT(storage::WriteFile(first.fs(), txn::layout::StoreFile(), txn::StoreFileContent(replicated, before, wal::kNewestFormatLevel)), IsOk());
+  ASSERT_THAT(storage::WriteFile(first.fs(), txn::layout::StoreFile(), txn::StoreFileContent(replicated, before, wal::kBaseFormatLevel)), IsOk());
   ASSERT_THAT(first.fs().Remove(txn::layout::Metadata() / "STORE"), IsOk());
 
   ASSERT_THAT(nodes_.Open(0), IsOk());
