@@ -69,7 +69,10 @@ absl::Status ImportStatus(const absl::StatusOr<txn::ImportReport>& report) {
 
 void ExpectNoImportLeftovers(World& world) {
   for (const storage::StorePath& directory : {txn::layout::Staging(), txn::layout::Payload()}) {
-    EXPECT_THAT(*world.fs().List(directory), ::testing::IsEmpty());
+    std::vector<storage::DirectoryEntry> entries = world.fs().List(directory).value();
+    // A node's journal is shared by all transactions, and goes at a checkpoint.
+    std::erase_if(entries, [](const auto& entry) { return entry.name.starts_with("journal-"); });
+    EXPECT_THAT(entries, ::testing::IsEmpty());
   }
 }
 
