@@ -188,7 +188,8 @@ absl::Status Forwarder::SendToHost(Call& call, const wal::NodeName& node, HttpRe
     }
   }));
   const auto end_probe = absl::MakeCleanup([&call] { call.tunnel.Cancel(); });
-  const std::string url = node_->members()->AddressesOf(node).value_or(cluster::NodeAddresses()).url;
+  const std::string url =
+      cluster::DirectoryOf(node_)->AddressesOf(node).value_or(cluster::NodeAddresses()).url;
   const ForwardOutcome outcome =
       ForwardToUrl(url, request, body, *call.out, call.tunnel.cancellation());
   call.may_have_sent = outcome.may_have_sent;

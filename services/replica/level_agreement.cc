@@ -27,9 +27,6 @@ absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level
 absl::Status CheckNodeReads(wal::PeerLink& link, const wal::NodeName& node,
                             wal::FormatLevel level) {
   const auto answer = link.Call(node, kNewestLevelMethod, "", {}, {}, kLevelQueryTimeout);
-  // A node serves the method only once it has opened its store.
-  if (absl::IsUnimplemented(answer.status()))
-    return LevelNotConfirmed(node, level, absl::UnavailableError("it is still starting"));
   if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
   wal::FormatLevel newest = 0;
   if (!absl::SimpleAtoi(*answer, &newest))
