@@ -6,6 +6,7 @@
 #define REPOTXN_OBJECTS_CHILD_GIT_ERRORS_H_
 
 #include <cerrno>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -35,6 +36,13 @@ GitErrorCause CauseOfGitErrors(absl::string_view errors);
 constexpr bool MayPrecedePath(char c) {
   return c == ' ' || c == '\'' || c == '"' || c == '(' || c == '\n' || c == '\r';
 }
+
+// The first `lines_max` lines of a child's standard error for people: control characters other than
+// newline replaced, lines cut at 200 bytes, absolute paths that begin with `private_prefix`
+// shortened to what follows it, and others to what follows the directories that they share with it.
+inline constexpr int kErrorLinesMax = 5;  // what a status carries of them
+std::string SanitisedErrors(absl::string_view errors, int lines_max,
+                            absl::string_view private_prefix);
 
 // The status of a child that was_killed(). kUnavailable if the signal came from outside. kInternal
 // if Git has crashed, which it would do again; its words are then logged.

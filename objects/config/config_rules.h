@@ -25,9 +25,20 @@ struct ConfigEntry {
   std::string value;  // "true" if the line has no '='
   bool has_value = false;
   int line = 0;
+
+  // "section.key", without the subsection.
+  std::string name() const { return section + "." + key; }
 };
 
-// The settings in file order. Errors: those of CheckRepositoryConfig() in objects/git_child.h.
+// Whether a repository's configuration file may be used by our children. `text` is the file.
+//
+// Errors
+//   kInvalidArgument     not the syntax of a Git configuration file; detail "line".
+//   kFailedPrecondition  an `include` or `includeIf` section, or a promisor (partial clone)
+//   setting; detail "line".
+absl::Status CheckRepositoryConfig(absl::string_view text);
+
+// The settings in file order. Errors: those of CheckRepositoryConfig().
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text);
 // The same, one setting at a time. `header` is "section" or "section.subsection", as in Git's keys.
 // With `checks_only_syntax`, includes and unsupported settings are visited like any other.

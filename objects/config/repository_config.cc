@@ -190,12 +190,4 @@ absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view te
   return entries;
 }
 
-absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_view text) {
-  const auto entries = ParseConfigEntries(text);
-  if (!entries.ok()) return entries.status();
-  std::vector<ConfigSetting> settings;
-  for (const ConfigEntry& entry : *entries) settings.push_back({absl::StrCat(entry.section, ".", entry.key), entry.value});
-  return settings;
-}
-
 }  // namespace repotxn::objects

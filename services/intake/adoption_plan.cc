@@ -75,7 +75,7 @@ class Planner {
   }
 
   void JudgeConfig() {
-    const auto settings = objects::ParseRepositoryConfig(listing_.config);
+    const auto settings = objects::ParseConfigEntries(listing_.config);
     if (!settings.ok()) {
       Refuse("config", absl::StrCat(settings.status().message(), ", line ",
                                     objects::ErrorDetail(settings.status(), "line")),
@@ -83,7 +83,7 @@ class Planner {
       return;
     }
     const size_t refused = plan_.refusals.size();
-    for (const objects::ConfigSetting& setting : *settings) JudgeSetting(setting);
+    for (const objects::ConfigEntry& setting : *settings) JudgeSetting(setting);
     const absl::Status usable =
         objects::CheckConfigIsUsable(listing_.config, plan_.format, objects::ConfigFile::kMain, ref_format_);
     if (!usable.ok() && plan_.refusals.size() == refused) Refuse("config", std::string(usable.message()));
@@ -108,11 +108,12 @@ class Planner {
     }
     return absl::OkStatus();
   }
-  void JudgeSetting(const objects::ConfigSetting& setting) {
-    absl::string_view extension = setting.name;
-    if (setting.name == "core.bare" && !IsTrue(setting.value)) Refuse("config", "repository is not bare", RefusalKind::kNotBare);
-    if (setting.name == "core.worktree") Refuse("config", "repository has a work tree", RefusalKind::kWorkTree);
-    if (setting.name == "core.repositoryformatversion" && setting.value != "0" && setting.value != "1") {
+  void JudgeSetting(const objects::ConfigEntry& setting) {
+    const std::string name = setting.name();
+    absl::string_view extension = name;
+    if (name == "core.bare" && !IsTrue(setting.value)) Refuse("config", "repository is not bare", RefusalKind::kNotBare);
+    if (name == "core.worktree") Refuse("config", "repository has a work tree", RefusalKind::kWorkTree);
+    if (name == "core.repositoryformatversion" && setting.value != "0" && setting.value != "1") {
       Refuse("config", "repository has an unknown format version");
     }
     if (!absl::ConsumePrefix(&extension, "extensions.") || extension == "noop") return;

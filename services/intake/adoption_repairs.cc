@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "objects/child/git_errors.h"
+#include "objects/config/config_rules.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
@@ -63,22 +64,22 @@ absl::StatusOr<StorePath> ResolveLinkInTree(storage::FileSystem& fs, const Store
   return at;
 }
 
-bool IsNeedlessExtension(const objects::ConfigSetting& setting) {
-  return (setting.name == "extensions.refstorage" && setting.value == "files") ||
-         setting.name == "extensions.noop-v1" || setting.name == "extensions.relativeworktrees" ||
-         setting.name == "extensions.submodulepathconfig";
+bool IsNeedlessExtension(const objects::ConfigEntry& setting) {
+  return (setting.name() == "extensions.refstorage" && setting.value == "files") ||
+         setting.name() == "extensions.noop-v1" || setting.name() == "extensions.relativeworktrees" ||
+         setting.name() == "extensions.submodulepathconfig";
 }
 
 // The settings of `config` that matter, one on each line, and the number of the others.
 std::pair<std::string, int> SplitOffNeedlessExtensions(const std::string& config) {
-  const auto settings = objects::ParseRepositoryConfig(config);
+  const auto settings = objects::ParseConfigEntries(config);
   std::pair<std::string, int> split = {"", settings.ok() ? 0 : -1};
   if (!settings.ok()) return split;
-  for (const objects::ConfigSetting& setting : *settings) {
+  for (const objects::ConfigEntry& setting : *settings) {
     if (IsNeedlessExtension(setting)) {
       ++split.second;
     } else {
-      absl::StrAppend(&split.first, setting.name, "=", setting.value, "\n");
+      absl::StrAppend(&split.first, setting.name(), "=", setting.value, "\n");
     }
   }
   return split;

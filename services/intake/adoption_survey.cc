@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/child/git_errors.h"
 #include "objects/child/git_program.h"
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"

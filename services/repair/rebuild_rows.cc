@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "locks/derivation.h"
+#include "objects/config/config_rules.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
@@ -48,10 +49,10 @@ absl::StatusOr<ObjectFormat> ObjectFormatOnDisk(storage::FileSystem& fs,
       logged_config != nullptr ? *logged_config : storage::ReadFile(fs, directory / "config");
   if (!absl::IsNotFound(config.status())) REPOTXN_RETURN_IF_ERROR(config.status());
   ObjectFormat format = ObjectFormat::kSha1;
-  const auto settings = objects::ParseRepositoryConfig(config.value_or(""));
+  const auto settings = objects::ParseConfigEntries(config.value_or(""));
   if (!settings.ok()) return format;
-  for (const objects::ConfigSetting& setting : *settings) {
-    if (setting.name == "extensions.objectformat")
+  for (const objects::ConfigEntry& setting : *settings) {
+    if (setting.name() == "extensions.objectformat")
       format = ParseObjectFormat(setting.value).value_or(format);
   }
   return format;

@@ -7,6 +7,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/config/config_rules.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
@@ -215,7 +216,7 @@ absl::Status VerifyRepositoryFile(storage::FileSystem& fs, const storage::StoreP
   if (name != "config" && ParseTips(name, content, ObjectFormat::kSha256).ok())
     return absl::OkStatus();
   const absl::Status parsed = name == "config"
-                                  ? objects::ParseRepositoryConfig(content).status()
+                                  ? objects::CheckRepositoryConfig(content)
                                   : ParseTips(name, content, ObjectFormat::kSha1).status();
   // A setting that the store refuses to use is not damage.
   if (parsed.ok() || absl::IsFailedPrecondition(parsed)) return absl::OkStatus();

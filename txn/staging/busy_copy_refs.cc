@@ -5,6 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "objects/child/git_errors.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 

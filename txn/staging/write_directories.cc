@@ -8,6 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "objects/config/config_rules.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"

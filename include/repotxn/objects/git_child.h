@@ -69,25 +69,6 @@ struct GitCommand {
   std::string program = "git";
 };
 
-// Whether a repository's configuration file may be used by our children. `text` is the file.
-//
-// Errors
-//   kInvalidArgument     not the syntax of a Git configuration file; detail "line".
-//   kFailedPrecondition  an `include` or `includeIf` section, or a promisor (partial clone)
-//   setting; detail "line".
-absl::Status CheckRepositoryConfig(absl::string_view text);
-
-// One setting of a configuration file: "section.key" in lower case, subsections left out, and its
-// value as Git reads it.
-struct ConfigSetting {
-  std::string name;
-  std::string value;
-
-  friend bool operator==(const ConfigSetting&, const ConfigSetting&) = default;
-};
-// All settings of a configuration file that CheckRepositoryConfig() accepts, in order; its errors.
-absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_view text);
-
 // Gives the child's input piece by piece: fills a prefix of the span and returns its length, 0 at
 // the end. An error ends the child and becomes the result, as does an exception (kInternal).
 using InputSource = std::function<absl::StatusOr<size_t>(absl::Span<char>)>;
@@ -128,13 +109,6 @@ struct GitResult {
 // after an error.
 absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
                                  const RunLimits& limits);
-
-// The first `lines_max` lines of a child's standard error for people: control characters other than
-// newline replaced, lines cut at 200 bytes, absolute paths that begin with `private_prefix`
-// shortened to what follows it, and others to what follows the directories that they share with it.
-inline constexpr int kErrorLinesMax = 5;  // what a status carries of them
-std::string SanitisedErrors(absl::string_view errors, int lines_max,
-                            absl::string_view private_prefix);
 
 }  // namespace repotxn::objects
 

@@ -10,7 +10,9 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "objects/child/git_errors.h"
 #include "objects/child/git_launch.h"
+#include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/git_stream.h"
 #include "tests/objects/git_sandbox.h"
@@ -323,17 +325,19 @@ TEST(SanitisedErrorsTest, CutsLinesControlCharactersAndPrivatePaths) {
   EXPECT_EQ(SanitisedErrors("", 3, "/a"), "");
 }
 
+MATCHER_P2(IsSetting, name, value, "") { return arg.name() == name && arg.value == value; }
+
 TEST(RepositoryConfigTest, ReadsSettingsAsGitDoes) {
   ASSERT_OK_AND_ASSIGN(
       const auto settings,
-      ParseRepositoryConfig("[core]\n\tBare = true ; said once\n  flag\n"
+      ParseConfigEntries("[core]\n\tBare = true ; said once\n  flag\n"
                             "[remote \"Origin\"] url = \" a # b \"c\\\n d\n[x.y]\nk=\\t1\\\\ \n"));
 
   EXPECT_THAT(settings,
-              ::testing::ElementsAre(ConfigSetting{"core.bare", "true"},
-                                     ConfigSetting{"core.flag", "true"},
-                                     ConfigSetting{"remote.url", " a # b c d"},
-                                     ConfigSetting{"x.k", "\t1\\"}));
+              ::testing::ElementsAre(IsSetting("core.bare", "true"),
+                                     IsSetting("core.flag", "true"),
+                                     IsSetting("remote.url", " a # b c d"),
+                                     IsSetting("x.k", "\t1\\")));
 }
 
 }  // namespace
