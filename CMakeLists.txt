@@ -63,13 +63,13 @@ else()
   set_source_files_properties(storage/text/json_reader.cc PROPERTIES HEADER_FILE_ONLY ON)
 endif()
 if(REPOTXN_S3)
-  repotxn_library(s3 ALSO storage/s3 COLD s3 DEPS storage LINK CURL::libcurl pugixml::pugixml)
+  repotxn_library(s3 FROM storage/s3 COLD storage/s3 DEPS storage LINK CURL::libcurl pugixml::pugixml)
 endif()
 repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
-repotxn_library(txn ALSO services DEPS refs objects
+repotxn_library(txn FROM txn services DEPS refs objects
   COLD services/scan services/housekeeping services/shared services/replica services/intake services/verify
     services/repair services/cache services/backup services/expunge)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
@@ -86,19 +86,19 @@ if(REPOTXN_CLUSTER)
 endif()
 # The C library takes its admin API and its cluster nodes from the server.
 if(REPOTXN_PROGRAMS OR REPOTXN_CLUSTER)
-  repotxn_library(http DEPS storage LINK Boost::headers OpenSSL::SSL)
+  repotxn_library(http FROM server/http DEPS storage LINK Boost::headers OpenSSL::SSL)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
   # arrives in pieces.
   target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
-  repotxn_library(admin COLD admin DEPS protocol LINK nlohmann_json::nlohmann_json)
-  repotxn_library(cli COLD cli DEPS admin http)
+  repotxn_library(admin FROM server/admin COLD server/admin DEPS protocol LINK nlohmann_json::nlohmann_json)
+  repotxn_library(cli FROM server/cli COLD server/cli DEPS admin http)
   if(REPOTXN_CLUSTER)
     set(cluster_support DEPS cluster)
   else()
-    set(cluster_support WITHOUT daemon/cluster)
+    set(cluster_support WITHOUT server/daemon/cluster)
   endif()
-  repotxn_library(daemon ${cluster_support} DEPS admin protocol http LINK ZLIB::ZLIB
-    COLD daemon/events daemon/options daemon/cluster)
+  repotxn_library(daemon FROM server/daemon ${cluster_support} DEPS admin protocol http LINK ZLIB::ZLIB
+    COLD server/daemon/events server/daemon/options server/daemon/cluster)
   target_compile_definitions(repotxn_daemon PRIVATE REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>)
   foreach(folder cli daemon)
     target_compile_definitions(repotxn_${folder} PRIVATE REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")
@@ -111,14 +111,14 @@ if(REPOTXN_PROGRAMS OR REPOTXN_CLUSTER)
     find_package(CLI11 2.1 REQUIRED)
     target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
     # The only file that includes CLI11, which is slow to compile.
-    set_source_files_properties(admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+    set_source_files_properties(server/admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
       SKIP_PRECOMPILE_HEADERS ON)
     repotxn_program(repotxn cli)
     repotxn_program(repotxnd daemon)
   else()
     # The C library reads no command line, and must build without CLI11.
-    set_source_files_properties(admin/base/arguments.cc daemon/server.cc daemon/options/option_table.cc
-      daemon/options/server_options.cc PROPERTIES HEADER_FILE_ONLY ON)
+    set_source_files_properties(server/admin/base/arguments.cc server/daemon/server.cc server/daemon/options/option_table.cc
+      server/daemon/options/server_options.cc PROPERTIES HEADER_FILE_ONLY ON)
     set_target_properties(repotxn_http repotxn_admin repotxn_cli repotxn_daemon PROPERTIES EXCLUDE_FROM_ALL ON)
   endif()
 endif()

@@ -24,9 +24,9 @@
 #include "bench/support/load.h"
 #include "bench/support/program.h"
 #include "bench/support/three_nodes.h"
-#include "http/client.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
+#include "server/http/client.h"
 #include "storage/status_macros.h"
 #include "tests/support/temp_directory.h"
 

@@ -1,15 +1,15 @@
 # The C interface: the internal archive repotxn_capi, which the tests link, and from it librepotxn.so.
 
 if(TARGET repotxn_daemon)
-  repotxn_library(capi COLD capi DEPS daemon)
+  repotxn_library(capi FROM bindings/c COLD bindings/c DEPS daemon)
   target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=1 REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>)
 else()
-  repotxn_library(capi COLD capi DEPS protocol)
+  repotxn_library(capi FROM bindings/c COLD bindings/c DEPS protocol)
   target_compile_definitions(repotxn_capi PRIVATE REPOTXN_DAEMON=0 REPOTXN_CLUSTER=0)
 endif()
 target_compile_definitions(repotxn_capi PRIVATE REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")
 
-set(repotxn_exports ${PROJECT_SOURCE_DIR}/capi/exports.map)
+set(repotxn_exports ${PROJECT_SOURCE_DIR}/bindings/c/exports.map)
 add_library(repotxn_c SHARED $<TARGET_OBJECTS:repotxn_capi>)
 add_library(repotxn::c ALIAS repotxn_c)
 target_link_libraries(repotxn_c PRIVATE $<BUILD_INTERFACE:repotxn_capi>)

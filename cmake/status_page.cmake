@@ -1,8 +1,8 @@
-# Builds the status page into repotxn_daemon: the files of daemon/page/, and Chart.js from the system.
+# Builds the status page into repotxn_daemon: the files of server/daemon/page/, and Chart.js from the system.
 
 if(CMAKE_SCRIPT_MODE_FILE)
   # The build step: writes FindPageFile() for FILES to OUTPUT.
-  set(code "#include \"daemon/routes/status_page.h\"\n\n")
+  set(code "#include \"server/daemon/routes/status_page.h\"\n\n")
   string(APPEND code "std::optional<std::string_view> repotxn::daemon::FindPageFile(std::string_view name) {\n")
   foreach(name file IN ZIP_LISTS NAMES FILES)
     file(READ ${file} hex HEX)
@@ -15,7 +15,7 @@ if(CMAKE_SCRIPT_MODE_FILE)
 endif()
 
 set(page_names index.html status.css status.js icon.svg)
-list(TRANSFORM page_names PREPEND ${PROJECT_SOURCE_DIR}/daemon/page/ OUTPUT_VARIABLE page_files)
+list(TRANSFORM page_names PREPEND ${PROJECT_SOURCE_DIR}/server/daemon/page/ OUTPUT_VARIABLE page_files)
 find_file(REPOTXN_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH
   DOC "chart.min.js of Chart.js 3 for the status page, or OFF")
 if(REPOTXN_CHART_JS)

@@ -2,7 +2,7 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "admin/base/bounded_json.h"
+#include "server/admin/base/bounded_json.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   constexpr size_t kDepth = 8;

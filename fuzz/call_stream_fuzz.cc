@@ -9,8 +9,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "admin/base/call_stream.h"
-#include "admin/base/diff_output.h"
+#include "server/admin/base/call_stream.h"
+#include "server/admin/base/diff_output.h"
 
 namespace repotxn::admin {
 namespace {

@@ -2,7 +2,7 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "daemon/cluster/etcd_space.h"
+#include "server/daemon/cluster/etcd_space.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const auto quota = repotxn::daemon::ParseEtcdQuota({reinterpret_cast<const char*>(data), size});

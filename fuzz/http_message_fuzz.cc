@@ -6,10 +6,10 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "daemon/http/gzip_body.h"
-#include "http/message_parser.h"
-#include "http/url.h"
 #include "objects/git_child.h"
+#include "server/daemon/http/gzip_body.h"
+#include "server/http/message_parser.h"
+#include "server/http/url.h"
 
 namespace repotxn::http {
 namespace {

@@ -3,8 +3,8 @@
 #include <cstdlib>
 
 #include "absl/time/time.h"
-#include "admin/base/calendar_time.h"
-#include "admin/base/point_in_time.h"
+#include "server/admin/base/calendar_time.h"
+#include "server/admin/base/point_in_time.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::admin::ParsePointInTime;

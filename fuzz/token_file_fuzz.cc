@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "admin/base/token_file.h"
+#include "server/admin/base/token_file.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace admin = repotxn::admin;

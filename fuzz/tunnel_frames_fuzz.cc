@@ -7,7 +7,7 @@
 #include <string>
 
 #include "absl/strings/match.h"
-#include "daemon/cluster/tunnel_frames.h"
+#include "server/daemon/cluster/tunnel_frames.h"
 
 namespace repotxn::daemon {
 namespace {

@@ -12,8 +12,8 @@
 #include "bench/support/git_peer.h"
 #include "bench/support/http_client.h"
 #include "bench/support/prepared_push.h"
-#include "daemon/http/http_server.h"
-#include "daemon/server.h"
+#include "server/daemon/http/http_server.h"
+#include "server/daemon/server.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

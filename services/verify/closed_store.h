@@ -1,4 +1,4 @@
-// Reads the files of a store without opening it. Private to txn/ and cli/. Thread-safe.
+// Reads the files of a store without opening it. Private to txn/ and server/cli/. Thread-safe.
 #ifndef REPOTXN_TXN_VERIFY_CLOSED_STORE_H_
 #define REPOTXN_TXN_VERIFY_CLOSED_STORE_H_
 

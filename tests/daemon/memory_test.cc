@@ -3,11 +3,11 @@
 #include <string>
 #include <vector>
 
-#include "daemon/base/metrics.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "protocol/fetch/pinned_snapshots.h"
 #include "protocol/push/recent_changes.h"
+#include "server/daemon/base/metrics.h"
 #include "storage/base/time_histogram.h"
 #include "tests/support/scripted_clock.h"
 

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
-#include "daemon/base/access.h"
+#include "server/daemon/base/access.h"
 
 namespace repotxn::daemon {
 

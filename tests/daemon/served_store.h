@@ -8,8 +8,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "daemon/server.h"
 #include "gtest/gtest.h"
+#include "server/daemon/server.h"
 #include "tests/daemon/git_client.h"
 #include "tests/daemon/raw_http.h"
 #include "tests/support/status_matchers.h"

@@ -1,5 +1,5 @@
 // The server as a whole: rights, REST, probes, limits, start and stop.
-#include "daemon/server.h"
+#include "server/daemon/server.h"
 
 #include <csignal>
 #include <cstdlib>

@@ -2,7 +2,7 @@
 // commits to point refs at.
 //
 // Objects are put as loose files straight into a repository's object directory, as if they had been there for ever: what
-// is tested here is refs, files and rows. Packs and Git children are tested on a real disk (snapshot_test, daemon/).
+// is tested here is refs, files and rows. Packs and Git children are tested on a real disk (snapshot_test, server/daemon/).
 #ifndef REPOTXN_TESTS_TXN_WORLD_H_
 #define REPOTXN_TESTS_TXN_WORLD_H_
 

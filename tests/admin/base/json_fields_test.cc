@@ -1,18 +1,18 @@
 // Goal: a body means one thing or is refused with the field that is wrong. Fails when anything is
 // guessed, ignored or read twice.
-#include "admin/base/json_fields.h"
+#include "server/admin/base/json_fields.h"
 
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "admin/base/error_json.h"
-#include "admin/routes/commit_reply.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/check_result.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
+#include "server/admin/base/error_json.h"
+#include "server/admin/routes/commit_reply.h"
 #include "storage/base/client_message.h"
 #include "tests/support/status_matchers.h"
 

@@ -1,4 +1,4 @@
-#include "admin/base/point_in_time.h"
+#include "server/admin/base/point_in_time.h"
 
 #include <cstdlib>
 #include <ctime>

@@ -1,4 +1,4 @@
-#include "admin/base/redaction.h"
+#include "server/admin/base/redaction.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "admin/base/token_file.h"
+#include "server/admin/base/token_file.h"
 
 #include <string>
 #include <utility>

@@ -2,7 +2,7 @@
 #include <string>
 #include <vector>
 
-#include "admin/routes/admin_api.h"
+#include "server/admin/routes/admin_api.h"
 #include "tests/protocol/session/protocol_fixture.h"
 
 namespace repotxn::admin {

@@ -1,5 +1,5 @@
 // Goal: the scan says that a file is converted exactly if Git's archive has other bytes for it.
-#include "admin/routes/conversion_scan.h"
+#include "server/admin/routes/conversion_scan.h"
 
 #include <array>
 #include <random>

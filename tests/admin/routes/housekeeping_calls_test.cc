@@ -4,9 +4,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "admin/routes/admin_api.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/admin/routes/admin_api.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/world.h"
 

@@ -3,8 +3,8 @@
 #include <optional>
 #include <string>
 
-#include "admin/routes/admin_api.h"
 #include "objects/child/git_program.h"
+#include "server/admin/routes/admin_api.h"
 #include "storage/posix_file_system.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/temp_directory.h"

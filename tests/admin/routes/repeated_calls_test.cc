@@ -1,9 +1,9 @@
 // A call that is repeated, by its client or by a retry, must not be taken for another call.
 #include <string>
 
-#include "admin/routes/admin_api.h"
-#include "admin/routes/commit_reply.h"
-#include "admin/routes/routes.h"
+#include "server/admin/routes/admin_api.h"
+#include "server/admin/routes/commit_reply.h"
+#include "server/admin/routes/routes.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::admin {

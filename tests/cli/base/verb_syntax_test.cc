@@ -1,5 +1,5 @@
 // The grammar of release 0.1.0, where it differs from CLI11's own, and the help pages.
-#include "cli/base/verb_syntax.h"
+#include "server/cli/base/verb_syntax.h"
 
 #include <sstream>
 #include <string>
@@ -9,11 +9,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "cli/verbs/command_line.h"
-#include "cli/verbs/commands.h"
-#include "cli/verbs/store_verbs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/cli/verbs/command_line.h"
+#include "server/cli/verbs/commands.h"
+#include "server/cli/verbs/store_verbs.h"
 
 namespace repotxn::cli {
 namespace {

@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "cli/verbs/commands.h"
-#include "daemon/http/http_server.h"
-#include "daemon/server.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
+#include "server/cli/verbs/commands.h"
+#include "server/daemon/http/http_server.h"
+#include "server/daemon/server.h"
 #include "tests/runner/labels.h"
 #include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"

@@ -1,4 +1,4 @@
-#include "cli/verbs/cluster_files.h"
+#include "server/cli/verbs/cluster_files.h"
 
 #include <filesystem>
 #include <string>

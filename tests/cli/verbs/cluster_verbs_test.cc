@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "cli/verbs/admin_verbs.h"
-#include "cli/verbs/show_reply.h"
 #include "gtest/gtest.h"
+#include "server/cli/verbs/admin_verbs.h"
+#include "server/cli/verbs/show_reply.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::cli {

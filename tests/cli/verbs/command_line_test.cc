@@ -1,13 +1,13 @@
 // Goal: every command line is either what its writer meant or a usage error that names the
 // argument; never a guess.
-#include "cli/verbs/command_line.h"
+#include "server/cli/verbs/command_line.h"
 
 #include <string>
 #include <vector>
 
-#include "cli/verbs/store_verbs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/cli/verbs/store_verbs.h"
 #include "tests/runner/labels.h"
 #include "tests/support/status_matchers.h"
 

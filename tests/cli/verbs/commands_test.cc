@@ -1,7 +1,7 @@
 // Goal: each command answers with the right exit code and a readable or parseable answer, and
 // `verify` tells every fault that is planted in a store on a real disk, changes nothing in its
 // repositories, and is content with a store in order.
-#include "cli/verbs/commands.h"
+#include "server/cli/verbs/commands.h"
 
 #include <filesystem>
 #include <fstream>

@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "cli/verbs/commands.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/cli/verbs/commands.h"
 #include "tests/daemon/served_store.h"
 
 namespace repotxn::cli {

@@ -1,6 +1,6 @@
 // Long calls between the CLI's backend and a server's transport, with scripted routes, and what
 // the CLI makes of proxies and broken output.
-#include "daemon/routes/long_call.h"
+#include "server/daemon/routes/long_call.h"
 
 #include <algorithm>
 #include <fstream>
@@ -15,17 +15,17 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/synchronization/notification.h"
-#include "admin/base/call_stream.h"
-#include "admin/base/error_json.h"
-#include "cli/base/answer.h"
-#include "cli/base/backend.h"
-#include "cli/base/progress_line.h"
-#include "cli/base/server_reply.h"
-#include "cli/verbs/commands.h"
-#include "daemon/http/http_server.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "http/client.h"
+#include "server/admin/base/call_stream.h"
+#include "server/admin/base/error_json.h"
+#include "server/cli/base/answer.h"
+#include "server/cli/base/backend.h"
+#include "server/cli/base/progress_line.h"
+#include "server/cli/base/server_reply.h"
+#include "server/cli/verbs/commands.h"
+#include "server/daemon/http/http_server.h"
+#include "server/http/client.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::cli {

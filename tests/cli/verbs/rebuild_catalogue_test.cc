@@ -4,7 +4,7 @@
 #include <iterator>
 #include <sstream>
 
-#include "cli/verbs/commands.h"
+#include "server/cli/verbs/commands.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/git_store.h"
 #include "txn/fork_network.h"

@@ -11,11 +11,11 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "cli/verbs/command_line.h"
-#include "cli/verbs/store_verbs.h"
-#include "daemon/base/routing.h"
-#include "daemon/cluster/cluster_api.h"
 #include "gtest/gtest.h"
+#include "server/cli/verbs/command_line.h"
+#include "server/cli/verbs/store_verbs.h"
+#include "server/daemon/base/routing.h"
+#include "server/daemon/cluster/cluster_api.h"
 
 namespace repotxn::cli {
 namespace reference_test {

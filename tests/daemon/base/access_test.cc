@@ -1,4 +1,4 @@
-#include "daemon/base/access.h"
+#include "server/daemon/base/access.h"
 
 #include <fstream>
 #include <string>

@@ -1,4 +1,4 @@
-#include "daemon/cluster/hook_agreement.h"
+#include "server/daemon/cluster/hook_agreement.h"
 
 #include <filesystem>
 #include <fstream>

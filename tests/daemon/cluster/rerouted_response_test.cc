@@ -1,4 +1,4 @@
-#include "daemon/cluster/rerouted_response.h"
+#include "server/daemon/cluster/rerouted_response.h"
 
 #include "gtest/gtest.h"
 

@@ -1,5 +1,5 @@
 // Requests through the tunnel, over real peer links, and the parts of a delegated read.
-#include "daemon/cluster/tunnel.h"
+#include "server/daemon/cluster/tunnel.h"
 
 #include <atomic>
 #include <future>
@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "daemon/cluster/read_attempt.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/git_child.h"
+#include "server/daemon/cluster/read_attempt.h"
 #include "tests/runner/labels.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"

@@ -1,6 +1,6 @@
 // Goal: what is committed is told to file and webhook in order, nothing is left out whatever fails, and stopping never waits
 // for a receiver that does not answer.
-#include "daemon/events/event_delivery.h"
+#include "server/daemon/events/event_delivery.h"
 
 #include <csignal>
 #include <fstream>
@@ -11,9 +11,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
-#include "daemon/events/event_file.h"
-#include "daemon/events/webhook.h"
-#include "daemon/http/http_server.h"
+#include "server/daemon/events/event_file.h"
+#include "server/daemon/events/webhook.h"
+#include "server/daemon/http/http_server.h"
 #include "storage/base/check.h"
 #include "tests/daemon/served_store.h"
 #include "tests/support/fault_file_system.h"

@@ -1,4 +1,4 @@
-#include "daemon/http/byte_pipe.h"
+#include "server/daemon/http/byte_pipe.h"
 
 #include <string>
 #include <thread>

@@ -1,4 +1,4 @@
-#include "daemon/http/elastic_pool.h"
+#include "server/daemon/http/elastic_pool.h"
 
 #include "gtest/gtest.h"
 #include "tests/support/notification.h"

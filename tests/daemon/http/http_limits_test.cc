@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "absl/time/clock.h"
-#include "daemon/http/access_log.h"
-#include "daemon/http/connection_table.h"
-#include "daemon/http/http_server.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "http/client.h"
 #include "objects/git_child.h"
+#include "server/daemon/http/access_log.h"
+#include "server/daemon/http/connection_table.h"
+#include "server/daemon/http/http_server.h"
+#include "server/http/client.h"
 #include "storage/base/request_slot.h"
 #include "tests/daemon/raw_http.h"
 #include "tests/runner/labels.h"

@@ -4,8 +4,8 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "http/message_parser.h"
-#include "http/url.h"
+#include "server/http/message_parser.h"
+#include "server/http/url.h"
 
 namespace repotxn::http {
 namespace {

@@ -1,4 +1,4 @@
-#include "daemon/http/http_server.h"
+#include "server/daemon/http/http_server.h"
 
 #include <zlib.h>
 

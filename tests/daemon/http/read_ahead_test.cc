@@ -1,4 +1,4 @@
-#include "daemon/http/read_ahead.h"
+#include "server/daemon/http/read_ahead.h"
 
 #include <string>
 

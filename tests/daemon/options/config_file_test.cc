@@ -1,14 +1,14 @@
 // Goal: a configuration file means one thing or is refused with the number of the line. Fails when a
 // line is skipped, guessed, or told under another number.
-#include "daemon/options/config_file.h"
+#include "server/daemon/options/config_file.h"
 
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "daemon/options/server_options.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/daemon/options/server_options.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::daemon {

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "daemon/options/server_options.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/daemon/options/server_options.h"
 #include "storage/text/setting_value.h"
 #include "tests/support/temp_directory.h"
 

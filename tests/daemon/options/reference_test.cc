@@ -14,11 +14,11 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "cluster/node_options.h"
-#include "daemon/base/metrics.h"
-#include "daemon/options/config_file.h"
-#include "daemon/options/option_table.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "server/daemon/base/metrics.h"
+#include "server/daemon/options/config_file.h"
+#include "server/daemon/options/option_table.h"
 #include "tests/daemon/served_store.h"
 
 namespace repotxn::daemon {

@@ -1,4 +1,4 @@
-#include "daemon/options/server_options.h"
+#include "server/daemon/options/server_options.h"
 
 #include <string>
 #include <vector>

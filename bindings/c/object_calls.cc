@@ -1,0 +1,179 @@
+// Git objects in the C interface.
+#include <tuple>
+#include <vector>
+
+#include "bindings/c/arguments.h"
+#include "bindings/c/handles.h"
+#include "bindings/c/results.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::capi {
+namespace {
+
+static_assert(REPOTXN_COMMIT == static_cast<int>(objects::ObjectType::kCommit));
+static_assert(REPOTXN_TAG == static_cast<int>(objects::ObjectType::kTag));
+
+// Reads the object `oid` with one of the methods of RepositoryObjects.
+template <typename T>
+absl::StatusOr<T> ReadWith(absl::StatusOr<T> (txn::RepositoryObjects::*read)(const ObjectId&),
+                           repotxn_tx* tx, const repotxn_id& repository, const repotxn_oid& oid) {
+  Input in;
+  const ObjectId id = in.Oid("oid", oid);
+  REPOTXN_RETURN_IF_ERROR(in.status());
+  REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+  return (git->*read)(id);
+}
+
+objects::TreeEdit EditOf(Input& in, const repotxn_edit& given) {
+  // Someone who means to change only the mode must not empty the file.
+  const bool has_source = given.content.data != nullptr || given.oid.hex[0] != 0;
+  in.Expect(given.mode == 0 || has_source || given.remove, "edit",
+            "content or an object together with the mode");
+  using enum objects::TreeEdit::Kind;
+  objects::TreeEdit edit{kPut, in.Text("path", given.path), in.Text("content", given.content),
+                         in.Oid("oid", given.oid)};
+  in.Expect(!edit.content.empty() + !edit.oid.empty() + given.remove <= 1, "edit",
+            "only one of content, an object and a removal");
+  if (!edit.oid.empty()) edit.kind = kSet;
+  if (given.remove) edit.kind = kRemove;
+  if (given.mode != 0) edit.mode = static_cast<objects::EntryMode>(given.mode);
+  return edit;
+}
+
+}  // namespace
+
+extern "C" repotxn_error* repotxn_resolve(repotxn_tx* tx, repotxn_id repository,
+                                          repotxn_bytes revision, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"revision", revision}, {"oid", oid}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    return Deliver(git->Resolve(View(revision)), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_object_read(repotxn_tx* tx, repotxn_id repository,
+                                              const repotxn_oid* oid, repotxn_object** object) {
+  return Call({{"tx", tx}, {"oid", oid}, {"object", object}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto raw,
+                             ReadWith(&txn::RepositoryObjects::Read, tx, repository, *oid));
+    Output out;
+    *object = out.Release(repotxn_object{static_cast<int32_t>(raw.type), out.Bytes(raw.content)});
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_object_write(repotxn_tx* tx, repotxn_id repository, int32_t type,
+                                               repotxn_bytes content, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"content", content}, {"oid", oid}}, [&]() -> absl::Status {
+    if (type < REPOTXN_COMMIT || type > REPOTXN_TAG) {
+      return absl::InvalidArgumentError("invalid type: expected a commit, tree, blob or tag");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    return Deliver(git->Write(static_cast<objects::ObjectType>(type), View(content)), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_blob_read(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_oid* oid, repotxn_write_fn write,
+                                            void* context) {
+  return Call({{"tx", tx}, {"oid", oid}, {"write", write}}, [&] {
+    Input in;
+    const ObjectId blob = in.Oid("oid", *oid);
+    REPOTXN_RETURN_IF_ERROR(in.status());
+    return txn::ReadBlobStream(tx->transaction, RepositoryOf(repository), blob,
+                               SinkOf(write, context));
+  });
+}
+
+extern "C" repotxn_error* repotxn_blob_write(repotxn_tx* tx, repotxn_id repository,
+                                             repotxn_read_fn read, void* context,
+                                             repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"read", read}, {"oid", oid}}, [&] {
+    const txn::ByteSource source = SourceOf(read, context);
+    return Deliver(txn::WriteBlobStream(tx->transaction, RepositoryOf(repository), source), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_commit_read(repotxn_tx* tx, repotxn_id repository,
+                                              const repotxn_oid* oid, repotxn_commit** commit) {
+  return Call({{"tx", tx}, {"oid", oid}, {"commit", commit}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto found,
+                             ReadWith(&txn::RepositoryObjects::ReadCommit, tx, repository, *oid));
+    Output out;
+    const auto identity = [&](const objects::Identity& who) -> repotxn_identity {
+      return {out.Bytes(who.name), out.Bytes(who.email), who.time, out.Bytes(who.timezone)};
+    };
+    *commit = out.Release(repotxn_commit{sizeof(repotxn_commit), ToC(found.tree),
+                                         out.Oids(found.parents), identity(found.author),
+                                         identity(found.committer), out.Bytes(found.message)});
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_commit_write(repotxn_tx* tx, repotxn_id repository,
+                                               const repotxn_commit* commit, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"commit", commit}, {"oid", oid}}, [&]() -> absl::Status {
+    Input in;
+    const auto given = in.Sized("commit", commit);
+    objects::Commit fields{.tree = in.Oid("tree", given.tree),
+                           .message = in.Text("message", given.message)};
+    std::tie(fields.author, fields.committer) = in.Identities(given.author, given.committer);
+    for (const auto& parent : in.Array("parents", given.parents.items, given.parents.count)) {
+      fields.parents.push_back(in.Oid("parent", parent));
+    }
+    REPOTXN_RETURN_IF_ERROR(in.status());
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    return Deliver(git->WriteCommit(fields), oid);
+  });
+}
+
+extern "C" repotxn_error* repotxn_commit_log(repotxn_tx* tx, repotxn_id repository,
+                                             const repotxn_oid* tip,
+                                             const repotxn_log_options* options,
+                                             repotxn_oids** commits) {
+  return Call({{"tx", tx}, {"tip", tip}, {"commits", commits}}, [&]() -> absl::Status {
+    Input in;
+    const ObjectId start = in.Oid("tip", *tip);
+    const auto given = in.Sized("options", options);
+    objects::LogOptions how{.path = in.Text("path", given.path),
+                            .follows_first_parent = given.follows_first_parent,
+                            .skip = given.skip};
+    if (given.limit != 0) how.limit = given.limit;
+    if (given.visits_max != 0) how.visits_max = given.visits_max;
+    REPOTXN_RETURN_IF_ERROR(in.status());
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> listed, git->Log(start, how));
+    Output out;
+    *commits = out.Release(out.Oids(listed));
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_tree_read(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_oid* oid, repotxn_tree** tree) {
+  return Call({{"tx", tx}, {"oid", oid}, {"tree", tree}}, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             ReadWith(&txn::RepositoryObjects::ReadTree, tx, repository, *oid));
+    Output out;
+    const auto* items = out.Array(entries, [&](const auto& entry) -> repotxn_tree_entry {
+      return {out.Bytes(entry.name), static_cast<uint32_t>(entry.mode), ToC(entry.oid)};
+    });
+    *tree = out.Release(repotxn_tree{items, entries.size()});
+    return absl::OkStatus();
+  });
+}
+
+extern "C" repotxn_error* repotxn_tree_edit(repotxn_tx* tx, repotxn_id repository,
+                                            const repotxn_oid* base, const repotxn_edit* edits,
+                                            size_t count, repotxn_oid* oid) {
+  return Call({{"tx", tx}, {"oid", oid}}, [&]() -> absl::Status {
+    Input in;
+    const ObjectId root = base != nullptr ? in.Oid("base", *base) : ObjectId();
+    std::vector<objects::TreeEdit> changes;
+    for (const auto& edit : in.Array("edits", edits, count)) changes.push_back(EditOf(in, edit));
+    REPOTXN_RETURN_IF_ERROR(in.status());
+    REPOTXN_ASSIGN_OR_RETURN(auto* git, tx->transaction.Objects(RepositoryOf(repository)));
+    return Deliver(git->EditTree(root, changes), oid);
+  });
+}
+
+}  // namespace repotxn::capi

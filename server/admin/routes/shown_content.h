@@ -1,0 +1,87 @@
+// The content of one repository as a fetch would show it: without its hidden refs.
+//
+// Errors are those of txn/repository_objects.h. Not thread-safe.
+#ifndef REPOTXN_ADMIN_ROUTES_SHOWN_CONTENT_H_
+#define REPOTXN_ADMIN_ROUTES_SHOWN_CONTENT_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "server/admin/routes/routes.h"
+#include "txn/git_operations.h"
+#include "txn/stored_objects.h"
+
+namespace repotxn::admin {
+
+// How much two trees may differ. `what` names the answer in the error.
+struct ChangeLimits {
+  const char* what;
+  int64_t entries;
+  int64_t bytes;
+};
+
+inline constexpr int64_t kLargeFileBytes = 32 << 20;
+
+struct LargeFile {
+  std::string path;
+  ObjectId oid;
+  int64_t size;
+};
+
+// The sizes of the entries named .gitattributes. That of a submodule is zero.
+using AttributeFiles = std::map<ObjectId, int64_t>;
+
+class ShownContent {
+ public:
+  // Opens matched.owner. Both arguments must outlive the result.
+  static absl::StatusOr<ShownContent> Open(const Matched& matched, txn::Transaction& transaction);
+
+  const RepositoryId& id() const { return id_; }
+  txn::Transaction& transaction() const { return *transaction_; }
+  txn::RepositoryObjects& git() const { return *git_; }
+  // kPermissionDenied if http.uploadpack forbids fetches.
+  const absl::Status& fetchable() const { return fetchable_; }
+
+  // As RepositoryObjects::Resolve(). If the repository hides refs, those count as absent, and so
+  // does every id but that of a shown ref or of a commit that one reaches.
+  absl::StatusOr<ObjectId> Resolve(const std::string& revision) const;
+  // The same, peeled to a commit.
+  absl::StatusOr<ObjectId> ResolveCommit(const std::string& revision) const;
+
+  // Runs a Git command that reads, limited to `path` unless that is empty. No other argument may
+  // be a client's text by itself.
+  absl::StatusOr<std::string> RunGit(std::vector<std::string> arguments, const std::string& path,
+                                     txn::GitOptions options) const;
+
+  // kResourceExhausted if two stored commits or trees differ at `path` by more than `limits`. A few
+  // small objects can describe billions of files, which Git would try to list. The files above
+  // kLargeFileBytes are added to `large`, and the .gitattributes files to `attributes`.
+  absl::Status CheckChanges(const ObjectId& from, const ObjectId& to, const std::string& path,
+                            const ChangeLimits& limits, std::vector<LargeFile>* large = nullptr,
+                            AttributeFiles* attributes = nullptr) const;
+
+ private:
+  // False, below admin, for a symbolic ref that leads to a hidden one.
+  absl::StatusOr<bool> IsShown(const refs::RefName& name) const;
+  ShownContent(const Matched* matched, txn::Transaction* transaction)
+      : matched_(matched), transaction_(transaction) {}
+  absl::StatusOr<bool> IsReached(const ObjectId& oid) const;
+
+  const Matched* matched_;
+  txn::Transaction* transaction_;
+  RepositoryId id_;
+  txn::StoredObjects* git_ = nullptr;
+  std::vector<std::string> hidden_;
+  absl::Status fetchable_;
+};
+
+// The library reports an object that is too large as kOutOfRange, which the API uses for what has
+// expired. Returns kResourceExhausted for that code, and any other status as it is.
+absl::Status WithSizeCode(absl::Status status);
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_ROUTES_SHOWN_CONTENT_H_
