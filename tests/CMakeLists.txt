@@ -29,7 +29,7 @@ repotxn_test(Install.CAndPythonUseTheSharedLibrary install/other_languages ${PRO
   LABELS install TIMEOUT 600)
 repotxn_test(Install.GoPackagePassesAndHostsGit install/other_languages ${PROJECT_BINARY_DIR} GoTest
   LABELS install TIMEOUT 600 PROCESSORS 2)
-repotxn_test_files(install/check_headers install/strained_host.c)
+repotxn_test_files(install/strained_host.c)
 
 # Programs that follow the manual of the last release, and the data that each release stored.
 repotxn_test(Upgrade.ReleasedProgramBuildsAndRuns released/check-program c++ ${build} LABELS released)
