@@ -1,13 +1,11 @@
 #include "cluster/etcd/etcd_login.h"
 
-#include <cerrno>
-#include <fstream>
-#include <system_error>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/clean_text.h"
 #include "storage/clock.h"
+#include "storage/os/host_file.h"
 #include "storage/text/text_file.h"
 
 namespace repotxn::cluster {
@@ -59,17 +57,13 @@ absl::StatusOr<std::string> EtcdLogin::ReadPassword() const {
     return absl::PermissionDeniedError(storage::CleanLine(
         absl::StrCat("cannot use the etcd password file ", password_file_, ": ", cause)));
   };
-  std::ifstream file(password_file_, std::ios::binary);
-  if (!file) return unusable(std::generic_category().message(errno));
-  std::string bytes(kPasswordFileBytesMax + 1, '\0');
-  file.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-  bytes.resize(static_cast<size_t>(file.gcount()));
-  const absl::StatusOr<std::string> text = storage::DecodeText(bytes);
+  const auto bytes = storage::ReadHostFile(password_file_, kPasswordFileBytesMax);
+  if (!bytes.ok()) return unusable(bytes.status().message());
+  const absl::StatusOr<std::string> text = storage::DecodeText(*bytes);
   if (!text.ok()) return unusable(text.status().message());
   std::string password = *text;
   while (absl::EndsWith(password, "\n")) password.pop_back();
-  if (password.empty() || absl::StrContains(password, '\n') ||
-      bytes.size() > kPasswordFileBytesMax) {
+  if (password.empty() || absl::StrContains(password, '\n')) {
     return unusable("expected one line with the password");
   }
   return password;

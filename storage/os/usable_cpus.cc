@@ -5,8 +5,6 @@
 #include <algorithm>
 #include <climits>
 #include <cstdint>
-#include <fstream>
-#include <sstream>
 #include <thread>
 #include <vector>
 
@@ -14,15 +12,12 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "storage/os/host_file.h"
 
 namespace repotxn::storage {
 namespace {
 
-std::string KernelFile(const std::string& path) {
-  std::ostringstream content;
-  content << std::ifstream(path).rdbuf();
-  return content.str();
-}
+std::string KernelFile(const std::string& path) { return ReadHostFile(path).value_or(""); }
 
 // `text` is "QUOTA PERIOD". No quota is written as "max" or -1.
 int CpusIn(absl::string_view text) {

@@ -1,9 +1,5 @@
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
-#include <sstream>
 #include <stop_token>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -15,6 +11,7 @@
 #include "server/cli/base/backend.h"
 #include "server/cli/base/server_reply.h"
 #include "server/http/client.h"
+#include "storage/os/host_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cli {
@@ -131,14 +128,8 @@ class ServerBackend final : public Backend {
 
 absl::StatusOr<std::string> ReadToken(const std::string& file) {
   if (file.empty()) return "";
-  std::ifstream stream(file);
-  if (!stream) {
-    const std::string cause = std::generic_category().message(errno);
-    return absl::NotFoundError(absl::StrCat("the token file cannot be read: ", file, ": ", cause));
-  }
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return admin::FirstToken(text.str(), file);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, storage::ReadHostFile(file));
+  return admin::FirstToken(text, file);
 }
 
 }  // namespace

@@ -1,9 +1,6 @@
 // RunAdminVerb(): sends the call of a verb and shows its answer.
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
 #include <string>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -11,6 +8,7 @@
 #include "server/cli/base/answer.h"
 #include "server/cli/verbs/show_reply.h"
 #include "server/cli/verbs/verb_context.h"
+#include "storage/os/host_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cli {
@@ -81,19 +79,8 @@ absl::Status ReadContent(AdminArguments& arguments) {
 }  // namespace
 
 absl::StatusOr<std::string> ReadLocalFile(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  // The bound also ends the reading of a device such as /dev/zero.
-  std::string content(admin::kBodyBytesMax + 1, '\0');
-  if (file.is_open()) file.read(content.data(), std::ssize(content));
-  if (!file.is_open() || file.bad()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("cannot read ", path, ": ", std::generic_category().message(errno)));
-  }
-  content.resize(static_cast<size_t>(file.gcount()));
-  if (content.size() > admin::kBodyBytesMax) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(path, " is too large: expected at most ", admin::kBodyBytesMax, " bytes"));
-  }
+  absl::StatusOr<std::string> content = storage::ReadHostFile(path, admin::kBodyBytesMax);
+  if (!content.ok()) return absl::InvalidArgumentError(content.status().message());
   return content;
 }
 

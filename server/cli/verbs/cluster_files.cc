@@ -1,7 +1,6 @@
 #include "server/cli/verbs/cluster_files.h"
 
 #include <algorithm>
-#include <fstream>
 #include <map>
 #include <set>
 #include <utility>
@@ -17,6 +16,7 @@
 #include "server/cli/base/certificates.h"
 #include "storage/id128.h"
 #include "storage/os/address_probe.h"
+#include "storage/os/host_file.h"
 #include "storage/os/host_paths.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
@@ -111,11 +111,8 @@ absl::Status CheckPlannedEtcd(const ClusterPlan& plan) {
 }
 
 absl::StatusOr<std::string> ReadInputFile(const std::string& path) {
-  std::ifstream file(storage::ExpandHomeUnlessPresent(path), std::ios::binary);
-  std::string text(kSetupFileBytesMax, '\0');
-  file.read(text.data(), std::ssize(text));
-  text.resize(static_cast<size_t>(file.gcount()));
-  if (!text.empty() && file.eof()) return text;
+  auto text = storage::ReadHostFile(storage::ExpandHomeUnlessPresent(path), kSetupFileBytesMax);
+  if (text.ok() && !text->empty()) return text;
   return absl::InvalidArgumentError(
       absl::StrCat("cannot read ", path, ": expected a file of 1 byte to 1 MiB"));
 }

@@ -1,8 +1,6 @@
 #include "server/daemon/base/access.h"
 
-#include <fstream>
 #include <set>
-#include <sstream>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
@@ -13,6 +11,7 @@
 #include "absl/strings/strip.h"
 #include "server/admin/base/token_file.h"
 #include "storage/base/checksum.h"
+#include "storage/os/host_file.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -46,12 +45,9 @@ absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text, absl::strin
 }
 
 absl::StatusOr<AccessList> AccessList::Load(const std::string& file) {
-  std::ifstream stream(file, std::ios::binary);
-  std::ostringstream text;
-  if (!stream || !(text << stream.rdbuf())) {
-    return absl::NotFoundError(absl::StrCat("the token file ", file, " cannot be read, or is empty"));
-  }
-  return Parse(text.str(), file);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, storage::ReadHostFile(file));
+  if (text.empty()) return absl::NotFoundError(absl::StrCat("the token file ", file, " is empty"));
+  return Parse(text, file);
 }
 
 std::string AccessList::Digest() const {

@@ -1,6 +1,7 @@
 #include "server/daemon/cluster/hook_agreement.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <future>
 #include <utility>
 
@@ -11,11 +12,11 @@
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/member_directory.h"
 #include "protocol/hooks/hook_set.h"
-#include "server/daemon/options/config_file.h"
 #include "services/replica/replica_engine.h"
 #include "storage/base/checksum.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
+#include "storage/os/host_file.h"
 #include "storage/os/host_paths.h"
 
 namespace repotxn::daemon {
@@ -30,7 +31,7 @@ std::string DigestOfHooks(const std::string& directory) {
   for (size_t i = 0; i < hooks->programs.size(); ++i) {
     for (const std::string& path : hooks->programs[i]) {
       absl::StrAppend(&all, protocol::HookName(static_cast<protocol::Hook>(i)), " ",
-                      storage::Sha256(ReadTextFile(path).value_or("")));
+                      storage::Sha256(storage::ReadHostFile(path, SIZE_MAX).value_or("")));
     }
   }
   return all.empty() ? "" : absl::BytesToHexString(storage::Sha256(all));

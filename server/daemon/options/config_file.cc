@@ -1,10 +1,8 @@
 #include "server/daemon/options/config_file.h"
 
 #include <algorithm>
-#include <fstream>
 #include <initializer_list>
 #include <map>
-#include <sstream>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -13,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "storage/base/clean_text.h"
+#include "storage/os/host_file.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
 #include "storage/text/text_file.h"
@@ -257,14 +256,9 @@ absl::StatusOr<std::string> ConfigPath(absl::string_view written) {
 }
 
 absl::StatusOr<std::string> ReadTextFile(const std::string& path) {
-  std::ifstream stream(path, std::ios::binary);
-  std::ostringstream text;
-  // An empty file cannot be copied, and is none that anybody means.
-  if (!stream || !(text << stream.rdbuf())) {
-    return absl::NotFoundError(storage::CleanLine(
-        absl::StrCat("the configuration file ", path, " cannot be read, or is empty")));
-  }
-  return text.str();
+  REPOTXN_ASSIGN_OR_RETURN(std::string text, storage::ReadHostFile(path));
+  if (!text.empty()) return text;
+  return absl::NotFoundError(storage::CleanLine(absl::StrCat("the file ", path, " is empty")));
 }
 
 }  // namespace repotxn::daemon

@@ -1,0 +1,19 @@
+// Reads a file that a user has named, outside any store. Thread-safe.
+#ifndef REPOTXN_STORAGE_OS_HOST_FILE_H_
+#define REPOTXN_STORAGE_OS_HOST_FILE_H_
+
+#include <cstddef>
+#include <string>
+
+#include "absl/status/statusor.h"
+
+namespace repotxn::storage {
+
+// The whole content. The bound also ends the reading of a device such as /dev/zero.
+//
+// Errors name the path: kNotFound if it cannot be read, kInvalidArgument if it is too large.
+absl::StatusOr<std::string> ReadHostFile(const std::string& path, size_t bytes_max = 64 << 20);
+
+}  // namespace repotxn::storage
+
+#endif  // REPOTXN_STORAGE_OS_HOST_FILE_H_
