@@ -442,6 +442,10 @@ TEST_F(ReftableBackupTest, EachLsnHasItsFormatAndLevel) {
   txn::StoreOptions options = World::Options();
   options.archive_directory = "/dev/null/archive";
   world_.Drop();
+  // The fixture's store has the newest level already.
+  ASSERT_OK_AND_ASSIGN(const auto entries, world_.fs().List(StorePath()));
+  for (const storage::DirectoryEntry& entry : entries)
+    ASSERT_OK(storage::RemoveTree(world_.fs(), StorePath() / entry.name));
   ASSERT_OK(world_.OpenOn(&hooked_, options));
   world_.store().backups()->SetArchiveFileSystem(&directory_);
   Modelled model(&world_, "app", RefFormat::kFiles);
