@@ -170,10 +170,6 @@ absl::StatusOr<RefValue> RefReader::Read(const RefName& name) {
   return absl::UnavailableError("packed-refs is replaced faster than it can be read");
 }
 
-absl::StatusOr<ResolvedRef> RefReader::Resolve(const RefName& name) {
-  return ResolveSymbolic(name, [this](const RefName& hop) { return Read(hop); });
-}
-
 absl::StatusOr<RefValue> RefReader::Head() {
   REPOTXN_ASSIGN_OR_RETURN(RefValue value, Read(RefName::Head()));
   if (value.is_absent()) return absl::NotFoundError("repository has no HEAD");
@@ -191,11 +187,6 @@ absl::StatusOr<RefListing> RefReader::List(absl::string_view prefix) {
     if (!replaced) return Merge(std::move(loose), *kept_->refs, prefix);
   }
   return absl::UnavailableError("packed-refs is replaced faster than it can be read");
-}
-
-absl::StatusOr<std::shared_ptr<const PackedRefs>> RefReader::Packed() {
-  REPOTXN_RETURN_IF_ERROR(RefreshPacked().status());
-  return kept_->refs;
 }
 
 }  // namespace repotxn::refs

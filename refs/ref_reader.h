@@ -69,15 +69,11 @@ class RefReader {
 
   // kDataLoss for a damaged loose file, packed-refs or table; otherwise the file system's errors.
   absl::StatusOr<RefValue> Read(const RefName& name);
-  // Read() through symbolic refs.
-  absl::StatusOr<ResolvedRef> Resolve(const RefName& name);
   // What HEAD holds, not followed. kNotFound when the repository has none.
   absl::StatusOr<RefValue> Head();
   // Refs whose names begin with `prefix`, any bytes; "refs/" for all. HEAD is not among them.
   // kDataLoss for a damaged packed-refs; a damaged loose file is in `faults`.
   absl::StatusOr<RefListing> List(absl::string_view prefix);
-  // packed-refs as it is now; empty in a reftable repository.
-  absl::StatusOr<std::shared_ptr<const PackedRefs>> Packed();
 
  private:
   struct PackedFile;

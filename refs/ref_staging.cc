@@ -31,27 +31,6 @@ absl::Status CheckNewValue(const RefName& name, const RefValue& value) {
 
 }  // namespace
 
-absl::StatusOr<RefValue> RefStaging::View(const RefName& name, RefLookup lookup) const {
-  if (const auto staged = staged_.find(name); staged != staged_.end()) {
-    return staged->second.after;
-  }
-  return lookup(name);
-}
-
-absl::StatusOr<ResolvedRef> RefStaging::Target(const RefUpdate& update, RefLookup lookup) const {
-  if (update.no_deref || update.value.is_symbolic()) {
-    REPOTXN_ASSIGN_OR_RETURN(RefValue value, View(update.name, lookup));
-    return ResolvedRef{update.name, std::move(value), {}};
-  }
-  return ResolveSymbolic(update.name, [&](const RefName& hop) { return View(hop, lookup); });
-}
-
-absl::StatusOr<RefName> RefStaging::Stage(const RefUpdate& update, RefLookup lookup) {
-  REPOTXN_ASSIGN_OR_RETURN(ResolvedRef target, Target(update, lookup));
-  REPOTXN_RETURN_IF_ERROR(StageAt(target.name, target.value, update.expected, update.value));
-  return std::move(target.name);
-}
-
 absl::Status RefStaging::StageAt(const RefName& target, const RefValue& current, const std::optional<RefValue>& expected,
                                  const RefValue& value) {
   REPOTXN_RETURN_IF_ERROR(CheckNewValue(target, value));
@@ -127,14 +106,6 @@ bool RefStaging::has_new_objects() const {
 bool RefStaging::has_changes() const {
   return std::any_of(staged_.begin(), staged_.end(),
                      [](const auto& staged) { return !staged.second.before.SameAs(staged.second.after); });
-}
-
-std::vector<RefName> RefStaging::Deleted() const {
-  std::vector<RefName> names;
-  for (const auto& [name, values] : staged_) {
-    if (!values.before.is_absent() && values.after.is_absent()) names.push_back(name);
-  }
-  return names;
 }
 
 }  // namespace repotxn::refs

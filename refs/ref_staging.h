@@ -6,17 +6,8 @@
 //     first expectation meets the snapshot and the last value wins.
 //   * An update to the value that the snapshot holds is no change and is dropped; so is the
 //   deletion of an absent ref.
-//   * An update of a symbolic ref goes to the end of its chain, unless `no_deref`; giving a ref a
-//   symbolic value always
-//     writes that ref itself. HEAD can be set, not deleted.
-// Every value of the snapshot that decided something was asked for through the lookup, which is
-// where the caller notes its read keys; own staged writes are not asked for. The D/F rule is judged
-// on the result (refs/directory_file_rule.h).
-//
-// Example:
-//   RefStaging staging;
-//   REPOTXN_RETURN_IF_ERROR(staging.Stage({.name = name, .expected = old, .value = next},
-//   lookup).status()); note.ref_changes = staging.Changes(repository_id);
+//   * HEAD can be set, not deleted.
+// The caller follows symbolic refs, notes what it has read, and judges the D/F rule (refs/directory_file_rule.h).
 //
 // Externally synchronised by the transaction.
 #ifndef REPOTXN_REFS_REF_STAGING_H_
@@ -30,7 +21,6 @@
 #include "absl/status/statusor.h"
 #include "refs/ref_name.h"
 #include "refs/ref_reader.h"
-#include "refs/ref_update.h"
 #include "refs/ref_value.h"
 #include "wal/operation.h"
 
@@ -38,16 +28,9 @@ namespace repotxn::refs {
 
 class RefStaging {
  public:
-  // Stages one update. Returns the name that is written, which differs from update.name behind a
-  // symbolic ref. On error nothing of this update is staged and the staging stays usable.
-  //   kFailedPrecondition: the expectation does not hold (RefMismatchDetail), or a chain of
-  //   symbolic
-  //     refs is too long;
-  //   kInvalidArgument: HEAD deleted, a ref that would name itself;
-  //   the errors of `lookup`, which gives the snapshot's values.
-  absl::StatusOr<RefName> Stage(const RefUpdate& update, RefLookup lookup);
-  // The same for a caller that has followed symbolic refs already: `target` is the ref to write, and `current` its value
-  // as the transaction sees it.
+  // Stages one update of `target`, whose value the transaction sees as `current`. After an error nothing of it is staged.
+  //   kFailedPrecondition: the expectation does not hold (RefMismatchDetail);
+  //   kInvalidArgument: HEAD deleted, or a ref that would name itself.
   absl::Status StageAt(const RefName& target, const RefValue& current, const std::optional<RefValue>& expected,
                        const RefValue& value);
 
@@ -71,18 +54,12 @@ class RefStaging {
   // The objects that they set refs to, in the same order.
   std::vector<ObjectId> NewObjects() const;
   bool has_new_objects() const;
-  // Names that exist in the snapshot and not afterwards are returned sorted, for the D/F rule.
-  std::vector<RefName> Deleted() const;
   bool empty() const { return staged_.empty(); }
 
  private:
   struct Values {
     RefValue before, after;
   };
-
-  absl::StatusOr<RefValue> View(const RefName& name, RefLookup lookup) const;
-  // The ref that an update writes, with its value as the transaction sees it.
-  absl::StatusOr<ResolvedRef> Target(const RefUpdate& update, RefLookup lookup) const;
 
   // Lets a prefix, which is no valid name, be looked up.
   struct NameOrder {

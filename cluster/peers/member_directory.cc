@@ -136,12 +136,6 @@ bool MemberDirectory::IsAlive(const wal::NodeName& node) const {
   return announced_.contains(node);
 }
 
-absl::StatusOr<std::vector<MemberStatus>> MemberDirectory::List(const std::optional<wal::ReplicaRecord>& record) {
-  REPOTXN_RETURN_IF_ERROR(Learn());
-  REPOTXN_ASSIGN_OR_RETURN(const Positions positions, ReadPositions(kMemberTimeout));
-  return Describe(record, positions);
-}
-
 absl::StatusOr<MemberDirectory::Positions> MemberDirectory::ReadPositions(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.positions(), timeout));
   Positions positions;

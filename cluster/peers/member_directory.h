@@ -52,10 +52,9 @@ class MemberDirectory final : public Members {
   std::vector<wal::NodeName> Announced() const;
   // The readers, as far as was learned. One that has fallen silent is among them for twenty leases.
   std::vector<wal::NodeName> Readers() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Members, then those that live and are none, then silent readers, then those that stand in the configuration alone.
-  absl::StatusOr<std::vector<MemberStatus>> List(const std::optional<wal::ReplicaRecord>& record) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same in steps. Describe() uses what was learned last, and asks nobody.
   absl::StatusOr<Positions> ReadPositions(absl::Duration timeout);
+  // Members, then those that live and are none, then silent readers, then those that stand in the configuration alone. It uses what
+  // was learned last, and asks nobody.
   std::vector<MemberStatus> Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const
       ABSL_LOCKS_EXCLUDED(mutex_);
 

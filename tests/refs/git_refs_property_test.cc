@@ -291,7 +291,7 @@ TEST_F(GitRefsAgreementTest, SymbolicChainsEndWhereGitsEnd) {
     target = name;
 
     const bool theirs = GitExitCode({"rev-parse", "--verify", "-q", name}) == 0;
-    const bool ours = reader.Resolve(RefName::Literal(name)).ok();
+    const bool ours = testing::ResolveIn(reader, RefName::Literal(name)).ok();
 
     EXPECT_EQ(ours, theirs) << hops << " hops";
     both_resolved = both_resolved || (ours && theirs);
@@ -325,7 +325,7 @@ TEST_F(GitRefsAgreementTest, LooseContentsAreJudgedAlike) {
     ASSERT_OK(storage::WriteFile(*fs_, Repository() / "refs/heads/a", content));
     RefReader reader(*fs_, Repository(), ObjectFormat::kSha1);
 
-    const bool ours = reader.Resolve(RefName::Literal("refs/heads/a")).ok();
+    const bool ours = testing::ResolveIn(reader, RefName::Literal("refs/heads/a")).ok();
     const bool theirs = GitExitCode({"rev-parse", "--verify", "-q", "refs/heads/a"}) == 0;
 
     EXPECT_EQ(ours, theirs) << ::testing::PrintToString(content);

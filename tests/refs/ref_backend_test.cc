@@ -233,7 +233,7 @@ TEST_P(RefBackendTest, ReaderFollowsBatchesAndConversions) {
     EXPECT_EQ(listed, expected) << prefix;
   }
   Write({{"HEAD", {LinkTo("refs/heads/unborn")}}});
-  ASSERT_OK_AND_ASSIGN(const ResolvedRef unborn, reader.Resolve(RefName::Head()));
+  ASSERT_OK_AND_ASSIGN(const ResolvedRef unborn, testing::ResolveIn(reader, RefName::Head()));
   EXPECT_EQ(unborn.name.text(), "refs/heads/unborn");
   EXPECT_TRUE(unborn.value.is_absent());
 }

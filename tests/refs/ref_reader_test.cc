@@ -157,13 +157,15 @@ TEST_F(RefReaderTest, NoticesEveryReplacementOfPackedRefs) {
 TEST_F(RefReaderTest, KeepsTheParsedFileWhileItStays) {
   PutPacked(PackedLine(1, "refs/heads/a"));
 
-  ASSERT_OK_AND_ASSIGN(const auto first, reader_.Packed());
-  ASSERT_OK_AND_ASSIGN(const auto second, reader_.Packed());
-  PutPacked(PackedLine(2, "refs/heads/a"));
-  ASSERT_OK_AND_ASSIGN(const auto third, reader_.Packed());
+  ASSERT_OK(reader_.Read(Name("refs/heads/a")));
+  bool was_opened = false;
+  At("open", "r.git/packed-refs", 1, [&] { was_opened = true; });
 
-  EXPECT_EQ(first, second);
-  EXPECT_NE(first, third);
+  EXPECT_THAT(reader_.Read(Name("refs/heads/a")), IsOkAndHolds(ValueOf(1)));
+  EXPECT_FALSE(was_opened);
+  PutPacked(PackedLine(2, "refs/heads/a"));
+  EXPECT_THAT(reader_.Read(Name("refs/heads/a")), IsOkAndHolds(ValueOf(2)));
+  EXPECT_TRUE(was_opened);
 }
 
 // C021: packed between the loose look and the packed look.
@@ -183,7 +185,7 @@ TEST_F(RefReaderTest, ReadIsRightWhereverAPackingFalls) {
     for (const char* path : {"r.git/refs/heads/a", "r.git/packed-refs"}) {
       for (int occurrence = 1; occurrence <= 3; ++occurrence) {
         PutPacked(PackedLine(9, "refs/heads/z"));
-        ASSERT_OK(reader_.Packed());
+        ASSERT_OK(reader_.Read(Name("refs/heads/z")));
         PutLoose("refs/heads/a", 1);
         At(op, path, occurrence, [this] {
           PutPacked(PackedLine(1, "refs/heads/a") + PackedLine(9, "refs/heads/z"));
@@ -302,12 +304,12 @@ TEST_F(RefReaderTest, HeadIsReadAndItsAbsenceIsAnError) {
 }
 
 TEST_F(RefReaderTest, ResolvesHeadToAPackedBranchAndToAnUnbornOne) {
-  ASSERT_OK_AND_ASSIGN(const ResolvedRef unborn, reader_.Resolve(RefName::Head()));
+  ASSERT_OK_AND_ASSIGN(const ResolvedRef unborn, testing::ResolveIn(reader_, RefName::Head()));
   EXPECT_EQ(unborn.name.text(), "refs/heads/main");
   EXPECT_TRUE(unborn.value.is_absent());
 
   PutPacked(PackedLine(4, "refs/heads/main"));
-  ASSERT_OK_AND_ASSIGN(const ResolvedRef born, reader_.Resolve(RefName::Head()));
+  ASSERT_OK_AND_ASSIGN(const ResolvedRef born, testing::ResolveIn(reader_, RefName::Head()));
   EXPECT_EQ(born.value, ValueOf(4));
   EXPECT_THAT(born.hops, ElementsAre(RefName::Head()));
 }

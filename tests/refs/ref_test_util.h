@@ -12,6 +12,7 @@
 #include "gtest/gtest.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_name.h"
+#include "refs/ref_reader.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
@@ -100,6 +101,10 @@ inline void ApplyRefOperation(storage::FileSystem& fs, const std::string& reposi
 inline void ApplyRefOperations(storage::FileSystem& fs, const std::string& repository,
                                const std::vector<wal::Operation>& operations) {
   for (const wal::Operation& operation : operations) ApplyRefOperation(fs, repository, operation);
+}
+
+inline absl::StatusOr<refs::ResolvedRef> ResolveIn(refs::RefReader& reader, const refs::RefName& name) {
+  return refs::ResolveSymbolic(name, [&](const refs::RefName& hop) { return reader.Read(hop); });
 }
 
 }  // namespace repotxn::testing

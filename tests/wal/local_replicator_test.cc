@@ -6,6 +6,7 @@
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
 #include "storage/log.h"
+#include "tests/support/staged_payload.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/log/payload_store.h"
 
@@ -288,7 +289,7 @@ TEST_F(LocalReplicatorTest, ReadsManifestThatTravelsAsPayloadFile) {
   PayloadStore payloads(&fs_);
   ASSERT_OK(payloads.Initialize());
   const Manifest large = ManifestOf(1, 300'000);
-  ASSERT_OK_AND_ASSIGN(const auto staged, payloads.Create(large.transaction_id));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(payloads, large.transaction_id));
   ASSERT_OK_AND_ASSIGN(const PayloadFile file, staged->AddBytes(View(EncodeManifest(large))));
   ASSERT_OK(staged->Seal());
   ASSERT_OK_AND_ASSIGN(PreparedEntry prepared, PreparePayloadEntry(large.transaction_id, file));

@@ -14,6 +14,7 @@
 #include "storage/base/check.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/notification.h"
+#include "tests/support/staged_payload.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/log/payload_journal.h"
 
@@ -91,7 +92,7 @@ class PayloadCopiesTest : public ::testing::Test {
 
   // Payload of the owner: small files go out at once, larger ones are asked for first.
   std::vector<PayloadFile> Stage(Node& node, const std::vector<size_t>& sizes) {
-    auto staged = node.store().Create(id_);
+    auto staged = ::repotxn::testing::CreatePayload(node.store(), id_);
     EXPECT_OK(staged);
     for (const size_t bytes : sizes) EXPECT_OK((*staged)->AddBytes(Content(bytes, static_cast<uint32_t>(bytes))));
     EXPECT_OK((*staged)->Seal());

@@ -6,6 +6,7 @@
 
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "tests/support/staged_payload.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/log/payload_store.h"
 
@@ -21,7 +22,7 @@ class PayloadJournalTest : public ::testing::Test {
 
   storage::StorePath File(uint64_t number) { return store_.path(IdOf<TransactionId>(number), 0); }
   std::unique_ptr<StagedPayload> Seal(uint64_t number, const std::string& content) {
-    auto staged = store_.Create(IdOf<TransactionId>(number)).value();
+    auto staged = ::repotxn::testing::CreatePayload(store_, IdOf<TransactionId>(number)).value();
     EXPECT_OK(staged->AddBytes(content));
     EXPECT_OK(staged->Seal());
     return staged;

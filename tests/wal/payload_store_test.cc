@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "storage/base/checksum.h"
+#include "tests/support/staged_payload.h"
 #include "tests/wal/wal_fixtures.h"
 
 namespace repotxn::wal {
@@ -34,7 +35,7 @@ class PayloadStoreTest : public ::testing::Test {
 // WAL-07, LOG-16, LOG-17
 TEST_F(PayloadStoreTest, DescribesWhatItWroteAndLinked) {
   ASSERT_OK(storage::WriteFile(memory_, StorePath::Literal("pack"), "PACK content"));
-  ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
 
   ASSERT_OK_AND_ASSIGN(const PayloadFile bytes, staged->AddBytes("hello"));
   ASSERT_OK_AND_ASSIGN(const PayloadFile linked, staged->AddLinked(StorePath::Literal("pack")));
@@ -49,7 +50,7 @@ TEST_F(PayloadStoreTest, DescribesWhatItWroteAndLinked) {
 
 // Field case C015: content and names are durable before the entry that names them may be committed.
 TEST_F(PayloadStoreTest, SealedFilesSurviveAPowerCut) {
-  ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
   ASSERT_OK_AND_ASSIGN(const PayloadFile file, staged->AddBytes(View(std::string(5'000, 'x'))));
   ASSERT_OK(staged->Seal());
 
@@ -64,7 +65,7 @@ TEST_F(PayloadStoreTest, SealedFilesSurviveAPowerCut) {
 // Field case C017.
 TEST_F(PayloadStoreTest, NoFailedSyncOfStagingIsTakenForSuccess) {
   for (const FileOperation operation : {FileOperation::kSyncFile, FileOperation::kSyncDirectory}) {
-    ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+    ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
     ASSERT_OK(staged->AddBytes("content"));
     fs_.AddRule(FaultOnSync(operation));
 
@@ -80,9 +81,9 @@ TEST_F(PayloadStoreTest, NoFailedSyncOfStagingIsTakenForSuccess) {
 
 TEST_F(PayloadStoreTest, DiscardLeavesNothing) {
   const std::string before = memory_.DumpTree();
-  ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
   ASSERT_OK(staged->AddBytes("a"));
-  EXPECT_THAT(store_.Create(id_), StatusIs(absl::StatusCode::kAlreadyExists));
+  EXPECT_THAT(::repotxn::testing::CreatePayload(store_, id_), StatusIs(absl::StatusCode::kAlreadyExists));
 
   EXPECT_OK(staged->Discard());
   EXPECT_OK(staged->Discard());
@@ -92,8 +93,8 @@ TEST_F(PayloadStoreTest, DiscardLeavesNothing) {
 
 // WAL-01
 TEST_F(PayloadStoreTest, ListsTransactionsAndIgnoresOtherNames) {
-  ASSERT_OK(store_.Create(IdOf<TransactionId>(2)));
-  ASSERT_OK(store_.Create(id_));
+  ASSERT_OK(::repotxn::testing::CreatePayload(store_, IdOf<TransactionId>(2)));
+  ASSERT_OK(::repotxn::testing::CreatePayload(store_, id_));
   ASSERT_OK(memory_.MakeDirectory(StorePath::Literal("payload/poisoned")));
 
   EXPECT_THAT(store_.List(),
@@ -105,7 +106,7 @@ TEST_F(PayloadStoreTest, ListsTransactionsAndIgnoresOtherNames) {
 }
 
 TEST_F(PayloadStoreTest, NoticesDamagedAndMissingFiles) {
-  ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
   ASSERT_OK_AND_ASSIGN(const PayloadFile file, staged->AddBytes("0123456789"));
   ASSERT_OK(memory_.FlipBit(store_.path(id_, 0), 4, 2));
 
@@ -118,7 +119,7 @@ TEST_F(PayloadStoreTest, SmallFilesTravelInTheEntryAndAreNotSynced) {
   PayloadStore store(&fs_, StorePath::Literal("payload"), /*inline_bytes_max=*/10);
   ASSERT_OK(storage::WriteFile(memory_, StorePath::Literal("pack"), "PACK"));
   ASSERT_OK(storage::WriteFile(memory_, StorePath::Literal("index"), "012345"));
-  ASSERT_OK_AND_ASSIGN(const auto staged, store.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store, id_));
   const int64_t syncs = fs_.CallCount(FileOperation::kSyncFile), of_directories = fs_.CallCount(FileOperation::kSyncDirectory);
   ASSERT_OK_AND_ASSIGN(const PayloadFile linked, staged->AddLinked(StorePath::Literal("pack")));
   ASSERT_OK_AND_ASSIGN(const PayloadFile index, staged->AddLinked(StorePath::Literal("index")));
@@ -139,7 +140,7 @@ TEST_F(PayloadStoreTest, SmallFilesTravelInTheEntryAndAreNotSynced) {
 
 TEST_F(PayloadStoreTest, RestoresASmallFileAsAnotherThanTheOneThatACrashLeft) {
   PayloadStore store(&fs_, StorePath::Literal("payload"), /*inline_bytes_max=*/10);
-  ASSERT_OK_AND_ASSIGN(const auto staged, store.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store, id_));
   const StorePath other_name = StorePath::Literal("other");
   ASSERT_OK(storage::WriteFile(memory_, other_name, "012345"));
   ASSERT_OK_AND_ASSIGN(const PayloadFile file, staged->AddLinked(other_name));
@@ -155,7 +156,7 @@ TEST_F(PayloadStoreTest, RestoresASmallFileAsAnotherThanTheOneThatACrashLeft) {
 }
 
 TEST_F(PayloadStoreTest, NothingStagedNeedsNoSync) {
-  ASSERT_OK_AND_ASSIGN(const auto staged, store_.Create(id_));
+  ASSERT_OK_AND_ASSIGN(const auto staged, ::repotxn::testing::CreatePayload(store_, id_));
   const int64_t syncs = fs_.CallCount(FileOperation::kSyncDirectory);
 
   ASSERT_OK(staged->Seal());

@@ -159,11 +159,6 @@ absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
   return walk.status();
 }
 
-absl::StatusOr<std::vector<std::string>> FileChecksums::Check(const RepositoryId& id, bool accept) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto damage, Compare(id, accept));
-  return DamageSentences(damage);
-}
-
 absl::StatusOr<std::vector<FileDamage>> FileChecksums::Compare(const RepositoryId& id,
                                                                bool accept) {
   const std::string prefix = ChecksumKey(id, "");

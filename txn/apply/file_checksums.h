@@ -62,8 +62,6 @@ class FileChecksums {
   // Returns each file that is missing or changed. A file without a checksum gets one, and with
   // `accept` so does a changed one. The repository must be materialized.
   absl::StatusOr<std::vector<FileDamage>> Compare(const RepositoryId& id, bool accept);
-  // The same as sentences.
-  absl::StatusOr<std::vector<std::string>> Check(const RepositoryId& id, bool accept);
   // The same comparison by file name, without recording anything. Without the latch, a file that is
   // being written may be reported.
   enum class Difference : uint8_t { kMissing, kChanged, kUnrecorded };

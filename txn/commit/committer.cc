@@ -315,14 +315,6 @@ CommitResult Committer::Commit(PendingCommit* commit) {
   return result;
 }
 
-CommitResult Committer::Commit(std::unique_ptr<PendingCommit>* commit) {
-  CommitResult result;
-  result.transaction_id = (*commit)->id;
-  result.status = Reserve(commit->get());
-  if (result.status.ok() && !Await(commit->get(), &result)) Detach(std::move(*commit));
-  return result;
-}
-
 void Committer::DoDirectoryWork(PendingCommit* commit) {
   if (commit->effects.has_directory_work()) {
     // I2: the entry is durable.

@@ -89,8 +89,6 @@ class Committer {
   void Detach(std::unique_ptr<PendingCommit> commit) ABSL_LOCKS_EXCLUDED(detached_mutex_, drain_mutex_);
   // Reserve() and Await() for a commit without a limit.
   CommitResult Commit(PendingCommit* commit);
-  // All steps. If the commit's limit comes during step 3, the commit is detached and `*commit` becomes null.
-  CommitResult Commit(std::unique_ptr<PendingCommit>* commit);
 
   // Writes the detached commits up to `wait_for` to the log, waiting within `limit`, and settles those that can be settled.
   void AdvanceDetached(wal::Lsn wait_for, const storage::WaitLimit& limit = {}) ABSL_LOCKS_EXCLUDED(detached_mutex_);

@@ -26,12 +26,6 @@ std::shared_ptr<Partition> PartitionTable::Pin(wal::PartitionId id) {
   return slot.partition;
 }
 
-Partition* PartitionTable::Get(wal::PartitionId id) {
-  std::shared_ptr<Partition> pin = Pin(id);
-  const storage::MutexLock lock(&mutex_);
-  return permanent_.try_emplace(id, std::move(pin)).first->second.get();
-}
-
 void PartitionTable::BeginAnew(wal::Lsn floor) {
   std::vector<std::shared_ptr<Partition>> partitions;
   {

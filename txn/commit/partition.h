@@ -39,8 +39,6 @@ class PartitionTable {
 
   // The partition stays in the table while the result is held.
   std::shared_ptr<Partition> Pin(wal::PartitionId id) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Pins it for the life of the table.
-  Partition* Get(wal::PartitionId id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Others have committed since: every history begins again at `floor`. Who read before it is too old.
   void BeginAnew(wal::Lsn floor) ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets every history forget what no snapshot at or above `oldest` needs: bounded work each, and more, all that may go
@@ -73,7 +71,6 @@ class PartitionTable {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   wal::Lsn floor_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<wal::PartitionId, Slot> partitions_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_map<wal::PartitionId, std::shared_ptr<Partition>> permanent_ ABSL_GUARDED_BY(mutex_);
   std::vector<wal::PartitionId> touched_ ABSL_GUARDED_BY(mutex_);
   int64_t visits_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -614,11 +614,6 @@ void RepositoryState::NoteCruftPackAdded() {
   SetCruft(Cruft::kSome);
 }
 
-absl::Status RepositoryState::NoteAlternatesChanged(const storage::StorePath& /*objects*/) {
-  DropObjectLookup();
-  return absl::OkStatus();
-}
-
 absl::Status RepositoryState::CheckCreated() const {
   absl::Status fault;
   {

@@ -154,8 +154,6 @@ class RepositoryState : public PackCounts {
 
   // A link was removed somewhere: the next call of Objects() resolves the chain again.
   void DropObjectLookup() ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same, for a change of the alternates file in `objects`.
-  absl::Status NoteAlternatesChanged(const storage::StorePath& objects) ABSL_LOCKS_EXCLUDED(mutex_);
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
   void NotePurged() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotPurged() const;

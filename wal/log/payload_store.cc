@@ -193,12 +193,6 @@ absl::Status PayloadStore::Initialize() {
   return file_system_->SyncDirectory(root_.Parent());
 }
 
-absl::StatusOr<std::unique_ptr<StagedPayload>> PayloadStore::Create(const TransactionId& id) {
-  std::unique_ptr<StagedPayload> staged = Begin(id);
-  REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
-  return staged;
-}
-
 std::unique_ptr<StagedPayload> PayloadStore::Begin(const TransactionId& id) {
   return std::unique_ptr<StagedPayload>(new StagedPayload(file_system_, root_, id, inline_bytes_max_, journal()));
 }

@@ -14,7 +14,7 @@
 // (wal/log/payload_journal.h).
 //
 // Protocol of a StagedPayload
-//   1. Create(), or Begin() and MakeDirectory(), makes the directory.
+//   1. Begin() and MakeDirectory() make the directory.
 //        Die here: an unknown transaction's directory, removed at open.
 //   2. AddBytes(), AddLinked().
 //        Die here: the same.
@@ -138,9 +138,7 @@ class PayloadStore {
 
   // Makes payload/ itself, durably; what exists is fine. At open, before anything is staged.
   absl::Status Initialize();
-  // kAlreadyExists when a payload of this transaction is there.
-  absl::StatusOr<std::unique_ptr<StagedPayload>> Create(const TransactionId& id);
-  // The same without the directory.
+  // Touches no file yet.
   std::unique_ptr<StagedPayload> Begin(const TransactionId& id);
   // Transactions that have a directory here, sorted. Other names are left alone and not listed.
   absl::StatusOr<std::vector<TransactionId>> List();

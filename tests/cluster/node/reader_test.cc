@@ -67,7 +67,7 @@ TEST_F(ReaderNodeTest, IsListedBeforeItHasAStoreAndAgainAfterItWasForgotten) {
 TEST_F(ReaderNodeTest, ItsRemovalHasAnUnknownOutcomeIfTheAnswerIsLost) {
   ASSERT_OK(sequencer_->Withdraw(log().keys().node(reader_)));
   ASSERT_OK_AND_ASSIGN(const auto link, cluster::GrpcPeerLink::Create({.name = Node(0)}));
-  cluster::Members members(options_, Node(0), sequencer_.get(), link.get());
+  cluster::MemberDirectory members(options_, Node(0), sequencer_.get(), link.get());
   members.Attach(&nodes_.replica(0));
   nodes_.engine().MeetNext("listing", ProposalFault::kAnswerLost);
 

@@ -6,6 +6,7 @@
 #include "refs/ref_operations.h"
 #include "storage/base/check.h"
 #include "storage/kv/metadata_store.h"
+#include "tests/support/staged_payload.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/world.h"
 #include "wal/format/manifest_codec.h"
@@ -245,7 +246,7 @@ class DerivedRedoTest : public ::testing::Test {
     wal::Manifest manifest;
     manifest.transaction_id = *TransactionId::FromHex(std::string(32, transaction));
     wal::PayloadStore store(&world_.fs(), txn::layout::Payload());
-    auto payload = store.Create(manifest.transaction_id);
+    auto payload = ::repotxn::testing::CreatePayload(store, manifest.transaction_id);
     EXPECT_THAT(payload, IsOk());
     const std::pair<std::string, std::string> files[] = {
         {std::string(objects::kCommitGraphChain), std::string(40, layer)}, {Layer(layer), std::string(3000, layer)}};
