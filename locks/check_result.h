@@ -22,9 +22,10 @@ enum class Verdict : uint8_t { kCommit, kConflict, kTooOld };
 struct CheckResult {
   Verdict verdict = Verdict::kCommit;
   ConflictRule rule = ConflictRule::kNone;
-  uint32_t lock_index = 0;            // in the footprint that was checked; kConflict only
-  wal::Lsn snapshot_lsn;              // mine
-  wal::Lsn conflicting_lsn;           // the other's newest write; kTooOld: the oldest LSN that can be checked
+  uint32_t lock_index = 0;  // in the footprint that was checked; kConflict only
+  wal::Lsn snapshot_lsn;    // mine
+  wal::Lsn
+      conflicting_lsn;  // the other's newest write; kTooOld: the oldest LSN that can be checked
   TransactionId conflicting_transaction;  // zero when kTooOld
 
   bool ok() const { return verdict == Verdict::kCommit; }

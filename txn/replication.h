@@ -16,7 +16,8 @@ struct Replication {
   wal::Sequencer* sequencer = nullptr;
   wal::PeerLink* link = nullptr;
   bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
-  bool is_new_copy = false;  // The directory was copied from another node, and has not been open since.
+  bool is_new_copy =
+      false;  // The directory was copied from another node, and has not been open since.
 };
 
 }  // namespace repotxn::txn

@@ -1,6 +1,5 @@
 #include "cluster/etcd/etcd_login.h"
 
-
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/clean_text.h"

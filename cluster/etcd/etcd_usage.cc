@@ -1,7 +1,6 @@
-#include "cluster/survey.h"
-
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "cluster/survey.h"
 
 namespace repotxn::cluster {
 namespace {

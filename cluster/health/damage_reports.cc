@@ -24,7 +24,8 @@ constexpr size_t kDamageAnswerBytesMax = 32 << 10;
 
 }  // namespace
 
-DamageCollector::DamageCollector(txn::Store* store, wal::PeerLink* link) : store_(store), link_(link) {
+DamageCollector::DamageCollector(txn::Store* store, wal::PeerLink* link)
+    : store_(store), link_(link) {
   link_->Serve(kDamageMethod,
                [this](const wal::PeerRequest& request, const wal::ByteSource&,
                       const wal::ByteSink&) -> absl::StatusOr<std::string> {
@@ -79,7 +80,7 @@ absl::StatusOr<NodeDamage> DamageCollector::Ask(const wal::NodeName& node, Depth
 }
 
 std::vector<NodeDamage> DamageCollector::Collect(const std::vector<wal::NodeName>& nodes,
-                                               Depth depth) {
+                                                 Depth depth) {
   std::vector<std::future<absl::StatusOr<NodeDamage>>> answers;
   answers.reserve(nodes.size());
   for (const wal::NodeName& node : nodes) {

@@ -87,7 +87,9 @@ absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
 std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& node,
                                                            wal::Lsn wanted) const {
   const bool is_self = node == log_->self();
-  const auto look = [&] { return is_self ? txn::ReplicaEngine::Of(store_)->View() : AskForView(link_, node); };
+  const auto look = [&] {
+    return is_self ? txn::ReplicaEngine::Of(store_)->View() : AskForView(link_, node);
+  };
   std::optional<wal::ReplicaView> view = look();
   if (!view || view->applied.lsn >= wanted) return view;
   const absl::Status taken =

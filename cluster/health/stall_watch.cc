@@ -22,7 +22,8 @@ constexpr int64_t kCopySpareBytes = 16 << 20;
 
 bool StallWatch::NeedsCopy(const absl::Status& followed, absl::Duration now) {
   const bool is_final = absl::IsDataLoss(followed);
-  const bool may_pass = absl::IsUnavailable(followed) && !txn::ReplicaEngine::Of(store_)->is_stalled();
+  const bool may_pass =
+      absl::IsUnavailable(followed) && !txn::ReplicaEngine::Of(store_)->is_stalled();
   const bool lacks_space = storage::IsOutOfSpace(followed);
   if (!lacks_space && ((!is_final && !may_pass) || LocalErrnoOf(followed) != 0)) {
     stalled_at_ = wal::Lsn::Max();

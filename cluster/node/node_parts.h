@@ -1,5 +1,5 @@
-// The parts of a node with the calls that its API leaves out, for the router and the server. They are
-// valid as long as the node.
+// The parts of a node with the calls that its API leaves out, for the router and the server. They
+// are valid as long as the node.
 #ifndef REPOTXN_CLUSTER_NODE_NODE_PARTS_H_
 #define REPOTXN_CLUSTER_NODE_NODE_PARTS_H_
 
@@ -11,7 +11,9 @@ namespace repotxn::cluster {
 
 inline GrpcPeerLink* GrpcLinkOf(Node* node) { return static_cast<GrpcPeerLink*>(node->link()); }
 
-inline MemberDirectory* DirectoryOf(Node* node) { return static_cast<MemberDirectory*>(node->members()); }
+inline MemberDirectory* DirectoryOf(Node* node) {
+  return static_cast<MemberDirectory*>(node->members());
+}
 
 }  // namespace repotxn::cluster
 

@@ -24,10 +24,11 @@ constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 
 NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
                        storage::FileSystem* file_system, wal::PeerLink* link,
-                       LogSubscription* subscription, MemberDirectory* members, DamageCollector* damage,
-                       LocalCondition* condition, FaultWatch* faults, PeerHearsay* hearsay,
-                       Ownership* ownership, NodeRecovery* recovery, EtcdBinding* binding,
-                       const NodeSignal* signal, std::function<void()> restart)
+                       LogSubscription* subscription, MemberDirectory* members,
+                       DamageCollector* damage, LocalCondition* condition, FaultWatch* faults,
+                       PeerHearsay* hearsay, Ownership* ownership, NodeRecovery* recovery,
+                       EtcdBinding* binding, const NodeSignal* signal,
+                       std::function<void()> restart)
     : options_(options),
       store_(store),
       file_system_(file_system),

@@ -30,8 +30,8 @@ class NodeRounds {
   NodeRounds(const NodeOptions& options, txn::Store* store, storage::FileSystem* file_system,
              wal::PeerLink* link, LogSubscription* subscription, MemberDirectory* members,
              DamageCollector* damage, LocalCondition* condition, FaultWatch* faults,
-             PeerHearsay* hearsay, Ownership* ownership, NodeRecovery* recovery, EtcdBinding* binding,
-             const NodeSignal* signal, std::function<void()> restart);
+             PeerHearsay* hearsay, Ownership* ownership, NodeRecovery* recovery,
+             EtcdBinding* binding, const NodeSignal* signal, std::function<void()> restart);
 
   void Start() {
     worker_.StartAtOpening([this] { Work(); });

@@ -42,8 +42,8 @@ inline absl::Duration RoundTime(const NodeOptions& options) {
 class Ownership {
  public:
   Ownership(const NodeOptions& options, wal::NodeName self, txn::Store* store,
-            EtcdSequencer* sequencer, wal::PeerLink* link, MemberDirectory* members, FaultWatch* faults,
-            NodeRecovery* recovery, NodeSignal* signal);
+            EtcdSequencer* sequencer, wal::PeerLink* link, MemberDirectory* members,
+            FaultWatch* faults, NodeRecovery* recovery, NodeSignal* signal);
 
   const wal::NodeName& self() const { return self_; }
   bool is_owner() const;

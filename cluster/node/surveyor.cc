@@ -53,9 +53,10 @@ wal::DecidingRows RememberedRows(const wal::ReplicaViews& views) {
 
 }  // namespace
 
-Surveyor::Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members, const NodeRecovery* recovery,
-                   FaultWatch* faults, wal::Sequencer* sequencer, wal::PeerLink* link,
-                   absl::Duration lease, std::function<void(NodeReport*)> describe)
+Surveyor::Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members,
+                   const NodeRecovery* recovery, FaultWatch* faults, wal::Sequencer* sequencer,
+                   wal::PeerLink* link, absl::Duration lease,
+                   std::function<void(NodeReport*)> describe)
     : replica_(replica),
       members_(members),
       recovery_(recovery),

@@ -29,8 +29,8 @@ class Surveyor {
  public:
   // Answers other nodes until StopServing(). After that `recovery` is not used, unless Run() is
   // called.
-  Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members, const NodeRecovery* recovery, FaultWatch* faults,
-           wal::Sequencer* sequencer, wal::PeerLink* link, absl::Duration lease,
+  Surveyor(txn::ReplicaEngine* replica, MemberDirectory* members, const NodeRecovery* recovery,
+           FaultWatch* faults, wal::Sequencer* sequencer, wal::PeerLink* link, absl::Duration lease,
            std::function<void(NodeReport*)> describe);
   ~Surveyor() { StopServing(); }
   void StopServing();

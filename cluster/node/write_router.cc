@@ -172,7 +172,8 @@ absl::Status WriteRouter::HandOverToDepart(Departure departure) {
 
 absl::Status WriteRouter::HandOverToDepart(Departure departure, KeepWaiting keep_waiting) {
   const auto choose = [&]() -> absl::StatusOr<wal::NodeName> {
-    std::optional<wal::ReplicaRecord> record = txn::ReplicaEngine::Of(node_->store())->log()->record();
+    std::optional<wal::ReplicaRecord> record =
+        txn::ReplicaEngine::Of(node_->store())->log()->record();
     if (!record) return absl::UnavailableError("ownership has just changed");
     // Check the change as the next owner will see it.
     record->owner = {};

@@ -75,7 +75,8 @@ class FollowerRun {
 
   absl::Status Follow() {
     while (true) {
-      REPOTXN_ASSIGN_OR_RETURN(const int applied, txn::ReplicaEngine::Of(follower().store.get())->Follow());
+      REPOTXN_ASSIGN_OR_RETURN(const int applied,
+                               txn::ReplicaEngine::Of(follower().store.get())->Follow());
       if (applied == 0) return absl::OkStatus();
     }
   }

@@ -1,5 +1,5 @@
-// The parts of RunGit(), for code that streams to a child by itself with storage::ChildProcess. They
-// read nothing but the repository's pack.threads, which wins if it is lower than ours.
+// The parts of RunGit(), for code that streams to a child by itself with storage::ChildProcess.
+// They read nothing but the repository's pack.threads, which wins if it is lower than ours.
 //
 // Thread-safe.
 #ifndef REPOTXN_OBJECTS_CHILD_GIT_LAUNCH_H_

@@ -30,8 +30,8 @@ void DoubtIsWhole(CacheTable& table, const RepositoryId& id) {
 
 CacheService::CacheService(StoreRoot* root, CommittedState* state, Materializer* materializer,
                            CommitPipeline* pipeline, Checkpointer* checkpointer,
-                           RefPacker* ref_packer, ReplicaEngine* replica, const Replication* replication,
-                           bool was_closed_cleanly)
+                           RefPacker* ref_packer, ReplicaEngine* replica,
+                           const Replication* replication, bool was_closed_cleanly)
     : materializer_(materializer),
       pipeline_(pipeline),
       records_(root, state, pipeline),

@@ -297,8 +297,8 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
       payloads_->KeepCommittedPayload(*state_->rows(), state_->committed_lsn(), *pipeline_->log(),
                                       wal::LowWaterMark(feed_->table()->positions()).lsn));
   replica_ = std::make_unique<ReplicaEngine>(&root_, state_.get(), payloads_.get(), applier_.get(),
-                                       pipeline_.get(), outcomes_.get(), checkpointer_.get(),
-                                       replica_role(), replication.link);
+                                             pipeline_.get(), outcomes_.get(), checkpointer_.get(),
+                                             replica_role(), replication.link);
   shared_ = std::make_unique<SharedState>(
       &root_, state_.get(), feed_.get(), checkpointer_.get(), replica_->log(), replication,
       [this](bool is_paused) { maintenance_->housekeeper.Pause(is_paused); });

@@ -66,7 +66,8 @@ absl::StatusOr<StorePath> ResolveLinkInTree(storage::FileSystem& fs, const Store
 
 bool IsNeedlessExtension(const objects::ConfigEntry& setting) {
   return (setting.name() == "extensions.refstorage" && setting.value == "files") ||
-         setting.name() == "extensions.noop-v1" || setting.name() == "extensions.relativeworktrees" ||
+         setting.name() == "extensions.noop-v1" ||
+         setting.name() == "extensions.relativeworktrees" ||
          setting.name() == "extensions.submodulepathconfig";
 }
 

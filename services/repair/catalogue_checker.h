@@ -3,8 +3,8 @@
 #ifndef REPOTXN_TXN_MAINTENANCE_CATALOGUE_CHECKER_H_
 #define REPOTXN_TXN_MAINTENANCE_CATALOGUE_CHECKER_H_
 
-#include <map>
 #include <atomic>
+#include <map>
 #include <optional>
 
 #include "absl/status/statusor.h"
@@ -21,7 +21,8 @@ namespace repotxn::txn {
 // Remembers what earlier rounds saw and decides what is due. Thread-compatible.
 class Reconciler {
  public:
-  // Takes what a round found (sorted, each once) at `now`; returns what is to be done about, in order.
+  // Takes what a round found (sorted, each once) at `now`; returns what is to be done about, in
+  // order.
   std::vector<Discrepancy> Decide(const std::vector<Discrepancy>& found, absl::Time now,
                                   const ReconcileOptions& options);
 

@@ -50,8 +50,8 @@ namespace repotxn::txn {
 class PeerRepair {
  public:
   PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
-             SnapshotMaker* snapshots, Publisher* publisher, ReplicaEngine* replica, wal::PeerLink* link,
-             InventoryKeeper* keeper);
+             SnapshotMaker* snapshots, Publisher* publisher, ReplicaEngine* replica,
+             wal::PeerLink* link, InventoryKeeper* keeper);
 
   struct Result {
     std::vector<std::string> repaired;

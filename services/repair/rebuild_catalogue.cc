@@ -7,6 +7,8 @@
 //   4  Open and close the store, and remove the notes. While they exist, the next run does only
 //   this.
 
+#include "txn/rebuild_catalogue.h"
+
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -29,7 +31,6 @@
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/format/transaction_id.h"
-#include "txn/rebuild_catalogue.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/evictable_file_system.h"
 #include "txn/state/open_checks.h"

@@ -16,7 +16,8 @@
 
 namespace repotxn::storage {
 
-// Wakes whoever waits on `cond` under `mutex` when the limit's token is cancelled. Made and destroyed without the mutex.
+// Wakes whoever waits on `cond` under `mutex` when the limit's token is cancelled. Made and
+// destroyed without the mutex.
 class CancellationWaker {
  public:
   CancellationWaker(const WaitLimit& limit, Mutex* mutex, CondVar* cond) ABSL_LOCKS_EXCLUDED(mutex);
@@ -30,9 +31,11 @@ class CancellationWaker {
 // How long a waiter may sleep before it has to Check() again. Infinite without a deadline.
 absl::Duration NextCheckIn(const WaitLimit& limit);
 
-// Waits until `cond` is signalled or it is time to Check() again; may wake spuriously. `patience` bounds it further.
+// Waits until `cond` is signalled or it is time to Check() again; may wake spuriously. `patience`
+// bounds it further.
 void WaitWithin(const WaitLimit& limit, CondVar* cond, Mutex* mutex,
-                absl::Duration patience = absl::InfiniteDuration()) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
+                absl::Duration patience = absl::InfiniteDuration())
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
 
 }  // namespace repotxn::storage
 

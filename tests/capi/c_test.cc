@@ -1,4 +1,6 @@
 
+#include "repotxn/c.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -10,7 +12,6 @@
 #include <stdexcept>
 
 #include "absl/strings/str_format.h"
-#include "repotxn/c.h"
 #include "tests/capi/c_support.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/temp_directory.h"

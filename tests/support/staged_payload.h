@@ -10,7 +10,8 @@
 
 namespace repotxn::testing {
 
-inline absl::StatusOr<std::unique_ptr<wal::StagedPayload>> CreatePayload(wal::PayloadStore& store, const TransactionId& id) {
+inline absl::StatusOr<std::unique_ptr<wal::StagedPayload>> CreatePayload(wal::PayloadStore& store,
+                                                                         const TransactionId& id) {
   std::unique_ptr<wal::StagedPayload> staged = store.Begin(id);
   REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   return staged;

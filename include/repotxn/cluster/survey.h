@@ -30,7 +30,8 @@ struct MemberStatus {
   bool is_drained = false;
   std::optional<wal::Lsn> applied_lsn;  // durable there without the log, as it told last
   bool is_reader = false;               // See NodeOptions::is_reader.
-  // The newest entry that it shows, or last showed if it does not answer. Set by Node::Status() and Node::TakeSurvey().
+  // The newest entry that it shows, or last showed if it does not answer. Set by Node::Status() and
+  // Node::TakeSurvey().
   std::optional<wal::Lsn> committed_lsn = std::nullopt;
 };
 
@@ -44,7 +45,8 @@ struct ClusterStatus {
 // The value of a setting that starts with this is only compared, and never shown.
 inline constexpr absl::string_view kHiddenSetting = "hidden:";
 
-// What a node says of its own condition. Texts are empty if there is no such problem. They may hold any bytes; escape them for display.
+// What a node says of its own condition. Texts are empty if there is no such problem. They may hold
+// any bytes; escape them for display.
 struct NodeReport {
   // Why the node cannot commit to some or all repositories.
   std::string fault = {};
@@ -84,27 +86,32 @@ using NodeReports = std::map<wal::NodeName, NodeReport>;
 struct Survey {
   wal::ReplicaViews views;  // of the nodes that answer
   wal::DecidingRows rows;   // read after they were asked
-  // Of the newest payload that the log names, the one that is on the fewest replicas that answer: on how many. None: no payload.
+  // Of the newest payload that the log names, the one that is on the fewest replicas that answer:
+  // on how many. None: no payload.
   std::optional<size_t> payload_copies_min;
 
   wal::NodeName self;  // The node that made the survey.
   absl::Duration lease;
-  // The sequencer did not answer. `rows` are the newest that the nodes remember, and a member is alive if it answers.
+  // The sequencer did not answer. `rows` are the newest that the nodes remember, and a member is
+  // alive if it answers.
   bool are_rows_remembered = false;
   std::vector<MemberStatus> members;
-  NodeReports reports;  // Of the nodes that answer.
+  NodeReports reports;                 // Of the nodes that answer.
   std::vector<wal::NodeName> too_old;  // The nodes that are refused because of their release.
 };
 
-// What is at risk, a sentence each, the worst first; none: every committed entry would outlive the loss of any minority of the nodes.
-// Includes whatever keeps writes from working. The sentences are printable.
+// What is at risk, a sentence each, the worst first; none: every committed entry would outlive the
+// loss of any minority of the nodes. Includes whatever keeps writes from working. The sentences are
+// printable.
 std::vector<std::string> RisksOf(const Survey& survey);
 
-// What needs attention although nothing is at risk yet: certificates that expire soon, settings that differ between nodes,
-// joining nodes that still copy the store, and every problem of a reader. The sentences are printable.
+// What needs attention although nothing is at risk yet: certificates that expire soon, settings
+// that differ between nodes, joining nodes that still copy the store, and every problem of a
+// reader. The sentences are printable.
 std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now);
 
-// Whether a push would succeed: an owner commits, and it reaches the sequencer and a majority that can store payload.
+// Whether a push would succeed: an owner commits, and it reaches the sequencer and a majority that
+// can store payload.
 bool IsWritable(const Survey& survey);
 
 struct NodeDamage {

@@ -1,8 +1,8 @@
 // One update of a ref, for Transaction::UpdateRef().
 //
-// The first update of a ref in a transaction is judged against the snapshot, and a later one against
-// the value staged before it. An update of a symbolic ref goes to the end of its chain, unless it
-// has `no_deref` or a symbolic value. HEAD can be set, but not deleted.
+// The first update of a ref in a transaction is judged against the snapshot, and a later one
+// against the value staged before it. An update of a symbolic ref goes to the end of its chain,
+// unless it has `no_deref` or a symbolic value. HEAD can be set, but not deleted.
 //
 // Value type. Thread-compatible.
 #ifndef REPOTXN_REFS_REF_UPDATE_H_

@@ -21,7 +21,9 @@ struct TimeCounts {
   static constexpr int64_t kFirstBoundNanoseconds = 250;
 
   // Upper bound of a bucket, inclusive. `bucket` < kBounds.
-  static absl::Duration BoundOf(size_t bucket) { return absl::Nanoseconds(kFirstBoundNanoseconds << bucket); }
+  static absl::Duration BoundOf(size_t bucket) {
+    return absl::Nanoseconds(kFirstBoundNanoseconds << bucket);
+  }
   int64_t count() const { return std::accumulate(buckets.begin(), buckets.end(), int64_t{0}); }
 
   std::array<int64_t, kBounds + 1> buckets = {};  // not cumulative

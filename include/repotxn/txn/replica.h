@@ -22,17 +22,17 @@ namespace repotxn::txn {
 
 struct ReplicaStatus {
   bool is_owner = false;
-  absl::Status refusal;                         // why this node commits nothing, or OK
-  std::optional<wal::ReplicaRecord> record;     // as it was known last
-  wal::Lsn committed_lsn, applied_lsn;          // here; applied: durable outside the log
+  absl::Status refusal;                      // why this node commits nothing, or OK
+  std::optional<wal::ReplicaRecord> record;  // as it was known last
+  wal::Lsn committed_lsn, applied_lsn;       // here; applied: durable outside the log
 };
 
 // Counted since the store was opened.
 struct ReplicaMetrics {
   int64_t taken_over = 0, lost = 0;  // how often this node became the owner, and ceased to be it
-  absl::Duration behind;             // since it had everything that was committed; zero for the owner
+  absl::Duration behind;  // since it had everything that was committed; zero for the owner
   int64_t payload_bytes_sent = 0, payload_bytes_fetched = 0;
-  int64_t copies_served = 0;         // of the whole store, begun by other nodes
+  int64_t copies_served = 0;  // of the whole store, begun by other nodes
 };
 
 class Replica {
@@ -47,9 +47,10 @@ class Replica {
 // The results of cluster::Recovery.
 
 struct RestoredLog {
-  wal::NodeName owner;  // who has put the rows, or won the log since; none: that node could not take the log
-  wal::Lsn before;      // newest entry that the backup had
-  wal::Lsn head;        // newest entry now
+  wal::NodeName
+      owner;  // who has put the rows, or won the log since; none: that node could not take the log
+  wal::Lsn before;  // newest entry that the backup had
+  wal::Lsn head;    // newest entry now
 };
 
 // What is given up when nodes are gone for good.
@@ -76,21 +77,24 @@ struct AcceptedLoss {
   bool is_accepted = false;
 };
 
-// Stands for the digest of a repository that disagrees with its inventory. Its items are then the damaged files, with this digest too.
-inline constexpr absl::string_view kDamagedDigest("\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 32);
+// Stands for the digest of a repository that disagrees with its inventory. Its items are then the
+// damaged files, with this digest too.
+inline constexpr absl::string_view kDamagedDigest(
+    "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 32);
 
 struct ReplicaDifference {
   std::optional<RepositoryId> repository;  // none: the catalogue, or keys
   std::string path;                        // the repository's, if it has one at the compared LSN
   std::string item;                        // the first that differs; bytes when it is a row's key
-  // Nodes that have the same stand together; without the item: under "". Nodes whose repository disagrees with its inventory stand
-  // under kDamagedDigest. `item` is then a damaged file of the first of them, and the others stand under the repository's digest.
+  // Nodes that have the same stand together; without the item: under "". Nodes whose repository
+  // disagrees with its inventory stand under kDamagedDigest. `item` is then a damaged file of the
+  // first of them, and the others stand under the repository's digest.
   std::map<std::string, std::vector<wal::NodeName>> nodes;
 };
 
 struct ComparedReplicas {
-  wal::Lsn lsn;                       // At which they were compared.
-  std::vector<wal::NodeName> nodes;   // that were compared
+  wal::Lsn lsn;                      // At which they were compared.
+  std::vector<wal::NodeName> nodes;  // that were compared
   // The others: how far each is, if it answers, and why it was left out.
   struct Late {
     wal::NodeName node;

@@ -76,9 +76,9 @@ struct LogHead {
 // What a node says of its log when another one asks.
 struct ReplicaView {
   LogPosition committed;  // The newest entry that it has.
-  LogPosition applied;  // The newest that is durable outside the log.
-  LogPosition behind;  // The one before the oldest in its log.
-  uint64_t epoch = 0;  // The newest that it has heard of, as is the record.
+  LogPosition applied;    // The newest that is durable outside the log.
+  LogPosition behind;     // The one before the oldest in its log.
+  uint64_t epoch = 0;     // The newest that it has heard of, as is the record.
   std::optional<ReplicaRecord> record;
 
   friend bool operator==(const ReplicaView&, const ReplicaView&) = default;

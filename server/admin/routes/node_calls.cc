@@ -71,7 +71,8 @@ absl::StatusOr<Reply> DropLogConsumer(const Matched& matched) {
 }  // namespace
 
 Reply ReplyFromThisNode(txn::Store& store, Json body) {
-  if (store.replica() != nullptr) body["node"] = txn::ReplicaEngine::Of(&store)->log()->self().plain().text();
+  if (store.replica() != nullptr)
+    body["node"] = txn::ReplicaEngine::Of(&store)->log()->self().plain().text();
   return {200, std::move(body)};
 }
 

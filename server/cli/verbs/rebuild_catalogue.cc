@@ -1,12 +1,13 @@
 // The command `rebuild-catalogue` (txn/rebuild_catalogue.h).
 
+#include "txn/rebuild_catalogue.h"
+
 #include "absl/strings/str_cat.h"
 #include "server/admin/base/retention_record.h"
 #include "server/cli/base/answer.h"
 #include "server/cli/verbs/store_verbs.h"
 #include "storage/log.h"
 #include "storage/os/host_checks.h"
-#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {
 

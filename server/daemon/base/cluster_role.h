@@ -1,5 +1,6 @@
-// What a server does only as a node of a cluster. This interface is all that the rest of server/daemon/
-// knows of server/daemon/cluster/ and cluster/, so that repotxnd also builds without them and gRPC.
+// What a server does only as a node of a cluster. This interface is all that the rest of
+// server/daemon/ knows of server/daemon/cluster/ and cluster/, so that repotxnd also builds without
+// them and gRPC.
 //
 // Thread-safe. Methods that do not say otherwise may block.
 #ifndef REPOTXN_DAEMON_BASE_CLUSTER_ROLE_H_

@@ -58,7 +58,8 @@ struct Route {
   bool is_node_local = false;
   // It describes work that the owner does, so the owner answers it if it can.
   bool prefers_owner = false;
-  // It may take any time, and its request or response may be a stream (server/daemon/routes/long_call.h).
+  // It may take any time, and its request or response may be a stream
+  // (server/daemon/routes/long_call.h).
   bool is_long = false;
   // It reads or writes commits through the API, and is limited like a fetch or a push.
   bool is_content = false;

@@ -1,8 +1,8 @@
 // Decides which node of a cluster answers a read.
 //
-// Unless its headers say otherwise (server/daemon/base/read_demand.h), a read shows every write that was
-// acknowledged before it arrived. If no reachable node has etcd, that takes an answer from every
-// member, and the response is marked.
+// Unless its headers say otherwise (server/daemon/base/read_demand.h), a read shows every write
+// that was acknowledged before it arrived. If no reachable node has etcd, that takes an answer from
+// every member, and the response is marked.
 //
 // A read is delegated to another node if this one cannot catch up soon, has a damaged copy, or
 // fails with a server error. So is a fetch whose wants this node refuses, since only the node that

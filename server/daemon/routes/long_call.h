@@ -1,9 +1,9 @@
 // Connects a long call, an upload or a download to its HTTP exchange.
 //
-// If the client accepts a stream (server/admin/base/call_stream.h), the response becomes one as soon as
-// there is progress, data or a silence to bridge. Otherwise the reply is plain JSON, and a download
-// is its bare bytes, cut off if the call fails. The call is cancelled when the client is gone or
-// the server stops.
+// If the client accepts a stream (server/admin/base/call_stream.h), the response becomes one as
+// soon as there is progress, data or a silence to bridge. Otherwise the reply is plain JSON, and a
+// download is its bare bytes, cut off if the call fails. The call is cancelled when the client is
+// gone or the server stops.
 //
 // The callbacks that it installs are thread-safe.
 #ifndef REPOTXN_DAEMON_LONG_CALL_H_

@@ -1,8 +1,7 @@
-#include "cluster/health/node_recovery.h"
-
 #include <memory>
 #include <vector>
 
+#include "cluster/health/node_recovery.h"
 #include "storage/base/unknown_outcome.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/txn/replicas.h"

@@ -1,5 +1,7 @@
 // Backups, the archive and restores, compared with states that were read from the live store.
 
+#include "txn/backup.h"
+
 #include <cerrno>
 #include <cstdlib>
 #include <map>
@@ -20,7 +22,6 @@
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/world.h"
-#include "txn/backup.h"
 #include "txn/ref_history.h"
 
 namespace repotxn::txn {

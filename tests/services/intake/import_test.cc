@@ -1,6 +1,8 @@
 // Imports from an in-memory directory into in-memory stores. tests/e2e/server/import_export covers
 // what needs Git.
 
+#include "txn/import.h"
+
 #include <cstdlib>
 #include <functional>
 #include <new>
@@ -19,7 +21,6 @@
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/export.h"
-#include "txn/import.h"
 
 namespace repotxn::testing {
 namespace {

@@ -163,7 +163,8 @@ TEST_F(ClusterFormatLevelTest, WaitsForEveryMember) {
   nodes_.link(2)->Serve("format.newest_level", nullptr);
   const absl::Status starting = CreateAtPath(nodes_.world(0), ".a");
   EXPECT_THAT(starting, StatusIs(absl::StatusCode::kUnavailable));
-  EXPECT_THAT(starting.ToString(), HasSubstr("node n2 has not confirmed (the node is starting or stopping)"));
+  EXPECT_THAT(starting.ToString(),
+              HasSubstr("node n2 has not confirmed (the node is starting or stopping)"));
   nodes_.Crash(2);
   const absl::Status down = CreateAtPath(nodes_.world(0), ".a");
   EXPECT_THAT(down, StatusIs(absl::StatusCode::kUnavailable));
