@@ -9,6 +9,7 @@
 
 #include "refs/reftable/table.h"
 #include "refs/reftable/table_writer.h"
+#include "storage/base/big_endian.h"
 
 namespace {
 
@@ -82,8 +83,7 @@ std::string WithRepairedFooter(std::string bytes) {
   const size_t footer = bytes.size() - header - reftable::kFooterTailBytes;
   std::copy_n(bytes.data(), header, &bytes[footer]);
   bytes.resize(bytes.size() - 4);
-  reftable::AppendBigEndian(reftable::FooterChecksum(absl::string_view(bytes).substr(footer)), 4,
-                            &bytes);
+  AppendBigEndian(reftable::FooterChecksum(absl::string_view(bytes).substr(footer)), 4, &bytes);
   return bytes;
 }
 

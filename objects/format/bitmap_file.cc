@@ -3,7 +3,7 @@
 #include <bit>
 
 #include "absl/strings/match.h"
-#include "objects/format/big_endian.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 

@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/path_filter.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

@@ -1,6 +1,6 @@
 #include "objects/format/cruft_times.h"
 
-#include "objects/format/big_endian.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/checksum.h"
 
 namespace repotxn::objects {

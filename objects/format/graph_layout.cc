@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/page_table.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
@@ -18,11 +18,6 @@ constexpr size_t kLayerHeaderBytes = 8;
 constexpr size_t kGraphTableRowBytes = 12;
 constexpr std::array<absl::string_view, kGraphChunks> kGraphChunkNames = {
     "OIDF", "OIDL", "CDAT", "GDA2", "GDO2", "EDGE", "BIDX", "BDAT", "BASE", "RTX1"};
-
-void AppendGraphNumber(uint64_t value, std::string* out) {
-  AppendBigEndian32(static_cast<uint32_t>(value >> 32), out);
-  AppendBigEndian32(static_cast<uint32_t>(value), out);
-}
 
 // A filter that was computed has at least one byte.
 uint32_t CountEmptyFilters(absl::string_view ends, size_t commits) {
@@ -111,7 +106,7 @@ absl::StatusOr<std::string> FormatSealedLayer(GraphChunkBytes chunks, ObjectForm
   uint64_t offset = kLayerHeaderBytes + (rows + 1) * kGraphTableRowBytes;
   const auto add_row = [&](absl::string_view name, uint64_t size) {
     file.append(name.data(), name.size());
-    AppendGraphNumber(std::exchange(offset, offset + size), &file);
+    AppendBigEndian(std::exchange(offset, offset + size), 8, &file);
   };
   for (size_t n = 0; n < kGraphChunks; ++n) {
     if (is_present(chunks.all[n])) add_row(kGraphChunkNames[n], chunks.all[n].size());
@@ -121,7 +116,7 @@ absl::StatusOr<std::string> FormatSealedLayer(GraphChunkBytes chunks, ObjectForm
   add_row({"\0\0\0\0", 4}, id_bytes);
 
   std::string header;
-  AppendGraphNumber(owner, &header);
+  AppendBigEndian(owner, 8, &header);
   AppendBigEndian32(std::to_underlying(SealAge::kCurrent), &header);
   AppendBigEndian32(CountEmptyFilters(chunks[GraphChunk::kFilterEnds],
                                       chunks[GraphChunk::kIds].size() / id_bytes),
@@ -132,7 +127,7 @@ absl::StatusOr<std::string> FormatSealedLayer(GraphChunkBytes chunks, ObjectForm
   for (uint64_t page = 0; page < pages; ++page) {
     const absl::string_view bytes = absl::string_view(file).substr(
         page * PageTable::kPageBytes, PageTable::kPageBytes + PageTable::kRecordBytesMax);
-    AppendGraphNumber(GraphPageHash(header, page, bytes), &seal);
+    AppendBigEndian(GraphPageHash(header, page, bytes), 8, &seal);
   }
   file += seal;
   Checksum checksum(format);

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "objects/format/big_endian.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 
 namespace repotxn::objects {

@@ -8,8 +8,8 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 
 namespace repotxn::objects {

@@ -6,8 +6,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/git_path.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

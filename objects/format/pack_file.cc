@@ -7,9 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
 #include "objects/error_detail.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/whole_zlib.h"
 #include "objects/format/zlib_stream.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

@@ -4,7 +4,7 @@
 #include <bit>
 
 #include "absl/strings/ascii.h"
-#include "objects/format/big_endian.h"
+#include "storage/base/big_endian.h"
 
 namespace repotxn::objects {
 namespace {

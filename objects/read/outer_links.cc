@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
-#include "objects/format/big_endian.h"
 #include "objects/format/raw_tree_entry.h"
 #include "objects/read/object_cache.h"
 #include "objects/read/object_links.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

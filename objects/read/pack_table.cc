@@ -7,10 +7,10 @@
 #include <tuple>
 #include <utility>
 
-#include "objects/format/big_endian.h"
 #include "objects/format/git_path.h"
 #include "objects/format/size_thresholds.h"
 #include "objects/format/whole_zlib.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

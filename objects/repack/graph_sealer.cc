@@ -9,11 +9,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/graph_layout.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 

@@ -12,8 +12,8 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/pack_index.h"
+#include "storage/base/big_endian.h"
 #include "storage/file_system.h"
 
 namespace repotxn::objects::repack {

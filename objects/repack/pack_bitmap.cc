@@ -9,12 +9,12 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -65,15 +65,10 @@ void AddCompressedBits(const Ewah& in, ObjectBits* bits) {
   }
 }
 
-void AppendWord64(uint64_t word, std::string* out) {
-  AppendBigEndian32(static_cast<uint32_t>(word >> 32), out);
-  AppendBigEndian32(static_cast<uint32_t>(word), out);
-}
-
 void AppendEwah(const Ewah& ewah, uint32_t objects, std::string* out) {
   AppendBigEndian32((objects + 63) / 64 * 64, out);
   AppendBigEndian32(static_cast<uint32_t>(ewah.words.size()), out);
-  for (const uint64_t word : ewah.words) AppendWord64(word, out);
+  for (const uint64_t word : ewah.words) AppendBigEndian(word, 8, out);
   AppendBigEndian32(static_cast<uint32_t>(ewah.last_marker), out);
 }
 
@@ -120,7 +115,7 @@ std::string FormatMultiPackIndex(const PackTable& table, const std::vector<std::
     AppendBigEndian32(entry.pack == 0 ? preferred : other_pack, &offsets);
     if (has_large_offsets && entry.offset >> 31 != 0) {
       AppendBigEndian32(0x80000000 | static_cast<uint32_t>(large_offsets.size() / 8), &offsets);
-      AppendWord64(static_cast<uint64_t>(entry.offset), &large_offsets);
+      AppendBigEndian(static_cast<uint64_t>(entry.offset), 8, &large_offsets);
     } else {
       AppendBigEndian32(static_cast<uint32_t>(entry.offset), &offsets);
     }
@@ -140,10 +135,10 @@ std::string FormatMultiPackIndex(const PackTable& table, const std::vector<std::
   AppendBigEndian32(static_cast<uint32_t>(names.size()), &file);
   uint64_t offset = file.size() + 12 * (chunks.size() + 1);
   for (const auto& [id, bytes] : chunks) {
-    AppendWord64(offset, &file.append(id));
+    AppendBigEndian(offset, 8, &file.append(id));
     offset += bytes->size();
   }
-  AppendWord64(offset, &file.append(4, '\0'));
+  AppendBigEndian(offset, 8, &file.append(4, '\0'));
   file.reserve(offset + ObjectIdBytes(table.format()));
   for (const auto& [id, bytes] : chunks) file += *bytes;
   return file;

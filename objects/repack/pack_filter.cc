@@ -4,12 +4,12 @@
 #include <utility>
 #include <vector>
 
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/write/pack_limits.h"
 #include "objects/write/pack_walk.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"

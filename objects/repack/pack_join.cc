@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/indexed_pack.h"
 #include "objects/read/object_reader.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

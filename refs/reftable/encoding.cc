@@ -6,16 +6,6 @@
 
 namespace repotxn::refs::reftable {
 
-void AppendBigEndian(uint64_t value, size_t bytes, std::string* out) {
-  while (bytes-- > 0) out->push_back(static_cast<char>(value >> (8 * bytes)));
-}
-
-uint64_t LoadBigEndian(absl::string_view bytes) {
-  uint64_t value = 0;
-  for (const char byte : bytes) value = value << 8 | static_cast<uint8_t>(byte);
-  return value;
-}
-
 void AppendVarint(uint64_t value, std::string* out) {
   if (value < 0x80) return out->push_back(static_cast<char>(value));
   std::array<char, 10> bytes{};

@@ -17,6 +17,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "storage/base/big_endian.h"
 
 namespace repotxn::refs::reftable {
 
@@ -46,8 +47,6 @@ struct Record {
   absl::string_view value;
 };
 
-void AppendBigEndian(uint64_t value, size_t bytes, std::string* out);
-uint64_t LoadBigEndian(absl::string_view bytes);
 // Git's variable-length integer, in which each continuation adds one to the value so far.
 void AppendVarint(uint64_t value, std::string* out);
 uint32_t FooterChecksum(absl::string_view bytes);

@@ -8,10 +8,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/git_path.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_backend.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 #include "txn/transaction.h"
 
@@ -106,7 +106,7 @@ absl::Status StreamEncoder::Refill() {
       AddRecord('D', item->path);
     } else {
       std::string header;
-      objects::AppendBigEndian32(item->mode & 0777, &header);
+      AppendBigEndian32(item->mode & 0777, &header);
       AddRecord('F', header + item->path);
       content_ = std::move(item->content);
     }
@@ -117,7 +117,7 @@ absl::Status StreamEncoder::Refill() {
 void StreamEncoder::AddRecord(char type, absl::string_view payload) {
   const size_t start = buffer_.size();
   buffer_.push_back(type);
-  objects::AppendBigEndian32(static_cast<uint32_t>(payload.size()), &buffer_);
+  AppendBigEndian32(static_cast<uint32_t>(payload.size()), &buffer_);
   absl::StrAppend(&buffer_, payload);
   if (type != 'E') hash_.Update(absl::string_view(buffer_).substr(start));
 }
@@ -193,7 +193,7 @@ absl::Status StreamUnpacker::TakeRecords() {
     has_begun_ = true;
   }
   while (!has_ended_ && rest.size() >= kStreamHeaderBytes) {
-    const size_t length = objects::LoadBigEndian32(rest.data() + 1);
+    const size_t length = LoadBigEndian32(rest.data() + 1);
     if (length > kStreamChunkBytes) return MalformedStream("a record is longer than 256 KiB");
     if (rest.size() < kStreamHeaderBytes + length) break;
     const absl::string_view record = rest.substr(0, kStreamHeaderBytes + length);
@@ -217,10 +217,10 @@ absl::Status StreamUnpacker::TakeRecord(char type, absl::string_view payload) {
     case 'D':
       return Create(payload, std::nullopt);
     case 'F':
-      if (payload.size() < 4 || objects::LoadBigEndian32(payload.data()) > 0777) {
+      if (payload.size() < 4 || LoadBigEndian32(payload.data()) > 0777) {
         return MalformedStream("invalid permissions: expected at most 0777");
       }
-      return Create(payload.substr(4), objects::LoadBigEndian32(payload.data()));
+      return Create(payload.substr(4), LoadBigEndian32(payload.data()));
     case 'E':
       has_ended_ = true;
       return payload == hash_.Finish() ? absl::OkStatus() : MalformedStream("checksum mismatch");

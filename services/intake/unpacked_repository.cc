@@ -16,7 +16,6 @@
 #include "objects/config/config_rules.h"
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
-#include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
@@ -32,6 +31,7 @@
 #include "services/intake/adoption_survey.h"
 #include "services/intake/stream_format.h"
 #include "services/intake/streamed_pack.h"
+#include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -425,9 +425,9 @@ absl::StatusOr<UnpackedRepository::Pack> UnpackedRepository::AddReverseIndex(
   }
   std::sort(rows.begin(), rows.end());
   std::string file = "RIDX";
-  objects::AppendBigEndian32(1, &file);
-  objects::AppendBigEndian32(format() == ObjectFormat::kSha1 ? 1 : 2, &file);
-  for (const auto& [offset, row] : rows) objects::AppendBigEndian32(row, &file);
+  AppendBigEndian32(1, &file);
+  AppendBigEndian32(format() == ObjectFormat::kSha1 ? 1 : 2, &file);
+  for (const auto& [offset, row] : rows) AppendBigEndian32(row, &file);
   REPOTXN_ASSIGN_OR_RETURN(const std::string pack_checksum, index->PackChecksum());
   file += pack_checksum;
   objects::Checksum checksum(format());

@@ -257,10 +257,7 @@ class RowRebuilder {
          ++it) {
       const std::optional<OwnedKey> key = SplitLoggedKey(it->first.substr(prefix_bytes));
       if (!key || !key->repository || !repositories_.contains(*key->repository)) continue;
-      wal::PartitionId partition = 0;
-      for (size_t i = 2; i < prefix_bytes; ++i)
-        partition = partition << 8 | static_cast<uint8_t>(it->first[i]);
-      repositories_.at(*key->repository).row.partition = partition;
+      repositories_.at(*key->repository).row.partition = PartitionOfKeyRow(it->first);
     }
     for (auto& [id, repository] : repositories_) {
       if (repository.row.partition != wal::kNameSpacePartition) SharePartition(repository);

@@ -12,6 +12,7 @@
 #include "objects/child/git_program.h"
 #include "refs/ref_backend.h"
 #include "refs/reftable/stack.h"
+#include "storage/base/big_endian.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/refs/plain_ref_directory.h"
 #include "tests/refs/ref_model.h"
@@ -56,7 +57,7 @@ struct TableCensus {
       const reftable::TableLayout& layout = table->layout();
       const absl::string_view bytes = table->bytes();
       const auto position = [bytes](size_t field) {
-        return reftable::LoadBigEndian(bytes.substr(bytes.size() - 44 + 8 * field, 8));
+        return LoadBigEndian(bytes.substr(bytes.size() - 44 + 8 * field, 8));
       };
       if (reftable::ChecksumInName(name)) ++ours;
       log_records += layout.log_records;

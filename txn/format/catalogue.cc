@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/base/big_endian.h"
 #include "storage/status_macros.h"
 #include "txn/format/bundle.h"
 #include "wal/format/byte_order.h"
@@ -19,8 +20,8 @@ absl::Status Damaged(absl::string_view what) {
 }
 
 std::string BigEndian(uint64_t value) {
-  std::string bytes(8, '\0');
-  for (int i = 7; i >= 0; --i, value >>= 8) bytes[static_cast<size_t>(i)] = static_cast<char>(value);
+  std::string bytes;
+  AppendBigEndian(value, 8, &bytes);
   return bytes;
 }
 
@@ -67,11 +68,7 @@ std::optional<OwnedKey> SplitLoggedKey(absl::string_view logged) {
 std::string KeyOfKeySpace(wal::PartitionId partition, absl::string_view key) {
   return absl::StrCat("k/", BigEndian(partition), key);
 }
-wal::PartitionId PartitionOfKeyRow(absl::string_view row) {
-  wal::PartitionId partition = 0;
-  for (const char byte : row.substr(2, sizeof(partition))) partition = partition << 8 | static_cast<unsigned char>(byte);
-  return partition;
-}
+wal::PartitionId PartitionOfKeyRow(absl::string_view row) { return LoadBigEndian(row.substr(2, sizeof(wal::PartitionId))); }
 
 std::string Encode(const RepositoryRow& row) {
   std::string value = row.path;
@@ -172,10 +169,8 @@ std::string WithVersion(wal::Lsn lsn, absl::string_view value) {
 
 absl::StatusOr<std::pair<wal::Lsn, std::string>> SplitVersion(absl::string_view stored) {
   if (stored.size() < 8) return Damaged("version");
-  uint64_t lsn = 0;
-  for (size_t i = 8; i-- > 0;) lsn = lsn << 8 | static_cast<uint8_t>(stored[i]);
   const absl::string_view value = stored.substr(8);
-  return std::make_pair(wal::Lsn(lsn), std::string(value.data(), value.size()));
+  return std::make_pair(wal::Lsn(wal::Load64(stored, 0)), std::string(value.data(), value.size()));
 }
 
 std::string EncodeIds(const std::vector<RepositoryId>& ids) {
@@ -216,10 +211,8 @@ absl::StatusOr<CondemnedRow> DecodeCondemnedKey(absl::string_view key) {
 
 absl::StatusOr<RemovedRow> DecodeRemovedKey(absl::string_view key) {
   if (key.size() != 2 + 8 + RepositoryId::kBytes) return Damaged("removed repository");
-  uint64_t time = 0;
-  for (size_t i = 2; i < 10; ++i) time = time << 8 | static_cast<uint8_t>(key[i]);
   RemovedRow row;
-  row.removed_at_ns = static_cast<int64_t>(time);
+  row.removed_at_ns = static_cast<int64_t>(LoadBigEndian(key.substr(2, 8)));
   REPOTXN_ASSIGN_OR_RETURN(row.id, RepositoryId::FromBytes(key.substr(10)));
   return row;
 }

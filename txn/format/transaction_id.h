@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "absl/time/time.h"
+#include "storage/base/big_endian.h"
 #include "storage/id128.h"
 #include "storage/random.h"
 
@@ -31,10 +32,8 @@ inline TransactionId DrawTransactionId(storage::Random& random, absl::Time now) 
 }
 
 inline absl::Time DrawnAt(const TransactionId& id) {
-  int64_t milliseconds = 0;
-  for (size_t i = 0; i < kTransactionIdTimeBytes; ++i)
-    milliseconds = milliseconds << 8 | static_cast<uint8_t>(id.bytes()[i]);
-  return absl::FromUnixMillis(milliseconds);
+  return absl::FromUnixMillis(
+      static_cast<int64_t>(LoadBigEndian(id.bytes().substr(0, kTransactionIdTimeBytes))));
 }
 
 }  // namespace repotxn::txn

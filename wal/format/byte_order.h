@@ -4,32 +4,27 @@
 #ifndef REPOTXN_WAL_BYTE_ORDER_H_
 #define REPOTXN_WAL_BYTE_ORDER_H_
 
-#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "boost/endian/conversion.hpp"
 #include "storage/base/check.h"
 
 namespace repotxn::wal {
 
 // Writes the low `bytes` bytes of `value` at `out`.
 inline void StoreLittle(uint64_t value, size_t bytes, char* out) {
-  if constexpr (std::endian::native == std::endian::little) {
-    std::memcpy(out, &value, bytes);
-  } else {
-    for (size_t i = 0; i < bytes; ++i) out[i] = static_cast<char>(value >> (8 * i) & 0xff);
-  }
+  const uint64_t little = boost::endian::native_to_little(value);
+  std::memcpy(out, &little, bytes);
 }
 inline uint64_t LoadLittle(absl::string_view in, size_t offset, size_t bytes) {
   REPOTXN_DCHECK(bytes <= 8 && offset + bytes <= in.size());
-  uint64_t value = 0;
-  for (size_t i = 0; i < bytes; ++i) {
-    value |= static_cast<uint64_t>(static_cast<uint8_t>(in[offset + i])) << (8 * i);
-  }
-  return value;
+  uint64_t little = 0;
+  std::memcpy(&little, in.data() + offset, bytes);
+  return boost::endian::little_to_native(little);
 }
 inline uint64_t Load64(absl::string_view in, size_t offset) { return LoadLittle(in, offset, 8); }
 inline uint32_t Load32(absl::string_view in, size_t offset) {

@@ -3,9 +3,9 @@
 #include <memory>
 #include <string>
 
-#include "objects/format/big_endian.h"
 #include "objects/format/pack_index.h"
 #include "objects/format/page_table.h"
+#include "storage/base/big_endian.h"
 #include "storage/fs/bytes_file.h"
 #include "tests/support/status_matchers.h"
 
