@@ -19,11 +19,6 @@ namespace {
 // packing in between, so the bound is for form's sake.
 constexpr int kRoundsMax = 8;
 
-// Whether two looks at a name saw the same file. Only a loose ref is ever written in place.
-bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b) {
-  return a.inode == b.inode && a.size == b.size && a.modified == b.modified;
-}
-
 absl::StatusOr<std::string> ReadAll(const storage::ReadableFile& file) {
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file.Size());
   if (size > kPackedRefsBytesMax) {

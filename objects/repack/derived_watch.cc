@@ -25,10 +25,6 @@ using storage::StorePath;
 // Some megabytes; more repositories than that are read again.
 constexpr size_t kVerdictsMax = 64 << 10;
 
-bool IsSame(const storage::FileInfo& a, const storage::FileInfo& b) {
-  return a.inode == b.inode && a.size == b.size && a.modified == b.modified;
-}
-
 }  // namespace
 
 std::vector<std::string> DerivedWatch::SettingsFor(const StorePath& objects, ObjectFormat format) {
@@ -107,7 +103,7 @@ absl::StatusOr<DerivedWatch::Verdict> DerivedWatch::VerdictOn(const StorePath& p
   {
     const storage::MutexLock lock(&mutex_);
     const auto known = verdicts_.find(path);
-    if (known != verdicts_.end() && IsSame(known->second.info, info)) return known->second;
+    if (known != verdicts_.end() && IsSameFile(known->second.info, info)) return known->second;
   }
   REPOTXN_ASSIGN_OR_RETURN(Verdict verdict, Judge(path, format));
   verdict.info = info;

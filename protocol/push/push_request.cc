@@ -155,7 +155,6 @@ absl::Status PushRequestParser::TakeCapabilities(absl::string_view list) {
     if (word == "quiet") known.quiet = true;
     if (word == "atomic") known.atomic = true;
     if (word == "push-options") known.push_options = true;
-    if (absl::ConsumePrefix(&word, "agent=")) known.agent = std::string(word.data(), word.size());
     if (absl::ConsumePrefix(&word, "object-format=")) {
       absl::StatusOr<ObjectFormat> format = ParseObjectFormat(word);
       if (!format.ok()) return Malformed("unknown object format in a push request");

@@ -55,7 +55,6 @@ struct PushCapabilities {
   bool atomic = false;
   bool push_options = false;
   ObjectFormat object_format = ObjectFormat::kSha1;
-  std::string agent;
 
   bool wants_report() const { return report_status || report_status_v2; }
 };

@@ -27,11 +27,6 @@ namespace {
 
 using objects::PathKind;
 
-bool IsTrue(absl::string_view value) {
-  const std::string lower = absl::AsciiStrToLower(value);
-  return lower == "true" || lower == "yes" || lower == "on" || lower == "1";
-}
-
 class Planner {
  public:
   Planner(const AdoptionListing& listing, absl::Time now, absl::Duration lock_age_min)
@@ -111,7 +106,7 @@ class Planner {
   void JudgeSetting(const objects::ConfigEntry& setting) {
     const std::string name = setting.name();
     absl::string_view extension = name;
-    if (name == "core.bare" && !IsTrue(setting.value)) Refuse("config", "repository is not bare", RefusalKind::kNotBare);
+    if (name == "core.bare" && objects::ConfigBool(setting.value) != true) Refuse("config", "repository is not bare", RefusalKind::kNotBare);
     if (name == "core.worktree") Refuse("config", "repository has a work tree", RefusalKind::kWorkTree);
     if (name == "core.repositoryformatversion" && setting.value != "0" && setting.value != "1") {
       Refuse("config", "repository has an unknown format version");

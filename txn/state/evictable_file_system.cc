@@ -39,10 +39,6 @@ std::string StemOfMarker(absl::string_view name) {
 
 }  // namespace
 
-bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b) {
-  return a.inode == b.inode && a.size == b.size && a.modified == b.modified;
-}
-
 absl::Status WriteMarker(storage::FileSystem& disk, const storage::StorePath& repository,
                          const Bundle& bundle) {
   const storage::StorePath path = repository / absl::StrCat(bundle.stem(), kMarkerSuffix);

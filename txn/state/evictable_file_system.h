@@ -38,7 +38,6 @@ struct LocalBundle {
 };
 using LocalBundles = std::map<std::string, LocalBundle>;  // By stem.
 
-bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b);
 // Writes the marker of `bundle` below the directory of a repository, without a sync.
 absl::Status WriteMarker(storage::FileSystem& disk, const storage::StorePath& repository,
                          const Bundle& bundle);

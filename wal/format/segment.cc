@@ -147,7 +147,6 @@ class Scanner {
     open_entries_ = group.entries;
     ++scan_.groups;
     scan_.last_group_offset = scan_.end_offset;
-    scan_.last_ordinal = group.ordinal;
     scan_.known_committed = std::max(scan_.known_committed, group.known_committed);
     return true;
   }

@@ -164,7 +164,6 @@ struct SegmentScan {
   ChainChecksum chain;        // before it
   int64_t end_offset = 0;     // behind the last valid record
   uint64_t groups = 0;        // valid group records
-  uint64_t last_ordinal = 0;  // of the last of them
   Lsn known_committed;        // newest in a valid group
   // What is behind the end, of this life.
   bool inside_group = false;  // the last group record promised more entries

@@ -49,6 +49,8 @@ struct FileInfo {
     return kind == other.kind && inode == other.inode && size == other.size && mode == other.mode && modified == other.modified;
   }
 };
+// Whether two looks at a name saw the same file, whatever its mode. A store writes only loose refs in place.
+inline bool IsSameFile(const FileInfo& a, const FileInfo& b) { return a.inode == b.inode && a.size == b.size && a.modified == b.modified; }
 
 struct DirectoryEntry {
   std::string name;

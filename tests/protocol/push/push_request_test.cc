@@ -67,7 +67,6 @@ TEST_F(PushRequestTest, UnderstandsCommandsCapabilitiesAndOptions) {
     EXPECT_TRUE(request.capabilities.atomic && request.capabilities.quiet &&
                 request.capabilities.side_band_64k && request.capabilities.report_status_v2);
     EXPECT_FALSE(request.capabilities.report_status);
-    EXPECT_EQ(request.capabilities.agent, "git/2.39.5");
     EXPECT_TRUE(request.has_pack());
     EXPECT_EQ(parser.TakePackPrefix() + bytes.substr(std::min(at, bytes.size())), "PACKDATA");
   }
