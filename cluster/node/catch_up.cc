@@ -17,7 +17,7 @@
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 #include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {

@@ -37,7 +37,7 @@
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "txn/commit/freshness.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {

@@ -13,7 +13,7 @@
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/support/seeded_random.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 
 namespace repotxn::scenario {
 namespace {

@@ -4,7 +4,6 @@
 #include <cstddef>
 
 #include "absl/time/clock.h"
-#include "storage/base/limited_wait.h"
 #include "storage/clock.h"
 
 namespace repotxn::protocol {

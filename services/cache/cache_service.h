@@ -19,7 +19,7 @@
 #include "services/cache/download_queue.h"
 #include "services/cache/read_probe.h"
 #include "services/cache/tag_packer.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 
 namespace repotxn::txn::cache {
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "absl/cleanup/cleanup.h"
-#include "storage/base/limited_wait.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::cache {

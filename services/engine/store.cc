@@ -1,6 +1,6 @@
 #include "services/engine/store_impl.h"
-#include "txn/replication.h"
 #include "txn/state/file_hold.h"
+#include "txn/state/store_root.h"
 #include "txn/store.h"
 
 #include <atomic>

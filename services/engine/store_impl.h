@@ -38,7 +38,6 @@
 #include "txn/commit/outcome_table.h"
 #include "txn/history/history_table.h"
 #include "txn/ref_history.h"
-#include "txn/replication.h"
 #include "txn/retention/change_feed.h"
 #include "txn/retention/checkpointer.h"
 #include "txn/retention/memory_limiter.h"

@@ -17,7 +17,7 @@
 #include "services/expunge/reached_objects.h"
 #include "services/replica/other_nodes.h"
 #include "storage/base/check.h"
-#include "storage/base/limited_wait.h"
+#include "storage/base/sync.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/state/file_hold.h"

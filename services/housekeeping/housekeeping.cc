@@ -17,7 +17,6 @@
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
 #include "services/housekeeping/task_choice.h"
-#include "storage/base/limited_wait.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"

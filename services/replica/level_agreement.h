@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "txn/replication.h"
 #include "txn/state/store_root.h"
 #include "wal/format/format_level.h"
 #include "wal/replicated/sequenced_replicator.h"

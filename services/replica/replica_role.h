@@ -11,7 +11,6 @@
 #include "services/replica/memory_rows.h"
 #include "services/scan/twin_packs.h"
 #include "txn/apply/payload_manager.h"
-#include "txn/replication.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"

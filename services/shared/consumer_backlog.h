@@ -17,7 +17,7 @@
 #include "services/shared/shared_table.h"
 #include "storage/file_system.h"
 #include "storage/random.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 #include "txn/store.h"
 #include "wal/log/payload_store.h"
 #include "wal/replicated/sequenced_replicator.h"

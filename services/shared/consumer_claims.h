@@ -19,7 +19,7 @@
 #include "services/shared/reader_pace.h"
 #include "services/shared/shared_state.h"
 #include "storage/base/sync.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 
 namespace repotxn::txn {
 

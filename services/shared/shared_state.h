@@ -18,9 +18,9 @@
 #include "services/shared/shared_table.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
-#include "txn/replication.h"
 #include "txn/retention/change_feed.h"
 #include "txn/retention/checkpointer.h"
+#include "txn/state/store_root.h"
 #include "wal/replicated/sequenced_replicator.h"
 
 namespace repotxn::txn {

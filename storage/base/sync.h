@@ -17,10 +17,13 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
+#include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/time.h"
+#include "storage/wait_limit.h"
 
 // ThreadSanitizer does not see the order that a packaged, uninstrumented library makes: these macros tell it.
 #if defined(__SANITIZE_THREAD__)
@@ -134,6 +137,29 @@ class CondVar {
   // At least the number of sleepers. Only a signal lowers it, because a woken thread may find this object destroyed.
   std::atomic<uint64_t> waiters_{0};
 };
+
+// A wait within a WaitLimit registers a CancellationWaker before it takes its mutex, and then calls WaitWithin().
+//
+// Wakes whoever waits on `cond` under `mutex` when the limit's token is cancelled. Made and
+// destroyed without the mutex.
+class CancellationWaker {
+ public:
+  CancellationWaker(const WaitLimit& limit, Mutex* mutex, CondVar* cond) ABSL_LOCKS_EXCLUDED(mutex);
+  CancellationWaker(const CancellationWaker&) = delete;
+  CancellationWaker& operator=(const CancellationWaker&) = delete;
+
+ private:
+  std::optional<std::stop_callback<std::function<void()>>> callback_;
+};
+
+// How long a waiter may sleep before it has to Check() again. Infinite without a deadline.
+absl::Duration NextCheckIn(const WaitLimit& limit);
+
+// Waits until `cond` is signalled or it is time to Check() again; may wake spuriously. `patience`
+// bounds it further.
+void WaitWithin(const WaitLimit& limit, CondVar* cond, Mutex* mutex,
+                absl::Duration patience = absl::InfiniteDuration())
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
 
 }  // namespace repotxn::storage
 

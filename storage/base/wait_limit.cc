@@ -2,7 +2,8 @@
 
 #include <algorithm>
 
-#include "storage/base/limited_wait.h"
+#include "storage/base/sync.h"
+
 
 namespace repotxn::storage {
 namespace {

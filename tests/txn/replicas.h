@@ -15,7 +15,7 @@
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/txn/world.h"
-#include "txn/replication.h"
+#include "txn/state/store_root.h"
 
 namespace repotxn::testing {
 

@@ -11,7 +11,7 @@
 #include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
-#include "storage/base/limited_wait.h"
+#include "storage/base/sync.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/calls/answer_check.h"

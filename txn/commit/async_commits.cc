@@ -4,7 +4,6 @@
 
 #include "storage/base/check.h"
 #include "storage/base/guarded_call.h"
-#include "storage/base/limited_wait.h"
 #include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"

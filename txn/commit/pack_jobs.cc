@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "storage/base/check.h"
-#include "storage/base/limited_wait.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "storage/base/limited_wait.h"
 #include "storage/clock.h"
 
 namespace repotxn::txn {

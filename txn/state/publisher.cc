@@ -1,7 +1,6 @@
 #include "txn/state/publisher.h"
 
 #include "storage/base/check.h"
-#include "storage/base/limited_wait.h"
 
 namespace repotxn::txn {
 

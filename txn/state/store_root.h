@@ -10,15 +10,27 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "txn/replication.h"
 #include "txn/state/disk_space.h"
 #include "txn/state/evictable_file_system.h"
 #include "txn/state/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
+#include "wal/peer_link.h"
+#include "wal/sequencer.h"
 
 namespace repotxn::txn {
+
+// What makes a store one of several replicas. All must outlive it and its handles.
+struct Replication {
+  StoreId store;  // the same on every node
+  wal::NodeName self;
+  wal::Sequencer* sequencer = nullptr;
+  wal::PeerLink* link = nullptr;
+  bool is_reader = false;  // Unless it is a member after all, the node keeps no payload for others.
+  bool is_new_copy =
+      false;  // The directory was copied from another node, and has not been open since.
+};
 
 class WaitingPacks;
 

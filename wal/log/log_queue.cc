@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "storage/base/check.h"
-#include "storage/base/limited_wait.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
 #include "wal/log/group_pacer.h"

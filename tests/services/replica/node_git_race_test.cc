@@ -21,8 +21,8 @@
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "txn/capture.h"
-#include "txn/replication.h"
 #include "txn/staging/staged_objects.h"
+#include "txn/state/store_root.h"
 #include "txn/write_snapshot.h"
 
 REPOTXN_LABEL("Race/*", kSlow);

@@ -23,8 +23,8 @@
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "txn/backup.h"
-#include "txn/replication.h"
 #include "txn/restore_repository.h"
+#include "txn/state/store_root.h"
 #include "txn/state/stored_level.h"
 
 namespace repotxn::testing {
