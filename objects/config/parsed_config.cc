@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -99,8 +100,9 @@ absl::StatusOr<std::vector<std::string>> ParsedConfig::HiddenRefs(absl::string_v
   std::vector<std::string> patterns;
   for (const Setting& setting : settings()) {
     if (setting.key != key && setting.key != "transfer.hiderefs") continue;
-    REPOTXN_ASSIGN_OR_RETURN(std::string pattern, TextOf(setting));
-    patterns.push_back(std::move(pattern));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string pattern, TextOf(setting));
+    // No ref has white space, so a stray one at an end would silently hide nothing.
+    patterns.emplace_back(absl::StripAsciiWhitespace(pattern));
   }
   return patterns;
 }

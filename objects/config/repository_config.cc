@@ -138,7 +138,7 @@ class ConfigScanner {
         continue;
       }
       if (!is_quoted && IsBlank(c)) {
-        if (!value_.empty()) value_.push_back(' ');
+        if (!value_.empty()) value_.push_back(static_cast<char>(c));
         continue;
       }
       if (c == '\\') {

@@ -93,6 +93,16 @@ TEST(ParsedConfigTest, RefusesSettingsThatGitWouldCutShort) {
   }
 }
 
+TEST(ParsedConfigTest, KeepsWhiteSpaceInsideAValueAndHidesDespiteItAtTheEnds) {
+  ASSERT_OK_AND_ASSIGN(
+      const ParsedConfig config,
+      ParsedConfig::Parse("[core]hooksPath = /h\t k\t\n[transfer]hideRefs = refs/x \\\n\n"
+                          "hideRefs = \frefs/y\v\n"));
+  EXPECT_EQ(config.settings().front().value, "/h\t k");
+  ASSERT_OK_AND_ASSIGN(const auto hidden, config.HiddenRefs("uploadpack"));
+  EXPECT_THAT(hidden, ::testing::ElementsAre("refs/x", "refs/y"));
+}
+
 TEST(ParsedConfigTest, KeepsWholeNamesOfSections) {
   const std::string name(300, 'a');
   ASSERT_OK_AND_ASSIGN(const ParsedConfig config,
