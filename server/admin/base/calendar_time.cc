@@ -35,8 +35,9 @@ struct DateFormat {
   std::optional<int> days_ago = std::nullopt;  // Only if there is no date.
 };
 constexpr DateFormat kDateFormats[] = {
-    {"%Y-%m-%dT"}, {"%Y-%m-%d"},     {"%b %d", "%Y"},      {"%d %b", "%Y"},      {"%b %d %Y"},
-    {"%d %b %Y"},  {"TODAY", "", 0}, {"YESTERDAY", "", 1}, {"", "YESTERDAY", 1}, {"", "", 0}};
+    {"%Y-%m-%dT"},        {"%Y-%m-%d"},     {"%b %d", "%Y"}, {"%d %b", "%Y"},  {"%b %d %Y"},
+    {"%d %b %Y"},         {"%b %d,%Y"},     {"%d %b,%Y"},    {"TODAY", "", 0}, {"YESTERDAY", "", 1},
+    {"", "YESTERDAY", 1}, {"", "TODAY", 0}, {"", "", 0}};
 constexpr const char* kClockFormats[] = {"%I:%M:%S %p",  "%I:%M %p", "%I %p",
                                          " %p %I:%M:%S", "%H:%M:%S", "%H:%M"};
 
@@ -137,9 +138,9 @@ absl::StatusOr<absl::CivilSecond> ClockOfFields(const CalendarFields& fields,
 absl::Status CheckProcessZone() {
   const char* const variable = std::getenv("TZ");
   const std::string name(absl::StripPrefix(variable != nullptr ? variable : "", ":"));
-  // UTC needs no time zone database.
-  if (absl::TimeZone zone;
-      name.empty() || name == "GMT" || name == "Etc/UTC" || absl::LoadTimeZone(name, &zone)) {
+  // UTC needs no time zone database. Names with a colon, such as file:Asia/Tokyo, are Abseil's own.
+  if (absl::TimeZone zone; name.empty() || name == "GMT" || name == "Etc/UTC" ||
+                           (!name.contains(':') && absl::LoadTimeZone(name, &zone))) {
     return absl::OkStatus();
   }
   const std::string pattern = absl::StrReplaceAll(

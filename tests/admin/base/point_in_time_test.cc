@@ -67,6 +67,8 @@ TEST(PointInTimeTest, AcceptsTheUsualSpellings) {
       {"2016-12-31T23:59:60Z", "2017-01-01T00:00:00Z"},
       {"March 1, 2026", "2026-02-28T23:00:00Z"},
       {"1 mar 2026 14:30", "2026-03-01T13:30:00Z"},
+      {"March 1,2026", "2026-02-28T23:00:00Z"},
+      {"14:30 today", "2026-03-01T13:30:00Z"},
       {"2:30pm", "2026-03-01T13:30:00Z"},
       {"14:30 yesterday", "2026-02-28T13:30:00Z"},
       {"2026-03-01 14:30:00 CET", "2026-03-01T13:30:00Z"},
@@ -142,8 +144,9 @@ TEST(PointInTimeTest, FollowsPosixRules) {
   for (const auto& [rule, text, expected] : cases) {
     EXPECT_THAT(ParsedPoint(text, rule), ::testing::HasSubstr(expected)) << rule << " " << text;
   }
-  for (const char* rule : {"JST", "J-9", "JST-25", "<+03-3", "CET-1CEST,M3.5.0", "CET-1 ",
-                           "CET-1CEST,M13.5.0,M10.5.0", "CET-1CEST,J0,J9"}) {
+  for (const char* rule :
+       {"file:Asia/Tokyo", "Fixed/UTC+02:00:00", "JST", "J-9", "JST-25", "<+03-3",
+        "CET-1CEST,M3.5.0", "CET-1 ", "CET-1CEST,M13.5.0,M10.5.0", "CET-1CEST,J0,J9"}) {
     EXPECT_THAT(ParsedPoint("2026-03-01", rule), ::testing::HasSubstr("TZ is")) << rule;
   }
 }
