@@ -1,5 +1,5 @@
 // What an operator does when etcd or other nodes have lost something. Node::recovery() gives the
-// object. Call it on any node, without the router.
+// object. Call it on any node, without the router, with names that Find() has returned.
 //
 // kUnavailable means that a node or etcd does not answer, and kAborted that somebody else has
 // changed the rows in etcd; call again after either. An error that may have come after a change has
@@ -29,12 +29,13 @@ class Recovery {
 
   // Gives etcd the entries that it lacks after a loss of its data or a return to a backup. It needs
   // an answer from every node except those of `without`, which may know what no other does.
-  // kFailedPrecondition: etcd lacks nothing. kDataLoss: two logs differ. Nothing has changed after
-  // either.
+  // kFailedPrecondition: etcd lacks nothing, the nodes use different etcd clusters, or one that is
+  // no member has newer entries. kDataLoss: two logs differ. No entry has changed after either.
   virtual absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) = 0;
   // Tells what would be lost with the nodes `gone`, and gives that up if `confirmed` is the digest
-  // of just that result. kFailedPrecondition: nothing would be lost, one of them answers, another
-  // node has to be asked, etcd has to be restored first, or the loss is not the confirmed one.
+  // of just that result, and not empty. kFailedPrecondition: nothing would be lost, one of them
+  // answers, another node has to be asked, etcd has to be restored first, or the loss is not the
+  // confirmed one.
   virtual absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone,
                                                        absl::string_view confirmed) = 0;
   // Compares every ref, file, key and pack of the nodes at one LSN, while they serve. A difference
@@ -44,7 +45,7 @@ class Recovery {
   // Has `node` begin again with a copy of the store of `from`, or of the node that has the newest
   // if `from` is none. Only what differs is sent. Returns once `node` knows of it.
   // kFailedPrecondition: it owns the log, or may have entries that no other log has and whose loss
-  // was not accepted.
+  // was not accepted. kInvalidArgument: both are the same node.
   virtual absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from) = 0;
   // The same, but such entries are given up. The node keeps its old log in lost-found/.
   virtual absl::Status RepairAcceptingLoss(const wal::NodeName& node,
