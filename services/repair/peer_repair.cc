@@ -69,7 +69,6 @@ absl::Status InstallRepairedFile(storage::FileSystem& fs, const storage::StorePa
   return SyncAncestors(fs, to);
 }
 
-// kUnimplemented from an earlier release, which then has no vote on directories.
 absl::StatusOr<DirectoryNames> AskForDirectories(wal::PeerLink* link, const wal::NodeName& node,
                                                  const RepositoryId& id) {
   DirectoryNames names;

@@ -133,7 +133,7 @@ TEST_F(LocalReplicatorTest, NoFailedCallOfACommitIsTakenForSuccess) {
       EXPECT_EQ(AppendGroup(log.get(), SealRun({}, 2, tail.epoch), &status),
                 AppendOutcome::kNotCommitted);
       EXPECT_EQ(fs.CallCount(FileOperation::kSync), syncs);  // L4: nothing is retried
-      EXPECT_EQ(log->committed_lsn(), Lsn::Zero());
+      EXPECT_EQ(log->BytesAbove(Lsn::Zero()), 0);
     }
     fs.ClearRules();
     const auto reopened = OpenLog(&fs);
@@ -151,14 +151,14 @@ TEST_F(LocalReplicatorTest, TrimsWholeOlderSegmentsButNeverTheCurrentOne) {
   }
   ASSERT_OK_AND_ASSIGN(const auto behind, log_->Follow(Lsn(1)));
   ASSERT_OK(behind->Next());
-  const int64_t before = log_->retained_bytes();
+  const int64_t before = log_->BytesAbove(Lsn::Zero());
   EXPECT_TRUE(log_->HasSegmentsBelow(Lsn(10)));
   EXPECT_FALSE(log_->HasSegmentsBelow(Lsn(0)));
 
   ASSERT_OK(log_->Applied(Lsn(10)));
 
-  EXPECT_LT(log_->retained_bytes(), before);
-  EXPECT_EQ(log_->retained_bytes(), kSegmentBytesMin);
+  EXPECT_LT(log_->BytesAbove(Lsn::Zero()), before);
+  EXPECT_FALSE(log_->HasSegmentsBelow(Lsn(10)));
   EXPECT_GT(log_->retained_from(), Lsn(1));
   EXPECT_THAT(log_->Follow(Lsn(1)), StatusIs(absl::StatusCode::kOutOfRange));
   EXPECT_THAT(behind->Next(), StatusIs(absl::StatusCode::kOutOfRange));

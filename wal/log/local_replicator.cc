@@ -310,16 +310,4 @@ LogPosition LocalReplicator::retained_behind() const {
   return LogPosition{oldest.first_lsn.Previous(), oldest.previous_chain};
 }
 
-int64_t LocalReplicator::retained_bytes() const {
-  MutexLock lock(&mutex_);
-  int64_t bytes = 0;
-  for (const Segment& segment : segments_) bytes += segment.file_bytes;
-  return bytes;
-}
-
-Lsn LocalReplicator::committed_lsn() const {
-  MutexLock lock(&mutex_);
-  return committed_;
-}
-
 }  // namespace repotxn::wal

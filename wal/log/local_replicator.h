@@ -110,14 +110,11 @@ class LocalReplicator : public Replicator {
   Lsn retained_from() const;
   // The position before it.
   LogPosition retained_behind() const;
-  // Bytes of the segments in use (spares excluded): what a checkpoint would free.
-  int64_t retained_bytes() const;
   // Exact at the bounds of segments, in between in proportion to the LSNs.
   int64_t BytesAbove(Lsn lsn) const override;
   bool HasSegmentsBelow(Lsn lsn) const override;
   absl::Status RenewFiles() override;
   Renewal renewal() const override;
-  Lsn committed_lsn() const;
 
  private:
   class Pending;

@@ -75,7 +75,7 @@ class Node {
 
   // Whether it is one of the replicas, as far as it knows.
   bool is_member() const;
-  // NodeOptions::is_reader, unless it is a member after all: an owner of an earlier release adds any node when it is told to.
+  // NodeOptions::is_reader, unless it is a member after all.
   bool is_reader() const;
   // False for a reader that the cluster may have stopped waiting for, until it is listed again and has caught up. Its state may show
   // objects that were expunged, so serve a read only after waiting for a point of reads() that is not isolated.
