@@ -10,7 +10,7 @@
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/capture.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 #include "txn/object_staging.h"
 
 namespace repotxn::protocol {

@@ -14,7 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/lent_packs.h"
 #include "txn/calls/capture_copy.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 #include "txn/format/entry_effects.h"
 
 namespace repotxn::txn {

@@ -9,7 +9,7 @@
 #include "refs/ref_copy.h"
 #include "storage/file_system.h"
 #include "txn/capture.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 
 namespace repotxn::txn {
 

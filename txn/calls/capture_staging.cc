@@ -28,7 +28,7 @@
 #include "txn/calls/transaction_parts.h"
 #include "txn/capture.h"
 #include "txn/commit/lost_objects.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/object_stager.h"

@@ -22,7 +22,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/private_files.h"
 #include "txn/calls/capture_copy.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 #include "txn/fork_network.h"
 #include "txn/staging/busy_copy_refs.h"
 #include "txn/staging/captured_objects.h"

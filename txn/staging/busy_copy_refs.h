@@ -11,7 +11,7 @@
 #include "objects/git_child.h"
 #include "storage/file_system.h"
 #include "txn/capture.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 
 namespace repotxn::txn {
 

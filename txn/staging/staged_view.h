@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "refs/ref_image.h"
 #include "txn/capture.h"
-#include "txn/directory_difference.h"
+#include "txn/directory_state.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"
 

@@ -23,7 +23,6 @@
 #include "refs/ref_copy.h"
 #include "storage/file_system.h"
 #include "txn/capture.h"
-#include "txn/directory_difference.h"
 #include "txn/directory_state.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/repository_state.h"

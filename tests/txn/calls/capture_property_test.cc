@@ -8,7 +8,6 @@
 #include "refs/ref_error.h"
 #include "tests/support/seeded_random.h"
 #include "tests/txn/world.h"
-#include "txn/directory_difference.h"
 #include "txn/directory_state.h"
 
 namespace repotxn::testing {
