@@ -9,7 +9,7 @@ namespace {
 TEST(HostFileTest, ReadsUpToItsBoundAndNamesTheCause) {
   const std::string license = REPOTXN_SOURCE_DIR "/LICENSE";
   const std::string content = ReadHostFile(license).value_or("");
-  EXPECT_THAT(content, testing::HasSubstr("END OF TERMS AND CONDITIONS"));
+  EXPECT_THAT(content, ::testing::HasSubstr("END OF TERMS AND CONDITIONS"));
   EXPECT_EQ(ReadHostFile(license, content.size()).value_or(""), content);
   EXPECT_TRUE(absl::IsInvalidArgument(ReadHostFile(license, content.size() - 1).status()));
 
