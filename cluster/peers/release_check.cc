@@ -6,22 +6,20 @@
 #include "services/replica/level_agreement.h"
 #include "storage/log.h"
 #include "wal/format/format_level.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
-namespace {
-
-constexpr absl::string_view kTooOldMark = "repotxn/too-old";
-
-}  // namespace
 
 absl::Status TooOldError(const wal::NodeName& node) {
   absl::Status status = absl::UnavailableError(absl::StrCat(
       "node ", node.plain().text(), " is refused because its release is before 0.8.0: upgrade it"));
-  status.SetPayload(kTooOldMark, absl::Cord());
+  status.SetPayload(wal::kTooOldMark, absl::Cord());
   return status;
 }
 
-bool IsTooOld(const absl::Status& status) { return status.GetPayload(kTooOldMark).has_value(); }
+bool IsTooOld(const absl::Status& status) {
+  return status.GetPayload(wal::kTooOldMark).has_value();
+}
 
 absl::Status ReleaseCheck::Check(const wal::NodeName& node, Ask ask) {
   const absl::Duration now = clock_->Monotonic();

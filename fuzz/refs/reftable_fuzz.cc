@@ -83,7 +83,8 @@ std::string WithRepairedFooter(std::string bytes) {
   const size_t footer = bytes.size() - header - reftable::kFooterTailBytes;
   std::copy_n(bytes.data(), header, &bytes[footer]);
   bytes.resize(bytes.size() - 4);
-  repotxn::AppendBigEndian(reftable::FooterChecksum(absl::string_view(bytes).substr(footer)), 4, &bytes);
+  repotxn::AppendBigEndian(reftable::FooterChecksum(absl::string_view(bytes).substr(footer)), 4,
+                           &bytes);
   return bytes;
 }
 

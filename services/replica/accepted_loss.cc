@@ -26,6 +26,7 @@
 #include "wal/format/byte_order.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/format/note_fields.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -98,11 +99,12 @@ absl::StatusOr<AcceptedLoss> LogRestore::FindLoss(const wal::DecidingRows& rows,
 absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeName>& nodes, const std::vector<wal::NodeName>& gone,
                                                     absl::string_view confirmed) {
   const wal::NodeName& self = replica_->log()->self();
+  const auto is_silent = [](const absl::Status& asked) { return absl::IsUnavailable(asked) && !wal::IsOfRunningNode(asked); };
   std::vector<wal::NodeName> left;
   for (const wal::NodeName& node : nodes) {
     if (!absl::c_linear_search(gone, node)) {
       left.push_back(node);
-    } else if (node == self || !absl::IsUnavailable(link_->Call(node, kLogViewMethod, "", {}, {}, kPatience).status())) {
+    } else if (node == self || !is_silent(link_->Call(node, kLogViewMethod, "", {}, {}, kPatience).status())) {
       return absl::FailedPreconditionError(
           absl::StrCat("node ", node.text(), " is still reachable and cannot be declared lost"));
     }

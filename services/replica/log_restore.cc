@@ -12,6 +12,7 @@
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 #include "wal/replicated/log_comparison.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -161,8 +162,9 @@ absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& no
   std::vector<wal::NodeName> asked = nodes;
   // One that answers is not left out, because that would discard what only it has.
   std::erase_if(asked, [&](const wal::NodeName& node) {
-    return std::find(without.begin(), without.end(), node) != without.end() && node != replica_->log()->self() &&
-           !link_->Call(node, kLogViewMethod, "", {}, {}, kOptionalAnswerTimeout).ok();
+    if (!std::ranges::contains(without, node) || node == replica_->log()->self()) return false;
+    const absl::Status answer = link_->Call(node, kLogViewMethod, "", {}, {}, kOptionalAnswerTimeout).status();
+    return !answer.ok() && !wal::IsOfRunningNode(answer);
   });
   // Nobody is held for nothing.
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaViews views, Ask(kLogViewMethod, asked));

@@ -22,6 +22,10 @@ namespace repotxn::wal {
 // done nothing. A process that answers so has lost what it kept in memory, or is about to.
 absl::Status StartingOrStoppingError();
 bool IsStartingOrStopping(const absl::Status& status);
+// The payload of the kUnavailable with which a link refuses a node because of its release.
+inline constexpr absl::string_view kTooOldMark = "repotxn/too-old";
+// Whether a call has failed for one of these two reasons. The node runs then, so its data must not be given up.
+inline bool IsOfRunningNode(const absl::Status& status) { return IsStartingOrStopping(status) || status.GetPayload(kTooOldMark); }
 
 class PeerHandlers {
  public:

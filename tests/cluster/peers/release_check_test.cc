@@ -99,6 +99,7 @@ TEST_F(ReleasedNodeTest, IsRefusedByNameInBothDirectionsUntilItIsUpgraded) {
     released_.level = level;
     released_.is_starting = false;
     EXPECT_TRUE(IsTooOld(CallIt("node.ping")));
+    EXPECT_TRUE(wal::IsOfRunningNode(CallIt("node.ping")));
     for (const absl::Status& refusal : {CallIt("node.ping"), GetCallFromIt("link.hello")}) {
       EXPECT_THAT(refusal, StatusIs(absl::StatusCode::kUnavailable));
       EXPECT_THAT(refusal.ToString(), HasSubstr("node b is refused"));

@@ -65,6 +65,17 @@ TEST_F(AcceptedLossTest, IsReportedAsAcceptedIfTheClaimAfterItFails) {
   EXPECT_TRUE(accepted.is_accepted);
 }
 
+TEST_F(AcceptedLossTest, GivesUpNoNodeThatIsStarting) {
+  CommitWithoutNode2();
+  nodes_.network().SetDown(nodes_.names()[0], true);
+  other_.reset();
+  nodes_.link(1)->Serve(txn::kLogViewMethod, nullptr);
+
+  EXPECT_EQ(Accept().status(), absl::FailedPreconditionError("node n1 is still reachable and cannot be declared lost"));
+  const absl::Status restored = restore_->Run(nodes_.names(), {nodes_.names()[0], nodes_.names()[1]}).status();
+  EXPECT_THAT(restored.ToString(), ::testing::HasSubstr("node n1 is unreachable and may have entries"));
+}
+
 TEST_F(AcceptedLossTest, HasAnUnknownOutcomeIfTheSequencersAnswersAreLost) {
   CommitWithoutNode2();
   LoseOthers();
