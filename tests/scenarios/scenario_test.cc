@@ -81,7 +81,7 @@ void ExpectSameInBothFormats(uint64_t seed, bool with_git) {
 }
 
 std::set<std::string> PublicMethods(const fs::path& path, const std::string& name) {
-  std::string header = TextOf(path);
+  std::string header = TextOf("include/repotxn" / path);
   header = header.substr(header.find("class " + name + " {"));
   header.resize(header.find("\n private:"));
   // A name at the start of a declaration or after its return type.
@@ -288,6 +288,8 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfTransactionIsCalled) {
 
 TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
   const std::set<std::string> exempt = {
+      // The run with a follower calls it through ReplicaEngine::Of().
+      "replica",
       // They act only in a cluster.
       "CheckNotOutsideCluster", "ClaimConsumer", "JoinConsumer", "ReadBarrier", "ReleaseConsumer",
       // They need directories outside of the store, and have crash sweeps of their own.
@@ -326,13 +328,13 @@ TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
       "has_skipped_head",
       // They steer the Git process, and the tests of RunGit() cover them.
       "checkout", "environment", "input", "output_bytes_max", "settings", "timeout"};
-  std::string driver, headers = TextOf("refs/ref_update.h");
+  std::string driver, headers = TextOf("include/repotxn/refs/ref_update.h");
   for (const char* source :
        {"client.cc", "session.cc", "store/captured_edits.cc", "store/host_calls.cc"})
     driver += TextOf(fs::path("fuzz/scenario") / source);
   for (const char* header :
        {"store.h", "transaction.h", "write_snapshot.h", "ref_history.h", "git_operations.h"})
-    headers += TextOf(fs::path("txn") / header);
+    headers += TextOf(fs::path("include/repotxn/txn") / header);
   const std::regex field(R"(^  [^/=]*? (\w+)( =|;|\{))");
   int fields = 0;
   for (const char* name :

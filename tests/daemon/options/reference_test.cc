@@ -139,14 +139,14 @@ absl::StatusOr<cluster::NodeOptions> ClusterFileWith(const std::string& key,
   const size_t name = key.rfind('.') + 1;
   const auto field_of = [&](absl::string_view parent) {
     return key.substr(0, name) == parent
-               ? absl::StrCat("\"", key.substr(name), "\": \"", value, "\"")
+               ? absl::StrCat(", \"", key.substr(name), "\": \"", value, "\"")
                : "";
   };
   return cluster::ParseNodeOptions(absl::StrCat(
       R"({"store": ")", std::string(32, 'a'), R"(", "node": "a", )",
-      R"("nodes": {"a": {"peer": "h:1", "url": "http://h:2", )", field_of("nodes.NAME."), "}}, ",
-      R"("etcd": {"endpoints": ["https://h:3"], )", field_of("etcd."), "}, ",
-      R"("certificates": {)", field_of("certificates."), "}, ", field_of(""), "}"));
+      R"("nodes": {"a": {"peer": "h:1", "url": "http://h:2")", field_of("nodes.NAME."), "}}, ",
+      R"("etcd": {"endpoints": ["https://h:3"])", field_of("etcd."), "}, ", R"("certificates": {)",
+      absl::StripPrefix(field_of("certificates."), ","), "}", field_of(""), "}"));
 }
 
 TEST_F(ReferenceTest, ClusterFileHasTheDocumentedKeysAndDefaults) {
