@@ -14,6 +14,7 @@
 #include "objects/write/closure_check.h"
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
+#include "refs/ref_reader.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
