@@ -4,6 +4,7 @@
 #ifndef REPOTXN_WAL_BYTE_ORDER_H_
 #define REPOTXN_WAL_BYTE_ORDER_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -23,7 +24,8 @@ inline void StoreLittle(uint64_t value, size_t bytes, char* out) {
 inline uint64_t LoadLittle(absl::string_view in, size_t offset, size_t bytes) {
   REPOTXN_DCHECK(bytes <= 8 && offset + bytes <= in.size());
   uint64_t little = 0;
-  std::memcpy(&little, in.data() + offset, bytes);
+  // Unlike memcpy(), this allows the null pointer of an empty view.
+  std::copy_n(in.data() + offset, bytes, reinterpret_cast<char*>(&little));
   return boost::endian::little_to_native(little);
 }
 inline uint64_t Load64(absl::string_view in, size_t offset) { return LoadLittle(in, offset, 8); }
