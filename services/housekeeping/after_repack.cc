@@ -5,7 +5,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/shallow_rules.h"
 
 namespace repotxn::txn {

@@ -8,7 +8,7 @@
 #include "objects/repack/fresh_deltas.h"
 #include "objects/repack/path_hints.h"
 #include "services/intake/streamed_pack.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/current_answers.h"
 #include "txn/staged_pack.h"
 #include "txn/staging/live_objects.h"

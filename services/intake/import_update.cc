@@ -13,7 +13,7 @@
 #include "services/intake/ref_budget.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"

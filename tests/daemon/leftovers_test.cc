@@ -17,7 +17,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "txn/activity.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 #include "txn/stored_objects.h"
 

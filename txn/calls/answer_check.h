@@ -7,7 +7,7 @@
 #include "absl/strings/string_view.h"
 #include "txn/commit/freshness.h"
 #include "txn/commit/outcome_table.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 
 namespace repotxn::txn {
 

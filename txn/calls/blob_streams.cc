@@ -14,7 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/stream_wait.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/written_packs.h"

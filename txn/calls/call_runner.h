@@ -8,7 +8,7 @@
 #include "absl/status/statusor.h"
 #include "txn/calls/answer_check.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 
 namespace repotxn::txn {
 

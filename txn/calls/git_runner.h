@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "objects/git_child.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 
 namespace repotxn::txn {

@@ -17,7 +17,7 @@
 #include "refs/ref_backend.h"
 #include "storage/base/client_message.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/hook_directory.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/staging/written_packs.h"

@@ -1,6 +1,6 @@
 #include "txn/pack_deltas.h"
 
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/delta_records.h"
 
 namespace repotxn::txn {

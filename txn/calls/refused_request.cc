@@ -5,7 +5,7 @@
 
 #include "objects/error_detail.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/current_answers.h"

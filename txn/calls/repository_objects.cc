@@ -20,7 +20,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/call_runner.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"

@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "txn/calls/git_runner.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 
 namespace repotxn::txn {
 

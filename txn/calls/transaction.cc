@@ -5,7 +5,7 @@
 #include "txn/calls/transaction_committer.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/staging/object_stager.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 

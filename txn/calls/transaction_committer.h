@@ -16,7 +16,7 @@
 #include "txn/commit/outcome_table.h"
 #include "txn/commit/slow_writers.h"
 #include "txn/staging/object_stager.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
 

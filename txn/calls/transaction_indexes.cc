@@ -31,7 +31,7 @@
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"

@@ -39,7 +39,7 @@
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/usability.h"

@@ -19,7 +19,7 @@
 #include "txn/staging/move_records.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 

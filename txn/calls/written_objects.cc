@@ -10,7 +10,7 @@
 #include "objects/read/pending_objects.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {

@@ -15,7 +15,7 @@
 #include "objects/object_type.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {

@@ -20,7 +20,7 @@
 
 #include "absl/status/status.h"
 #include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {

@@ -10,7 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {

@@ -17,7 +17,7 @@
 #include "txn/forks/copy_boundary.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {

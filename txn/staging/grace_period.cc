@@ -13,7 +13,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 

@@ -19,7 +19,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/usability.h"
 #include "txn/waiting/waiting_packs.h"

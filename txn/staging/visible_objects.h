@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "objects/read/object_lookup.h"
 #include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {

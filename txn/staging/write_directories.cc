@@ -21,7 +21,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/leftovers.h"

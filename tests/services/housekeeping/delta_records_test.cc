@@ -10,7 +10,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/export.h"
 
 namespace repotxn::txn {

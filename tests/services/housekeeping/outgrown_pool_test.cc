@@ -11,7 +11,7 @@
 #include "tests/runner/labels.h"
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/fork_network.h"
 #include "txn/git_operations.h"

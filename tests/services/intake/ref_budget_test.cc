@@ -5,7 +5,7 @@
 #include "services/intake/unpacked_repository.h"
 #include "tests/txn/world.h"
 #include "txn/calls/transaction_manager.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/staging/manifest_builder.h"
 #include "wal/format/manifest_codec.h"
 

@@ -16,7 +16,7 @@
 #include "objects/repack/derived_watch.h"
 #include "tests/txn/calls/random_history.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 
 namespace repotxn::testing {

@@ -15,7 +15,7 @@
 #include "objects/write/clean_merge.h"
 #include "tests/txn/calls/random_history.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 
 namespace repotxn::testing {

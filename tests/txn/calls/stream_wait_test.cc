@@ -8,7 +8,7 @@
 #include "gmock/gmock.h"
 #include "tests/txn/slow_peer_world.h"
 #include "txn/activity.h"
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
 #include "txn/stored_objects.h"
 

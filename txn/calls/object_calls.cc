@@ -1,4 +1,4 @@
-#include "txn/calls/transaction_parts.h"
+#include "txn/calls/object_calls.h"
 
 #include <memory>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "txn/staging/transaction_validator.h"
+#include "txn/staging/call_errors.h"
 
 #include <algorithm>
 #include <memory>
