@@ -34,7 +34,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> BeginDryRun(Store& store, absl::Tim
   BeginOptions begin;
   begin.deadline = deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<Transaction> transaction, store.Begin(begin));
-  TransactionManager::ChangesOf(*transaction)->freshness = nullptr;
+  ActiveTransaction::Of(*transaction).SkipConfirmations();
   return transaction;
 }
 

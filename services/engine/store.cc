@@ -1,4 +1,5 @@
 #include "services/engine/store_impl.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/store_root.h"
 #include "txn/store.h"
@@ -18,7 +19,6 @@
 #include "txn/current_answers.h"
 #include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/stored_objects.h"
 #include "txn/waiting/waiting_packs.h"
 
@@ -177,7 +177,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> Store::Begin(const BeginOptions& op
   REPOTXN_RETURN_IF_ERROR(impl_->CheckSameProcess());
   REPOTXN_RETURN_IF_ERROR(CatchUpToBegin(*this, options));
   REPOTXN_ASSIGN_OR_RETURN(auto transaction, impl_->transactions().Begin(options));
-  TransactionManager::ChangesOf(*transaction)->life->Keep(impl_);
+  ActiveTransaction::Of(*transaction).life().Keep(impl_);
   return transaction;
 }
 

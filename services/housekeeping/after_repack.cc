@@ -5,7 +5,6 @@
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/calls/object_calls.h"
 #include "txn/staging/shallow_rules.h"
 
 namespace repotxn::txn {
@@ -35,14 +34,9 @@ void FollowUpRepack(CommittedState& state, TransactionManager& transactions,
   // This conflicts with any push, so it must not be part of the long transaction above.
   const CommitResult trimmed =
       transactions.Run(options, [&](Transaction& transaction) -> absl::Status {
-        StagedChanges* const changes = MarkAsHousekeeping(transaction);
-        REPOTXN_ASSIGN_OR_RETURN(const auto parts, TransactionParts::Of(transaction, id));
-        const auto read =
-            [&](const ActiveCall& call) -> absl::StatusOr<std::optional<std::string>> {
-          REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-          return ShallowWithoutStaleLines(state, changes, id);
-        };
-        REPOTXN_ASSIGN_OR_RETURN(const auto content, parts.Call(id, read));
+        ActiveTransaction& txn = MarkAsHousekeeping(transaction);
+        const auto read = [&] { return ShallowWithoutStaleLines(txn, id); };
+        REPOTXN_ASSIGN_OR_RETURN(const auto content, txn.Read(read, &id));
         if (!content) return absl::OkStatus();
         return content->empty() ? transaction.RemoveFile(id, "shallow")
                                 : transaction.PutFile(id, "shallow", {.content = *content});

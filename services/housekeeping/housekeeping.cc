@@ -21,12 +21,12 @@
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
+#include "txn/calls/pack_calls.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/state/file_hold.h"
 
 namespace repotxn::txn {
@@ -613,23 +613,21 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   const absl::Duration begun = root_->clock()->Monotonic();
   absl::Status put_off;
   const CommitResult committed = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
-    StagedChanges* const changes = MarkAsHousekeeping(transaction);
-    changes->is_incremental = !run.all;
-    changes->job = job;
-    changes->is_in_flood = IsFlooded(id);
-    changes->collects_all_garbage = run.grace.has_value();
+    ActiveTransaction& txn = MarkAsHousekeeping(transaction);
+    txn.set_job(job);
+    const PackEffort effort{.is_incremental = !run.all, .is_in_flood = IsFlooded(id), .collects_all_garbage = run.grace.has_value()};
     switch (result->task) {
       case HousekeepingTask::kPackRefs: break;
       case HousekeepingTask::kMergePacks: {
-        REPOTXN_ASSIGN_OR_RETURN(result->merge, transaction.MergePacks(id, {.all = run.all}));
+        REPOTXN_ASSIGN_OR_RETURN(result->merge, MergePacksWith(txn, id, {.all = run.all}, effort));
         break;
       }
       case HousekeepingTask::kRepack: {
-        REPOTXN_ASSIGN_OR_RETURN(result->repack, transaction.RepackObjects(id, repack));
+        REPOTXN_ASSIGN_OR_RETURN(result->repack, RepackWith(txn, id, repack, effort));
         break;
       }
       case HousekeepingTask::kIndexes: {
-        REPOTXN_ASSIGN_OR_RETURN(result->indexes, transaction.WriteDerivedIndexes(id));
+        REPOTXN_ASSIGN_OR_RETURN(result->indexes, WriteIndexesWith(txn, id, effort));
         break;
       }
     }

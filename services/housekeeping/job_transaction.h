@@ -8,11 +8,11 @@
 
 namespace repotxn::txn {
 
-inline StagedChanges* MarkAsHousekeeping(Transaction& transaction) {
-  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+inline ActiveTransaction& MarkAsHousekeeping(Transaction& transaction) {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
   transaction.SetActor("repotxn", "housekeeping");
-  changes->pack_use = PackUse::kUpkeep;
-  return changes;
+  txn.set_pack_use(PackUse::kUpkeep);
+  return txn;
 }
 
 // Waits for the job's turn, and then is like TransactionManager::Run().

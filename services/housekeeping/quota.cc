@@ -70,9 +70,9 @@ absl::Status QuotaReservation::Join(const RepositoryId& id) {
 }
 
 absl::Status QuotaReservation::ReserveStaged(Transaction& transaction, const RepositoryId& id) {
-  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
-  const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
-  const StagedRepository* const repository = changes.Find(id);
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.CheckOpen());
+  const StagedRepository* const repository = txn.Find(id);
   std::optional<int64_t> quota;
   // A transaction without new objects does not depend on the quota, not even on an invalid one.
   if (repository != nullptr && (repository->has_new_objects() || repository->is_fork)) {
@@ -80,13 +80,12 @@ absl::Status QuotaReservation::ReserveStaged(Transaction& transaction, const Rep
   }
   if (account_ != nullptr) {
     // The retry of a transaction that creates its repository draws another id.
-    const bool is_obsolete =
-        account_->id() == id ? !quota : changes.Find(account_->id()) == nullptr;
+    const bool is_obsolete = account_->id() == id ? !quota : txn.Find(account_->id()) == nullptr;
     if (is_obsolete) Release();
   }
   if (!quota) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(Join(id));
-  REPOTXN_ASSIGN_OR_RETURN(PackBytes packs, NewPacksOf(*changes.Find(id)));
+  REPOTXN_ASSIGN_OR_RETURN(PackBytes packs, NewPacksOf(*txn.Find(id)));
   return account_->Reserve(this, packs, *quota);
 }
 

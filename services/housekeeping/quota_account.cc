@@ -32,7 +32,7 @@ OpenQuotaAccounts& AllQuotaAccounts() {
 absl::StatusOr<PackBytes> MeasureOwnPacks(Store& store, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(LocalReading()));
   REPOTXN_RETURN_IF_ERROR(reader->Objects(id).status());  // This opens the repository.
-  const StagedRepository* const repository = TransactionManager::ChangesOf(*reader)->Find(id);
+  const StagedRepository* const repository = ActiveTransaction::Of(*reader).Find(id);
   REPOTXN_DCHECK(repository != nullptr && repository->live != nullptr);
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, repository->live->Inventory());
   PackBytes packs;

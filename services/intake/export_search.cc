@@ -8,9 +8,9 @@
 #include "objects/repack/fresh_deltas.h"
 #include "objects/repack/path_hints.h"
 #include "services/intake/streamed_pack.h"
-#include "txn/calls/object_calls.h"
 #include "txn/current_answers.h"
 #include "txn/staged_pack.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/live_objects.h"
 
 namespace repotxn::txn {
@@ -28,8 +28,9 @@ absl::StatusOr<std::optional<ExportSearch>> ExportSearch::Plan(Store& store,
 
 absl::Status ExportSearch::Prepare(Store& store, const RepositoryPath& path, Transaction& reader,
                                    const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto parts, TransactionParts::Of(reader, id));
-  RepositoryState& live = *parts.changes->Find(id)->live;
+  ActiveTransaction& txn = ActiveTransaction::Of(reader);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  RepositoryState& live = *txn.Find(id)->live;
   packing_.format = live.format();
   REPOTXN_ASSIGN_OR_RETURN(staging_,
                            store.StageObjects(store.NewTransactionId(), path, live.format()));

@@ -12,9 +12,7 @@
 #include "services/intake/import_check.h"
 #include "services/intake/ref_budget.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/calls/object_calls.h"
-#include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -167,8 +165,7 @@ class UpdateMerge {
       REPOTXN_ASSIGN_OR_RETURN(const auto info, objects->Info(value->oid()));
       if (info.type != objects::ObjectType::kCommit) return false;
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto parts, TransactionParts::Of(transaction_, id_));
-    return parts.WithView(id_, [&](ObjectView& view) {
+    return WithView(ActiveTransaction::Of(transaction_), id_, [&](ObjectView& view) {
       return ancestry_.IsAncestor(view, ancestor.oid(), descendant.oid());
     });
   }
@@ -333,7 +330,7 @@ absl::Status StageImportedFile(Transaction& transaction, const RepositoryId& id,
         transaction.PutFile(
             id, name, is_supported ? FileValue{*file.content, file.mode} : FileValue{"", 0644})));
   }
-  TransactionManager::ChangesOf(transaction)->repositories.at(id).files[name] = file;
+  ActiveTransaction::Of(transaction).changes().repositories.at(id).files[name] = file;
   return absl::OkStatus();
 }
 

@@ -26,9 +26,9 @@
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/manifest_builder.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/leftovers.h"
 #include "txn/store.h"
@@ -176,7 +176,7 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
   create.format = survey.report.format;
   create.head_target = survey.head_target;
   REPOTXN_ASSIGN_OR_RETURN(adoptee->id, txn.CreateRepository(adoptee->path, create));
-  StagedRepository& staged = TransactionManager::ChangesOf(txn)->repositories[adoptee->id];
+  StagedRepository& staged = ActiveTransaction::Of(txn).changes().repositories[adoptee->id];
   staged.created->adopted_from = adoptee->source.text();
   // Its `config` declares the format already. The entry raises the format level, and has the refs rewritten.
   if (survey.ref_format != create.ref_format) staged.ref_format = survey.ref_format;
@@ -240,7 +240,7 @@ absl::Status RefusalOf(const AdoptionReport& report) {
 absl::Status Importer::StageGroup(Transaction& txn, const AdoptionGroup& group) {
   txn.SetActor("repotxn", "adopt");
   std::map<StorePath, RepositoryId> ids;
-  for (const Adoptee* adoptee : group) TransactionManager::ChangesOf(txn)->adopted_directories.insert(adoptee->source);
+  for (const Adoptee* adoptee : group) ActiveTransaction::Of(txn).changes().adopted_directories.insert(adoptee->source);
   for (Adoptee* adoptee : group) {
     REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, root_->file_system()->Stat(adoptee->source));
     if (info.kind != storage::FileKind::kDirectory) return absl::NotFoundError("source directory no longer exists");
@@ -297,7 +297,7 @@ absl::Status Importer::CheckPathIsAvailable(const Adoptee& adoptee, const Adopti
         absl::StrCat("a path cannot be both a repository and a group, and the tree also has ", other));
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto txn, transactions_->Begin({}));
-  auto& leaving = TransactionManager::ChangesOf(*txn)->adopted_directories;
+  auto& leaving = ActiveTransaction::Of(*txn).changes().adopted_directories;
   leaving.insert(so_far.vacated.begin(), so_far.vacated.end());
   for (const Adoptee* member : group) {
     if (member->source.IsWithin(layout::Repositories())) leaving.insert(member->source);
@@ -307,10 +307,9 @@ absl::Status Importer::CheckPathIsAvailable(const Adoptee& adoptee, const Adopti
 
 absl::Status Importer::Rehearse(const AdoptionGroup& group, const AdoptedSoFar& so_far) {
   REPOTXN_ASSIGN_OR_RETURN(const auto txn, transactions_->Begin({}));
-  StagedChanges* const changes = TransactionManager::ChangesOf(*txn);
-  changes->adopted_directories.insert(so_far.vacated.begin(), so_far.vacated.end());
+  ActiveTransaction::Of(*txn).changes().adopted_directories.insert(so_far.vacated.begin(), so_far.vacated.end());
   REPOTXN_RETURN_IF_ERROR(StageGroup(*txn, group));
-  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, BuildManifest(*root_, *changes, nullptr));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, BuildManifest(ActiveTransaction::Of(*txn), nullptr));
   return ValidateManifest(manifest);
 }
 

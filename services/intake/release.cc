@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
-#include "txn/calls/object_calls.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
@@ -75,8 +74,9 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
   }
   if (state->changed_lsn() > transaction.snapshot_lsn()) {
     const LostRace race{locks::ConflictRule::kSubtreeWritten, locks::LockKey::Subtree(id, "")};
-    return TransactionManager::ReportError(
-        transaction, WithLostRace(absl::AbortedError("repository changed concurrently"), race));
+    return ActiveTransaction::Of(transaction).Call([&](const ActiveCall&) {
+      return WithLostRace(absl::AbortedError("repository changed concurrently"), race);
+    });
   }
   REPOTXN_RETURN_IF_ERROR(committed.file_system()->Stat(state->directory()).status());
   REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(committed.root(), transaction.id(), target));
@@ -94,19 +94,19 @@ absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const
     for (const auto& row : rows) REPOTXN_RETURN_IF_ERROR(transaction.DeleteKey(space, row.first));
     first = rows.back().first;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
   REPOTXN_RETURN_IF_ERROR(transaction.DeleteRepository(id));
 
   // The purge names the time of the deletion, which is the time of this entry.
-  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
-  changes->created_at = clock.Now();
-  std::vector<wal::Operation>& operations = changes->repositories.at(id).operations;
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  txn.changes().created_at = clock.Now();
+  std::vector<wal::Operation>& operations = txn.changes().repositories.at(id).operations;
   wal::RemoveRepository purge = std::get<wal::RemoveRepository>(operations.back());
   purge.purge = true;
   purge.released_to = target.text();
-  purge.facts.removed_at_ns = absl::ToUnixNanos(*changes->created_at);
+  purge.facts.removed_at_ns = absl::ToUnixNanos(*txn.changes().created_at);
   operations.push_back(std::move(purge));
-  return StageRemovalOfOrigins(*parts.state, changes->snapshot_lsn, &changes->repositories.at(id));
+  return StageRemovalOfOrigins(txn.committed(), txn.snapshot_lsn(),
+                               &txn.changes().repositories.at(id));
 }
 
 }  // namespace repotxn::txn

@@ -31,10 +31,10 @@
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/manifest_builder.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/leftovers.h"
 #include "txn/store.h"
@@ -479,7 +479,7 @@ class StoreImports::Job {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, IsReadOnly(transaction, id));
     REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, transaction.ReadRefFormat(id));
     REPOTXN_RETURN_IF_ERROR(
-        AddPacks(&TransactionManager::ChangesOf(transaction)->repositories.at(id)));
+        AddPacks(&ActiveTransaction::Of(transaction).changes().repositories.at(id)));
     REPOTXN_ASSIGN_OR_RETURN(update_, StageImportUpdate(transaction, id, source(), options_));
     report_.ref_format = options_.ref_format.value_or(format);
     REPOTXN_RETURN_IF_ERROR(transaction.SetRefFormat(id, report_.ref_format));
@@ -519,7 +519,7 @@ class StoreImports::Job {
     if (head.is_symbolic()) create.head_target = head.target().text();
     REPOTXN_ASSIGN_OR_RETURN(created_, transaction.CreateRepository(path_, create));
     StagedRepository* const repository =
-        &TransactionManager::ChangesOf(transaction)->repositories[created_];
+        &ActiveTransaction::Of(transaction).changes().repositories[created_];
     repository->is_fork = true;  // Its refs go straight to packed-refs.
     REPOTXN_RETURN_IF_ERROR(AddPacks(repository));
     REPOTXN_RETURN_IF_ERROR(StageFiles(transaction, repository));
@@ -564,11 +564,10 @@ class StoreImports::Job {
 
   // The commit has the same limits, but a dry run does not get that far.
   absl::Status CheckEntryFits(Transaction& transaction) const {
-    const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
-    REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest outline,
-                             BuildManifest(*owner_.root_, changes, nullptr));
+    const ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+    REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest outline, BuildManifest(txn, nullptr));
     int64_t bytes = wal::EncodedManifestBytes(outline);
-    for (const auto& [name, file] : changes.repositories.at(target()).files) {
+    for (const auto& [name, file] : txn.changes().repositories.at(target()).files) {
       const int64_t size = file.content == nullptr ? 0 : std::ssize(*file.content);
       bytes += kImportBytesPerFile + (size <= wal::kInlineContentBytesMax ? size : 0);
     }

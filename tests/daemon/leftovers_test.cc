@@ -17,8 +17,8 @@
 #include "tests/runner/labels.h"
 #include "tests/support/etcd_cluster.h"
 #include "txn/activity.h"
-#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/stored_objects.h"
 
 REPOTXN_LABEL("*", kSlow | kNoSanitizer);
@@ -59,9 +59,9 @@ class LeftoversTest : public testing::ServedStore, public ::testing::WithParamIn
     Must(R"(POST /api/housekeeping {"paused":true})");
     id_ = *RepositoryId::FromHex(Must(R"(POST /api/repositories {"path":"r"})").value("id", ""));
     const auto transaction = store().Begin({}).value();
-    const txn::TransactionParts parts = txn::TransactionParts::Of(*transaction, id_).value();
-    registry_ = parts.state->registry();
-    live_ = parts.outcomes->live();
+    const txn::ActiveTransaction& active = txn::ActiveTransaction::Of(*transaction);
+    registry_ = active.committed().registry();
+    live_ = active.outcomes().live();
   }
 
   void ConfigureNode() {

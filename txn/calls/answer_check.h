@@ -7,25 +7,16 @@
 #include "absl/strings/string_view.h"
 #include "txn/commit/freshness.h"
 #include "txn/commit/outcome_table.h"
-#include "txn/staging/call_errors.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
-// OK if all that the transaction has read was current at a moment during its request. kAborted if
-// it was not, after which a new snapshot is current. Otherwise the errors of Freshness::Source.
-absl::Status ConfirmReads(TransactionValidator& validator, const StagedChanges& changes,
-                          bool holds_snapshot);
-
-// Returns `refusal`, or the error of ConfirmReads().
-absl::Status ConfirmRefusal(absl::Status refusal, TransactionValidator& validator,
-                            const StagedChanges& changes, bool holds_snapshot);
-
 // The reason if the store has ended a transaction with a write snapshot. Its packs may no longer be
 // held, so whatever the host's own Git process has concluded there may be false.
-absl::Status CheckWriteSnapshotsAreWhole(const StagedChanges& changes);
+absl::Status CheckWriteSnapshotsAreWhole(const ActiveTransaction& txn);
 
 // kFailedPrecondition if a commit would lack changes that Git has made in a write snapshot.
-absl::Status CheckWriteSnapshotsAreStaged(const StagedChanges& changes);
+absl::Status CheckWriteSnapshotsAreStaged(const ActiveTransaction& txn);
 
 // "Not committed" speaks for every call with the same ids, and another owner may have committed
 // one. Returns that outcome then, or kUnknown if this node cannot tell. Any argument may be empty.

@@ -13,8 +13,8 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
-#include "txn/calls/stream_wait.h"
 #include "txn/calls/object_calls.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/git_operations.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/written_packs.h"
@@ -44,10 +44,10 @@ absl::StatusOr<FoundBlob> FindBlob(ObjectView& view, const ObjectId& oid) {
   return blob;
 }
 
-absl::Status StreamBlobFromGit(const TransactionParts& parts, const RepositoryId& id,
+absl::Status StreamBlobFromGit(ActiveTransaction& txn, const RepositoryId& id,
                                const FoundBlob& blob, const ByteSink& sink) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
-                           ObjectScratch::Make(parts, id, /*reads_history=*/false));
+                           ObjectScratch::Make(txn, id, /*reads_history=*/false));
   objects::GitCommand command = scratch.Command({"cat-file", "blob", blob.oid.ToHex()});
   command.settings.push_back(absl::StrCat("core.bigFileThreshold=", kStreamedBlobBytesMin));
   // Otherwise Git keeps all of a pack mapped that it has read.
@@ -60,7 +60,7 @@ absl::Status StreamBlobFromGit(const TransactionParts& parts, const RepositoryId
   };
   // The sink sets the pace, so only the transaction's deadline applies.
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           AwaitGit(parts, id, /*needs_snapshot=*/false, command, nullptr,
+                           AwaitGit(txn, id, /*needs_snapshot=*/false, command, nullptr,
                                     absl::InfiniteDuration(), count));
   if (result.exit_code == 0 && given == blob.size) return absl::OkStatus();
   const absl::Status damaged = absl::DataLossError(absl::StrCat(
@@ -94,12 +94,11 @@ absl::StatusOr<ObjectId> OnlyObjectOf(storage::FileSystem& fs, const StagedObjec
 }
 
 // Stages `head` and then all of `rest` as one blob in a pack of its own.
-absl::StatusOr<ObjectId> StageLargeBlob(const TransactionParts& parts, const RepositoryId& id,
+absl::StatusOr<ObjectId> StageLargeBlob(ActiveTransaction& txn, const RepositoryId& id,
                                         absl::string_view head, const ByteSource& rest) {
-  storage::FileSystem& fs = *parts.state->file_system();
-  StagedRepository& repository = parts.changes->repositories.at(id);
-  REPOTXN_ASSIGN_OR_RETURN(const auto spool, parts.stager->StageObjectsOf(
-                                                 parts.changes->id, nullptr, repository.format()));
+  storage::FileSystem& fs = txn.fs();
+  StagedRepository& repository = txn.changes().repositories.at(id);
+  REPOTXN_ASSIGN_OR_RETURN(const auto spool, txn.StageObjects(nullptr, repository.format()));
   const auto content = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
     REPOTXN_RETURN_IF_ERROR(spool->context().check_space());
     if (head.empty()) return rest(out);
@@ -110,9 +109,8 @@ absl::StatusOr<ObjectId> StageLargeBlob(const TransactionParts& parts, const Rep
   REPOTXN_ASSIGN_OR_RETURN(
       const objects::InputSource pack,
       objects::PackOneBlob(fs, spool->directory() / "blob", repository.format(), content));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const StagedObjects* const staged,
-      AddWrittenPack(*parts.state, *parts.stager, parts.changes, &repository, pack, ""));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedObjects* const staged,
+                           AddWrittenPack(txn, &repository, pack, ""));
   REPOTXN_DCHECK(staged != nullptr);
   absl::StatusOr<ObjectId> oid = OnlyObjectOf(fs, *staged);
   if (!oid.ok()) repository.written_packs.pop_back();
@@ -124,36 +122,37 @@ absl::StatusOr<ObjectId> StageLargeBlob(const TransactionParts& parts, const Rep
 absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, const ObjectId& blob,
                             const ByteSink& sink) {
   if (!sink) return absl::InvalidArgumentError("invalid sink: expected a function");
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
   // This is a call of its own, so that a blob in memory holds no files while the sink takes it.
-  REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
-    return FindBlob(view, blob);
-  }));
-  return parts.Call(id, [&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
-    return found.content->empty() ? absl::OkStatus() : AwaitSink(parts, sink, *found.content);
-  });
+  REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, WithView(txn, id, [&blob](ObjectView& view) {
+                             return FindBlob(view, blob);
+                           }));
+  const auto give = [&]() -> absl::Status {
+    if (!found.content) return StreamBlobFromGit(txn, id, found, sink);
+    return found.content->empty() ? absl::OkStatus() : AwaitSink(txn, sink, *found.content);
+  };
+  return txn.Read(give, &id);
 }
 
 absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const RepositoryId& id,
                                          const ByteSource& source) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<ObjectId> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_RETURN_IF_ERROR(TouchToChange(*parts.state, parts.changes, id).status());
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  const auto write = [&]() -> absl::StatusOr<ObjectId> {
+    REPOTXN_RETURN_IF_ERROR(txn.TouchToChange(id).status());
     const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
-      REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
-      absl::StatusOr<size_t> size = AwaitSource(parts, source, out);
-      if (parts.changes->has_ended)
+      REPOTXN_RETURN_IF_ERROR(txn.limit().Check());
+      absl::StatusOr<size_t> size = AwaitSource(txn, source, out);
+      if (txn.has_ended())
         return absl::FailedPreconditionError("a callback has ended the transaction");
       return size;
     };
     REPOTXN_ASSIGN_OR_RETURN(const std::string head, ReadBlobHead(limited));
-    if (std::ssize(head) > kStreamedBlobBytesMin) return StageLargeBlob(parts, id, head, limited);
+    if (std::ssize(head) > kStreamedBlobBytesMin) return StageLargeBlob(txn, id, head, limited);
     REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, transaction.Objects(id));
     return git->WriteBlob(head);
-  });
+  };
+  return txn.Write(write, &id);
 }
 
 }  // namespace repotxn::txn

@@ -15,32 +15,24 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_reader.h"
 #include "storage/base/status_payload.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
-#include "txn/apply/entry_applier.h"
-#include "txn/calls/call_runner.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/calls/object_calls.h"
 #include "txn/capture.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/directory_state.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
-#include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/write_directories.h"
 #include "txn/staging/written_packs.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -208,45 +200,36 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
 // Step 4 for one repository.
 class Stager {
  public:
-  Stager(const TransactionParts& parts, const WriteDirectories& directories, FoundChanges* found)
-      : state_(parts.state),
-        validator_(parts.validator),
-        stager_(parts.stager),
-        transaction_(parts.transaction),
-        staged_(parts.changes),
-        directories_(directories),
-        found_(found),
-        id_(found->part->id) {}
+  Stager(ActiveTransaction& txn, const WriteDirectories& directories, FoundChanges* found)
+      : txn_(txn), directories_(directories), found_(found), id_(found->part->id) {}
 
   absl::Status Stage() {
     REPOTXN_ASSIGN_OR_RETURN(const StagedObjects* const pack, StageObjects());
     REPOTXN_RETURN_IF_ERROR(StageRefs(true));
     REPOTXN_RETURN_IF_ERROR(StageRefs(false));
     REPOTXN_RETURN_IF_ERROR(StageFiles());
-    return pack == nullptr ? absl::OkStatus() : CheckWrittenPackIsWhole(*state_, staged_, &staged_->repositories.at(id_), *pack);
+    return pack == nullptr ? absl::OkStatus() : CheckWrittenPackIsWhole(txn_, &txn_.changes().repositories.at(id_), *pack);
   }
 
  private:
-  storage::FileSystem& fs() { return *state_->file_system(); }
-
   absl::StatusOr<std::string> Shallow() {
-    return storage::ReadOrEmpty(fs(), found_->part->path / "shallow");
+    return storage::ReadOrEmpty(txn_.fs(), found_->part->path / "shallow");
   }
 
   // Null if there are none.
   absl::StatusOr<StagedObjects*> StageObjects() {
     NewObjects objects{found_->difference.loose_objects, found_->difference.packs};
     if (objects.empty()) return nullptr;
-    REPOTXN_RETURN_IF_ERROR(TouchToChange(*state_, staged_, id_).status());
-    StagedRepository& repository = staged_->repositories.at(id_);
+    REPOTXN_RETURN_IF_ERROR(txn_.TouchToChange(id_).status());
+    StagedRepository& repository = txn_.changes().repositories.at(id_);
     REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
-    REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&fs(), found_->part->path, repository.format(), objects,
-                                                                           directories_.Command(id_, {}), staged_->limit));
+    REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&txn_.fs(), found_->part->path, repository.format(),
+                                                                           objects, directories_.Command(id_, {}), txn_.limit()));
     found_->changes.new_objects = packed.count;
-    auto added = AddWrittenPack(*state_, *stager_, staged_, &repository, packed.pack, std::move(shallow));
+    auto added = AddWrittenPack(txn_, &repository, packed.pack, std::move(shallow));
     if (added.ok() || !ObjectNamedBy(added.status())) return added;
     // Git may have left out an object that was pruned after the snapshot. The next attempt writes it.
-    return ConflictOr(*state_, *validator_, staged_, id_, added.status());
+    return ConflictOr(txn_, id_, added.status());
   }
 
   absl::Status StageRefs(bool deletions) {
@@ -254,11 +237,11 @@ class Stager {
       if (ref.after.is_absent() != deletions) continue;
       // Git has seen the object, and might have fetched it otherwise. If a prune has taken it since, the update must
       // therefore abort instead of being refused. Afterwards the staged ref stands for that need.
-      std::vector<ObjectId>& needed = staged_->repositories.at(id_).needed_objects;
+      std::vector<ObjectId>& needed = txn_.changes().repositories.at(id_).needed_objects;
       const absl::Cleanup forget = [&needed, size = needed.size()] { needed.resize(size); };
       if (ref.after.is_object()) needed.push_back(ref.after.oid());
-      REPOTXN_RETURN_IF_ERROR(transaction_->UpdateRef(
-          id_, {.name = ref.name, .expected = ref.before, .value = ref.after, .no_deref = true}));
+      REPOTXN_RETURN_IF_ERROR(
+          txn_.handle().UpdateRef(id_, {.name = ref.name, .expected = ref.before, .value = ref.after, .no_deref = true}));
     }
     return absl::OkStatus();
   }
@@ -266,29 +249,25 @@ class Stager {
   absl::Status StageFiles() {
     CapturedChanges& changes = found_->changes;
     for (const std::string& path : changes.removed_files) {
-      REPOTXN_RETURN_IF_ERROR(transaction_->RemoveFile(id_, path));
+      REPOTXN_RETURN_IF_ERROR(txn_.handle().RemoveFile(id_, path));
     }
     for (auto path = changes.removed_directories.rbegin(); path != changes.removed_directories.rend(); ++path) {
-      REPOTXN_RETURN_IF_ERROR(transaction_->RemoveDirectory(id_, *path));
+      REPOTXN_RETURN_IF_ERROR(txn_.handle().RemoveDirectory(id_, *path));
     }
     for (const std::string& path : changes.made_directories) {
-      REPOTXN_RETURN_IF_ERROR(transaction_->MakeDirectory(id_, path));
+      REPOTXN_RETURN_IF_ERROR(txn_.handle().MakeDirectory(id_, path));
     }
     for (auto& [path, value] : found_->put) {
-      const auto before = transaction_->ReadFile(id_, path);
+      const auto before = txn_.handle().ReadFile(id_, path);
       if (!before.ok() && !absl::IsNotFound(before.status())) return before.status();
       if (before.ok() && *before == value) continue;
       changes.put_files.push_back(path);
-      REPOTXN_RETURN_IF_ERROR(transaction_->PutFile(id_, path, std::move(value)));
+      REPOTXN_RETURN_IF_ERROR(txn_.handle().PutFile(id_, path, std::move(value)));
     }
     return absl::OkStatus();
   }
 
-  CommittedState* const state_;
-  TransactionValidator* const validator_;
-  ObjectStager* const stager_;
-  Transaction* const transaction_;
-  StagedChanges* const staged_;
+  ActiveTransaction& txn_;
   const WriteDirectories& directories_;
   FoundChanges* const found_;
   const RepositoryId id_;
@@ -297,8 +276,8 @@ class Stager {
 // What the embedder holds. The directories go when the transaction ends, and this stays until the transaction is destroyed.
 class WriteSnapshotHandle final : public WriteSnapshot {
  public:
-  WriteSnapshotHandle(const StagedChanges* changes, WriteDirectories* directories)
-      : changes_(changes), directories_(directories), lsn_(directories->lsn()), ids_(directories->repositories()) {
+  WriteSnapshotHandle(const ActiveTransaction& txn, WriteDirectories* directories)
+      : txn_(txn), directories_(directories), lsn_(directories->lsn()), ids_(directories->repositories()) {
     for (const WriteDirectories::Part& part : directories->parts()) paths_[part.id] = {part.path, part.absolute_path};
   }
 
@@ -308,7 +287,7 @@ class WriteSnapshotHandle final : public WriteSnapshot {
   const storage::StorePath& path(const RepositoryId& id) const override { return PathsOf(id).first; }
 
   objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const override {
-    if (!changes_->has_ended && paths_.contains(id)) return directories_->Command(id, std::move(arguments));
+    if (!txn_.has_ended() && paths_.contains(id)) return directories_->Command(id, std::move(arguments));
     // Nothing can run this, since the directory does not exist.
     objects::GitCommand command;
     command.repository = absolute_path(id);
@@ -318,7 +297,7 @@ class WriteSnapshotHandle final : public WriteSnapshot {
 
   absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input,
                                          const objects::RunLimits& limits) override {
-    if (changes_->has_ended) return absl::FailedPreconditionError("transaction has ended");
+    if (txn_.has_ended()) return absl::FailedPreconditionError("transaction has ended");
     return directories_->Run(command, std::move(input), limits);
   }
 
@@ -330,7 +309,7 @@ class WriteSnapshotHandle final : public WriteSnapshot {
     return found != paths_.end() ? found->second : no_paths_;
   }
 
-  const StagedChanges* const changes_;
+  const ActiveTransaction& txn_;
   WriteDirectories* const directories_;  // valid until the transaction has ended
   const wal::Lsn lsn_;
   const std::vector<RepositoryId> ids_;
@@ -338,8 +317,8 @@ class WriteSnapshotHandle final : public WriteSnapshot {
   const Paths no_paths_;
 };
 
-absl::StatusOr<WriteDirectories*> DirectoriesOf(const StagedChanges& changes, const WriteSnapshot* snapshot) {
-  for (const auto& directories : changes.write_snapshots) {
+absl::StatusOr<WriteDirectories*> DirectoriesOf(const ActiveTransaction& txn, const WriteSnapshot* snapshot) {
+  for (const auto& directories : txn.write_snapshots()) {
     if (directories->handle() == snapshot) return directories.get();
   }
   return absl::InvalidArgumentError("write snapshot belongs to another transaction");
@@ -349,8 +328,7 @@ absl::StatusOr<WriteDirectories*> DirectoriesOf(const StagedChanges& changes, co
 
 absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<RepositoryId> ids,
                                                               const WriteSnapshotOptions& options) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<WriteSnapshot*> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<WriteSnapshot*> {
     if (ids.empty()) {
       return absl::InvalidArgumentError("invalid write snapshot: expected at least one repository");
     }
@@ -358,58 +336,50 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
     ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
     std::vector<StagedRepository*> repositories;
     for (const RepositoryId& id : ids) {
-      REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-      if (HasStagedObjects(*changes_)) REPOTXN_RETURN_IF_ERROR(PackForGit(*state_, *stager_, changes_.get(), id).status());
+      REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->Touch(id));
+      if (HasStagedObjects(active_->changes())) REPOTXN_RETURN_IF_ERROR(PackForGit(*active_, id).status());
       repositories.push_back(repository);
     }
-    REPOTXN_ASSIGN_OR_RETURN(
-        auto made, WriteDirectories::Make(state_, validator_, applier_->snapshots(), changes_.get(), repositories, options));
+    REPOTXN_ASSIGN_OR_RETURN(auto made, WriteDirectories::Make(*active_, repositories, options));
     if (options.tracking == ReadTracking::kWholeRepository) {
       for (const StagedRepository* repository : repositories) {
         if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
       }
     }
-    REPOTXN_ASSIGN_OR_RETURN(WriteSnapshot* const handle,
-                             KeepWithTransaction(*this, ids.front(), std::make_unique<WriteSnapshotHandle>(changes_.get(), made.get())));
-    made->set_handle(handle);
-    changes_->write_snapshots.push_back(std::move(made));
-    return handle;
+    auto handle = std::make_unique<WriteSnapshotHandle>(*active_, made.get());
+    return active_->AddWriteSnapshot(std::move(made), std::move(handle));
   });
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot* snapshot) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<CapturedChanges>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*changes_, snapshot));
+  return active_->Write([&]() -> absl::StatusOr<std::vector<CapturedChanges>> {
+    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*active_, snapshot));
     if (directories->is_settled()) return absl::FailedPreconditionError("write snapshot was already captured or discarded");
-    const TransactionParts parts{this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
-    return CaptureDirectories(parts, directories);
+    return CaptureDirectories(*active_, directories);
   });
 }
 
 absl::Status Transaction::Discard(WriteSnapshot* snapshot) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*changes_, snapshot));
+  return active_->Read([&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(WriteDirectories* const directories, DirectoriesOf(*active_, snapshot));
     directories->Discard();
     return absl::OkStatus();
   });
 }
 
-absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const TransactionParts& parts, WriteDirectories* directories) {
-  StagedChanges* const changes = parts.changes;
-  storage::FileSystem& fs = *parts.state->file_system();
+absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(ActiveTransaction& txn, WriteDirectories* directories) {
+  storage::FileSystem& fs = txn.fs();
   std::vector<FoundChanges> all;
   for (const WriteDirectories::Part& part : directories->parts()) {
     REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part, directories->lsn()));
     all.push_back(std::move(found));
   }
-  if (changes->snapshot_lsn != directories->lsn()) {
-    REPOTXN_RETURN_IF_ERROR(parts.validator->CheckReadsSince(Touched(all), directories->lsn()));
+  if (txn.snapshot_lsn() != directories->lsn()) {
+    REPOTXN_RETURN_IF_ERROR(txn.pipeline().CheckReadsSince(Touched(all), directories->lsn()));
   }
   std::vector<ForeignChange> foreign;
   for (FoundChanges& found : all) {
-    REPOTXN_RETURN_IF_ERROR(CompareValues(fs, changes->snapshot_lsn, &found, &foreign));
+    REPOTXN_RETURN_IF_ERROR(CompareValues(fs, txn.snapshot_lsn(), &found, &foreign));
   }
   if (!foreign.empty()) {
     absl::Status error = ForeignChangesError(foreign);
@@ -420,11 +390,11 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const Transactio
   }
 
   std::vector<StagedRepository> staged_before;
-  for (const FoundChanges& found : all) staged_before.push_back(changes->repositories.at(found.part->id));
+  for (const FoundChanges& found : all) staged_before.push_back(txn.changes().repositories.at(found.part->id));
   for (FoundChanges& found : all) {
-    const absl::Status staged = Stager(parts, *directories, &found).Stage();
+    const absl::Status staged = Stager(txn, *directories, &found).Stage();
     if (staged.ok()) continue;
-    for (const StagedRepository& before : staged_before) changes->repositories.at(before.id) = before;
+    for (const StagedRepository& before : staged_before) txn.changes().repositories.at(before.id) = before;
     return staged;
   }
   std::vector<CapturedChanges> captured;

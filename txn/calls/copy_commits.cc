@@ -22,6 +22,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/transaction_internal.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -46,12 +47,10 @@ absl::StatusOr<std::vector<ObjectId>> PredecessorsOf(ObjectView& source, const O
 }
 
 // The transaction's prune, if `id` can still read what it removes. Otherwise null.
-absl::StatusOr<const ObjectRemoval*> UnseenPruneOf(const TransactionParts& parts,
-                                                   const RepositoryId& id) {
-  const ObjectRemoval* const prune = parts.changes->removal.get();
-  if (prune == nullptr || !ReadsDroppedObjects(*parts.changes, *parts.changes->Find(prune->id)))
-    return nullptr;
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(*parts.state, parts.changes).Chain(id));
+absl::StatusOr<const ObjectRemoval*> UnseenPruneOf(ActiveTransaction& txn, const RepositoryId& id) {
+  const ObjectRemoval* const prune = txn.changes().removal.get();
+  if (prune == nullptr || !ReadsDroppedObjects(txn.changes(), *txn.Find(prune->id))) return nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(id));
   return absl::c_linear_search(chain, prune->id) ? prune : nullptr;
 }
 
@@ -92,22 +91,21 @@ absl::StatusOr<MissingHistory> FindMissingHistory(ObjectView& source, ObjectView
   return missing;
 }
 
-absl::Status CopyAsPack(const TransactionParts& parts, const RepositoryId& from,
-                        const RepositoryId& to, std::string revisions) {
-  StagedChanges* const changes = parts.changes;
+absl::Status CopyAsPack(ActiveTransaction& txn, const RepositoryId& from, const RepositoryId& to,
+                        std::string revisions) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
-                           ObjectScratch::Make(parts, from, /*reads_history=*/true));
+                           ObjectScratch::Make(txn, from, /*reads_history=*/true));
   // With a bitmap Git would leave out all that the boundary reaches, which a shallow target lacks.
   objects::GitCommand command = scratch.Command(
       {"pack-objects", "-q", "--revs", "--stdout", "--delta-base-offset", "--no-use-bitmap-index"});
-  if (const auto& live = changes->repositories.at(from).live) {
+  if (const auto& live = txn.changes().repositories.at(from).live) {
     command.settings.push_back(
-        objects::PackThreadsSetting(OwnPackThreadsAt(*live, changes->snapshot_lsn)));
+        objects::PackThreadsSetting(OwnPackThreadsAt(*live, txn.snapshot_lsn())));
   }
   REPOTXN_ASSIGN_OR_RETURN(
       const auto stream,
       objects::GitStream::Start(command, objects::TextSource(std::move(revisions)),
-                                TimeLeft(changes->limit, kOwnCommandTimeout)));
+                                TimeLeft(txn.limit(), kOwnCommandTimeout)));
   bool has_ended = false;
   const auto pack = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
     if (has_ended) return size_t{0};
@@ -118,26 +116,23 @@ absl::Status CopyAsPack(const TransactionParts& parts, const RepositoryId& from,
     REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
     return size_t{0};
   };
-  REPOTXN_ASSIGN_OR_RETURN(std::string shallow,
-                           ReadContentOrEmpty(*parts.state, changes, to, "shallow"));
-  return AddWrittenPack(*parts.state, *parts.stager, changes, &changes->repositories.at(to), pack,
-                        std::move(shallow))
-      .status();
+  REPOTXN_ASSIGN_OR_RETURN(std::string shallow, ReadContentOrEmpty(txn, to, "shallow"));
+  return AddWrittenPack(txn, &txn.changes().repositories.at(to), pack, std::move(shallow)).status();
 }
 
 }  // namespace
 
 absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId& from,
                                     const RepositoryId& to, const std::vector<ObjectId>& tips) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, to));
-  REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(to));
-  return parts.WithView(from, [&](ObjectView& source) -> absl::StatusOr<int64_t> {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(to));
+  REPOTXN_RETURN_IF_ERROR(PrepareToWrite(txn, to));
+  return WithView(txn, from, [&](ObjectView& source) -> absl::StatusOr<int64_t> {
     // What an unlink leaves readable only until the commit is missing in the target.
-    REPOTXN_ASSIGN_OR_RETURN(const auto of_source,
-                             LinkGraph(*parts.state, parts.changes).Chain(from));
+    REPOTXN_ASSIGN_OR_RETURN(const auto of_source, LinkGraph(txn).Chain(from));
     std::map<StagedRepository*, std::shared_ptr<StagedObjects>> hidden;
     bool shares_spares = false;
-    for (auto& [id, staged] : parts.changes->repositories) {
+    for (auto& [id, staged] : txn.changes().repositories) {
       if (staged.unlink.spares == nullptr) continue;
       if (absl::c_linear_search(of_source, id)) {
         shares_spares = true;
@@ -148,20 +143,20 @@ absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId
     const absl::Cleanup show = [&hidden] {
       for (auto& [staged, spares] : hidden) spares.swap(staged->unlink.spares);
     };
-    return parts.WithView(to, [&](ObjectView& target) -> absl::StatusOr<int64_t> {
+    return WithView(txn, to, [&](ObjectView& target) -> absl::StatusOr<int64_t> {
       if (source.format() != target.format()) {
         return absl::InvalidArgumentError(absl::StrCat(
             "cannot copy commits from a ", ObjectFormatName(source.format()), " repository to a ",
             ObjectFormatName(target.format()), " one: expected the same object format"));
       }
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectRemoval* const prune, UnseenPruneOf(parts, to));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectRemoval* const prune, UnseenPruneOf(txn, to));
       REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing,
                                FindMissingHistory(source, target, tips, prune));
       if (!missing.revisions.empty() && !REPOTXN_PLANT("check.copy_commits"))
-        REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
+        REPOTXN_RETURN_IF_ERROR(CopyAsPack(txn, from, to, std::move(missing.revisions)));
       // The source and the target may see the tips only among the same spare objects.
       if (shares_spares)
-        absl::c_copy(tips, std::back_inserter(parts.changes->repositories.at(to).needed_objects));
+        absl::c_copy(tips, std::back_inserter(txn.changes().repositories.at(to).needed_objects));
       return missing.commits;
     });
   });

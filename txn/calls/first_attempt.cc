@@ -1,8 +1,7 @@
 #include "txn/calls/first_attempt.h"
 
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
-#include "txn/staging/staged_changes.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -14,8 +13,9 @@ absl::StatusOr<std::unique_ptr<Transaction>> BeginFirstAttempt(Store& store,
     return absl::AbortedError("a run with an id or without retries has no separate first attempt");
   }
   REPOTXN_ASSIGN_OR_RETURN(auto transaction, store.Begin(begin));
-  TransactionManager::ChangesOf(*transaction)->has_turn = false;
-  TransactionManager::ChangesOf(*transaction)->has_retry = true;
+  Attempt& attempt = ActiveTransaction::Of(*transaction).attempt();
+  attempt.has_turn = false;
+  attempt.has_retry = true;
   return transaction;
 }
 

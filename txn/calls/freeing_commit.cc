@@ -12,15 +12,14 @@
 namespace repotxn::txn {
 namespace {
 
-bool IsDeletionOrRewind(CommittedState& committed, StagedChanges* changes,
-                        const wal::RefChange& change) {
+bool IsDeletionOrRewind(ActiveTransaction& txn, const wal::RefChange& change) {
   using Kind = wal::LoggedRefValue::Kind;
   if (change.new_value.kind == Kind::kAbsent) return true;
   if (change.new_value.kind != Kind::kObject || change.old_value.kind != Kind::kObject)
     return false;
   const auto from = ObjectId::FromBytes(change.old_value.bytes);
   const auto to = ObjectId::FromBytes(change.new_value.bytes);
-  ObjectView view(&committed, changes, &changes->repositories.at(change.id));
+  ObjectView view(txn, &txn.changes().repositories.at(change.id));
   return from.ok() && to.ok() && view.Open().ok() &&
          objects::Ancestry().IsAncestor(view, *to, *from).value_or(false);
 }
@@ -48,17 +47,16 @@ bool AddsNothing(const StagedChanges& changes, const wal::Operation& operation) 
 
 }  // namespace
 
-bool OnlyFreesSpace(CommittedState& committed, StagedChanges* changes) {
+bool OnlyFreesSpace(ActiveTransaction& txn) {
   static_assert(wal::kNoteFields == 9, "Decide whether a full disk admits the new field.");
   // A job of housekeeping has set aside the room for what it adds.
-  if (changes->job != nullptr) return true;
-  const auto outline = BuildManifest(committed.root(), *changes, nullptr);
+  if (txn.job() != nullptr) return true;
+  const auto outline = BuildManifest(txn, nullptr);
   return outline.ok() && outline->note.ref_formats.empty() &&
          std::ranges::all_of(outline->operations,
-                             [&](const auto& each) { return AddsNothing(*changes, each); }) &&
-         std::ranges::all_of(outline->note.ref_changes, [&](const auto& each) {
-           return IsDeletionOrRewind(committed, changes, each);
-         });
+                             [&](const auto& each) { return AddsNothing(txn.changes(), each); }) &&
+         std::ranges::all_of(outline->note.ref_changes,
+                             [&](const auto& each) { return IsDeletionOrRewind(txn, each); });
 }
 
 }  // namespace repotxn::txn

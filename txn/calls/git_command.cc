@@ -10,10 +10,9 @@
 #include "objects/child/pack_threads.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
-#include "txn/calls/stream_wait.h"
 #include "txn/calls/object_calls.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/git_operations.h"
-#include "txn/staging/child_limits.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/leftovers.h"
 
@@ -26,13 +25,13 @@ constexpr size_t kCommandInputPieceBytes = 64 << 10;
 // capture looks.
 class CommandRun {
  public:
-  CommandRun(const TransactionParts& parts, const RepositoryId& id, const GitOptions& options)
-      : parts_(parts),
-        fs_(*parts.state->file_system()),
+  CommandRun(ActiveTransaction& txn, const RepositoryId& id, const GitOptions& options)
+      : txn_(txn),
+        fs_(txn.fs()),
         id_(id),
         options_(options),
-        aside_(parts.snapshots->NewPath()) {}
-  ~CommandRun() { RemoveTemporary(fs_, aside_, parts_.state->root().leftovers()); }
+        aside_(txn.applier().snapshots()->NewPath()) {}
+  ~CommandRun() { RemoveTemporary(fs_, aside_, txn_.committed().root().leftovers()); }
   CommandRun(const CommandRun&) = delete;
   CommandRun& operator=(const CommandRun&) = delete;
 
@@ -56,7 +55,7 @@ class CommandRun {
     const ByteSink collect = StringSink(&run.output, options_.output_bytes_max);
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::GitResult result,
-        AwaitGit(parts_, id_, options_.stages_changes, command, std::move(input), options_.timeout,
+        AwaitGit(txn_, id_, options_.stages_changes, command, std::move(input), options_.timeout,
                  options_.output ? options_.output : collect));
     if (!options_.allows_failure) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
     run.exit_code = result.exit_code;
@@ -89,9 +88,9 @@ class CommandRun {
                              fs_.OpenForWrite(path, storage::OpenMode::kCreateNew));
     std::string piece(kCommandInputPieceBytes, '\0');
     while (true) {
-      REPOTXN_RETURN_IF_ERROR(parts_.changes->limit.Check());
+      REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
       REPOTXN_ASSIGN_OR_RETURN(const size_t size,
-                               AwaitSource(parts_, options_.input, absl::MakeSpan(piece)));
+                               AwaitSource(txn_, options_.input, absl::MakeSpan(piece)));
       if (size == 0) break;
       REPOTXN_RETURN_IF_ERROR(file->Append(absl::string_view(piece.data(), size)));
     }
@@ -100,16 +99,14 @@ class CommandRun {
   }
 
   absl::Status MakeView() {
-    StagedChanges* const changes = parts_.changes;
-    REPOTXN_RETURN_IF_ERROR(parts_.transaction->Objects(id_).status());
-    REPOTXN_ASSIGN_OR_RETURN(settings_, SettingsForObjects(parts_, id_));
+    REPOTXN_RETURN_IF_ERROR(txn_.Open(id_));
+    REPOTXN_ASSIGN_OR_RETURN(settings_, SettingsForObjects(txn_, id_));
     settings_.insert(settings_.end(), options_.settings.begin(), options_.settings.end());
-    REPOTXN_RETURN_IF_ERROR(PackForGit(*parts_.state, *parts_.stager, changes, id_).status());
-    const StagedRepository& repository = changes->repositories.at(id_);
+    REPOTXN_RETURN_IF_ERROR(PackForGit(txn_, id_).status());
+    const StagedRepository& repository = txn_.changes().repositories.at(id_);
     if (options_.tracking == ReadTracking::kWholeRepository && repository.live != nullptr)
-      REPOTXN_RETURN_IF_ERROR(parts_.transaction->ReadWholeRepository(id_));
-    REPOTXN_ASSIGN_OR_RETURN(view_, WriteDirectories::MakeView(parts_.state, parts_.snapshots,
-                                                               changes, repository, use()));
+      REPOTXN_RETURN_IF_ERROR(txn_.handle().ReadWholeRepository(id_));
+    REPOTXN_ASSIGN_OR_RETURN(view_, WriteDirectories::MakeView(txn_, repository, use()));
     return absl::OkStatus();
   }
 
@@ -123,7 +120,7 @@ class CommandRun {
     const ByteSink drop = [](absl::string_view) { return absl::OkStatus(); };
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::GitResult result,
-        StreamGit(parts_, command, nullptr, options_.timeout, sink ? sink : drop));
+        StreamGit(txn_, command, nullptr, options_.timeout, sink ? sink : drop));
     return CheckGitSucceeded(command, result);
   }
 
@@ -133,14 +130,13 @@ class CommandRun {
   std::string WorkTree() const { return absl::StrCat(absolute_aside_, "/", aside_.Name()); }
 
   absl::Status CheckOut() {
-    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, parts_.transaction->Objects(id_));
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, txn_.handle().Objects(id_));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
     // With a detached HEAD, a command such as `git commit` would succeed and move nothing.
     const auto branch = refs::RefName::Parse("refs/heads/" + options_.checkout);
     if (options_.stages_changes && branch.ok()) {
-      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
-                               parts_.transaction->ReadRef(id_, *branch));
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, txn_.handle().ReadRef(id_, *branch));
       if (!value.is_absent()) {
         return absl::InvalidArgumentError(absl::StrCat("ambiguous checkout: expected ",
                                                        branch->text(),
@@ -192,14 +188,14 @@ class CommandRun {
   }
 
   absl::StatusOr<CapturedChanges> Capture() {
-    if (parts_.changes->has_ended || parts_.changes->snapshot_lsn != view_->lsn())
+    if (txn_.has_ended() || txn_.snapshot_lsn() != view_->lsn())
       return absl::FailedPreconditionError("a callback has ended or extended the transaction");
     REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
-    REPOTXN_ASSIGN_OR_RETURN(auto captured, CaptureDirectories(parts_, view_.get()));
+    REPOTXN_ASSIGN_OR_RETURN(auto captured, CaptureDirectories(txn_, view_.get()));
     return std::move(captured.front());
   }
 
-  const TransactionParts& parts_;
+  ActiveTransaction& txn_;
   storage::FileSystem& fs_;
   const RepositoryId id_;
   const GitOptions& options_;
@@ -215,14 +211,15 @@ class CommandRun {
 
 absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
                               std::vector<std::string> arguments, const GitOptions& options) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.Call(id, [&](const ActiveCall& call) -> absl::StatusOr<GitRun> {
-    REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  const auto run = [&]() -> absl::StatusOr<GitRun> {
     if (options.stages_changes && options.discards_changes)
       return absl::InvalidArgumentError("expected stages_changes or discards_changes, not both");
     if (!options.discards_changes) REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(arguments));
-    return CommandRun(parts, id, options).Run(std::move(arguments));
-  });
+    return CommandRun(txn, id, options).Run(std::move(arguments));
+  };
+  return options.stages_changes ? txn.Write(run, &id) : txn.Read(run, &id);
 }
 
 }  // namespace repotxn::txn

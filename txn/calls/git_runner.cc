@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
 #include "objects/error_detail.h"
@@ -16,6 +15,8 @@
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -31,11 +32,10 @@ constexpr int kGitUsageExitCode = 129;
 
 }  // namespace
 
-absl::StatusOr<objects::GitResult> StreamGit(const TransactionParts& parts,
-                                             objects::GitCommand command,
+absl::StatusOr<objects::GitResult> StreamGit(ActiveTransaction& txn, objects::GitCommand command,
                                              objects::InputSource input, absl::Duration timeout,
                                              const ByteSink& sink) {
-  const storage::WaitLimit& limit = parts.changes->limit;
+  const storage::WaitLimit& limit = txn.limit();
   REPOTXN_RETURN_IF_ERROR(limit.Check());
   command.cancellation = limit.cancellation;
   // If the sink fails or throws, the destructor of the stream kills the child.
@@ -79,51 +79,46 @@ absl::Status CheckGitSucceeded(const objects::GitCommand& command,
       "exit", absl::StrCat(result.exit_code));
 }
 
-absl::StatusOr<std::vector<std::string>> SettingsForObjects(const TransactionParts& parts,
+absl::StatusOr<std::vector<std::string>> SettingsForObjects(ActiveTransaction& txn,
                                                             const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const repository,
-                           Touch(*parts.state, parts.changes, id));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const repository, txn.Touch(id));
   // Git would take an object in a lost pack for one that was never there.
-  REPOTXN_RETURN_IF_ERROR(ObjectsOf(*parts.state, parts.changes, *repository).status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(*parts.state, parts.changes).Chain(id));
+  REPOTXN_RETURN_IF_ERROR(ObjectsOf(txn, *repository).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(id));
   for (const RepositoryId& each : chain) {
-    const StagedRepository* const staged = parts.changes->Find(each);
+    const StagedRepository* const staged = txn.Find(each);
     if (staged != nullptr && staged->live == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*parts.state, *parts.changes, each));
-    std::vector<std::string> settings = parts.snapshots->GitSettingsFor(
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, each));
+    std::vector<std::string> settings = txn.applier().snapshots()->GitSettingsFor(
         layout::RepositoryDirectory(each) / "objects", repository->format());
     if (!settings.empty()) return settings;
   }
   return std::vector<std::string>();
 }
 
-absl::StatusOr<ObjectScratch> ObjectScratch::Make(const TransactionParts& parts,
-                                                  const RepositoryId& id, bool reads_history) {
-  StagedChanges* const changes = parts.changes;
-  ObjectScratch scratch(parts);
-  REPOTXN_ASSIGN_OR_RETURN(scratch.settings_, SettingsForObjects(parts, id));
+absl::StatusOr<ObjectScratch> ObjectScratch::Make(ActiveTransaction& txn, const RepositoryId& id,
+                                                  bool reads_history) {
+  ObjectScratch scratch(txn);
+  REPOTXN_ASSIGN_OR_RETURN(scratch.settings_, SettingsForObjects(txn, id));
   StagingOptions options{.shallow = ""};
   if (reads_history) {
-    REPOTXN_ASSIGN_OR_RETURN(options.shallow,
-                             ReadContentOrEmpty(*parts.state, changes, id, "shallow"));
+    REPOTXN_ASSIGN_OR_RETURN(options.shallow, ReadContentOrEmpty(txn, id, "shallow"));
   }
-  REPOTXN_ASSIGN_OR_RETURN(options.borrowed, PackForGit(*parts.state, *parts.stager, changes, id,
-                                                        kCopiedPendingBytesMax));
-  const ObjectFormat format = changes->repositories.at(id).format();
-  REPOTXN_ASSIGN_OR_RETURN(scratch.staging_,
-                           parts.stager->StageObjectsOf(changes->id, nullptr, format, options));
-  REPOTXN_RETURN_IF_ERROR(parts.state->file_system()->AbsolutePath(scratch.directory()).status());
+  REPOTXN_ASSIGN_OR_RETURN(options.borrowed, PackForGit(txn, id, kCopiedPendingBytesMax));
+  const ObjectFormat format = txn.changes().repositories.at(id).format();
+  REPOTXN_ASSIGN_OR_RETURN(scratch.staging_, txn.StageObjects(nullptr, format, options));
+  REPOTXN_RETURN_IF_ERROR(txn.fs().AbsolutePath(scratch.directory()).status());
 
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(*parts.state, changes).Chain(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(id));
   for (const RepositoryId& each : chain) {
-    const StagedRepository* const staged = changes->Find(each);
+    const StagedRepository* const staged = txn.Find(each);
     if (staged == nullptr || staged->pending_objects == nullptr) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto pack, staged->pending_objects->ToPack(format));
     // Two repositories may have written the same objects, and the files are read-only.
     const storage::StorePath packs = scratch.directory() / objects::kPackDirectory;
     REPOTXN_ASSIGN_OR_RETURN(
         const bool is_shown,
-        storage::Exists(*parts.state->file_system(),
+        storage::Exists(txn.fs(),
                         packs / objects::PackFileName(pack.name, objects::PathKind::kPack)));
     if (is_shown) continue;
     REPOTXN_RETURN_IF_ERROR(
@@ -137,8 +132,8 @@ objects::GitCommand ObjectScratch::Command(std::vector<std::string> arguments) c
   command.repository = absolute_path();
   command.arguments = std::move(arguments);
   command.settings = settings_;
-  command.lock_fd = parts_.state->root().lock_descriptor();
-  command.cancellation = parts_.changes->limit.cancellation;
+  command.lock_fd = txn_->committed().root().lock_descriptor();
+  command.cancellation = txn_->limit().cancellation;
   return command;
 }
 
@@ -146,7 +141,7 @@ absl::StatusOr<objects::GitResult> ObjectScratch::Run(const objects::GitCommand&
                                                       int exit_code_max) const {
   std::string output;
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result,
-                           StreamGit(parts_, command, nullptr, kOwnCommandTimeout,
+                           StreamGit(*txn_, command, nullptr, kOwnCommandTimeout,
                                      StringSink(&output, kOwnCommandOutputBytesMax)));
   if (result.exit_code > exit_code_max) return CheckGitSucceeded(command, result);
   result.output = std::move(output);
@@ -155,7 +150,7 @@ absl::StatusOr<objects::GitResult> ObjectScratch::Run(const objects::GitCommand&
 
 absl::StatusOr<ObjectId> ObjectScratch::Write(objects::ObjectType type,
                                               absl::string_view content) const {
-  storage::FileSystem& fs = *parts_.state->file_system();
+  storage::FileSystem& fs = txn_->fs();
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid,
                            objects::HashObject(staging_->format(), type, content));
   REPOTXN_ASSIGN_OR_RETURN(
@@ -171,7 +166,7 @@ absl::StatusOr<ObjectId> ObjectScratch::Write(objects::ObjectType type,
 std::shared_ptr<objects::ObjectLookup> ObjectScratch::Lookup() const {
   std::vector<storage::StorePath> directories = staging_->context().options.borrowed;
   directories.push_back(directory() / "objects");
-  return LookupOver(*parts_.state, directories, staging_->format(), nullptr);
+  return LookupOver(txn_->committed(), directories, staging_->format(), nullptr);
 }
 
 }  // namespace repotxn::txn

@@ -10,8 +10,8 @@
 
 #include "absl/status/statusor.h"
 #include "objects/git_child.h"
-#include "txn/calls/object_calls.h"
 #include "txn/git_operations.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -20,8 +20,7 @@ inline constexpr absl::Duration kOwnCommandTimeout = absl::Hours(1);
 
 // Runs `command` within the limits of the transaction and gives its output to `sink`. Any exit code
 // is a result. `input` is called on another thread, so it must not be the embedder's.
-absl::StatusOr<objects::GitResult> StreamGit(const TransactionParts& parts,
-                                             objects::GitCommand command,
+absl::StatusOr<objects::GitResult> StreamGit(ActiveTransaction& txn, objects::GitCommand command,
                                              objects::InputSource input, absl::Duration timeout,
                                              const ByteSink& sink);
 // Appends to `*output`. kResourceExhausted beyond `bytes_max`.
@@ -32,7 +31,7 @@ absl::Status CheckGitSucceeded(const objects::GitCommand& command,
 
 // Fails if an object directory that Git would read for repository `id` cannot be trusted. Otherwise
 // returns the settings that keep Git away from damaged derived files.
-absl::StatusOr<std::vector<std::string>> SettingsForObjects(const TransactionParts& parts,
+absl::StatusOr<std::vector<std::string>> SettingsForObjects(ActiveTransaction& txn,
                                                             const RepositoryId& id);
 
 // A temporary repository in which Git sees the objects that the transaction sees in another. It has
@@ -41,7 +40,7 @@ absl::StatusOr<std::vector<std::string>> SettingsForObjects(const TransactionPar
 class ObjectScratch {
  public:
   // With `reads_history`, it has the repository's `shallow` file, which is declared as read.
-  static absl::StatusOr<ObjectScratch> Make(const TransactionParts& parts, const RepositoryId& id,
+  static absl::StatusOr<ObjectScratch> Make(ActiveTransaction& txn, const RepositoryId& id,
                                             bool reads_history);
 
   const storage::StorePath& directory() const { return staging_->directory(); }
@@ -57,9 +56,9 @@ class ObjectScratch {
   std::shared_ptr<objects::ObjectLookup> Lookup() const;
 
  private:
-  explicit ObjectScratch(const TransactionParts& parts) : parts_(parts) {}
+  explicit ObjectScratch(ActiveTransaction& txn) : txn_(&txn) {}
 
-  TransactionParts parts_;
+  ActiveTransaction* txn_;
   std::shared_ptr<StagedObjects> staging_;
   std::vector<std::string> settings_;
 };

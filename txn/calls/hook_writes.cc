@@ -48,12 +48,6 @@ bool ExtendsFile(const std::optional<FileValue>& file, const FileValue& start) {
   return file && file->mode == start.mode && absl::StartsWith(file->content, start.content);
 }
 
-absl::StatusOr<bool> HasStagedFile(Transaction& txn, const RepositoryId& id,
-                                   const std::string& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(txn, id));
-  return parts.changes->repositories.at(id).files.contains(path);
-}
-
 // A migration may have reserved a path that was an ordinary one in the hook's copy.
 absl::Status CheckHookPathIsFree(Transaction& txn, const RepositoryId& id,
                                  const std::string& path) {
@@ -97,7 +91,7 @@ absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookW
   const bool is_config = file.path == "config" || file.path == "config.worktree";
   if (!is_config && current && file.before && ExtendsFile(file.after, *file.before)) {
     // What an earlier hook of this push appended may have been staged behind a rival's addition.
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_staged, HasStagedFile(txn, id, file.path));
+    const bool is_staged = ActiveTransaction::Of(txn).Find(id)->files.contains(file.path);
     if (is_staged || ExtendsFile(current, *file.before)) {
       current->content.append(file.after->content, file.before->content.size());
       return txn.PutFile(id, file.path, *std::move(current));
@@ -136,24 +130,23 @@ absl::Status StageShallowLines(Transaction& txn, const RepositoryId& id,
 
 // A transaction takes one staged pack for each repository, so a further one is read like a written
 // pack.
-absl::Status AddHookPack(Transaction& txn, const RepositoryId& id,
+absl::Status AddHookPack(ActiveTransaction& txn, const RepositoryId& id,
                          const std::shared_ptr<ObjectStaging>& objects) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(txn, id));
-  StagedRepository& repository = parts.changes->repositories.at(id);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  StagedRepository& repository = txn.changes().repositories.at(id);
   const auto pack = std::dynamic_pointer_cast<StagedObjects>(objects);
   if (pack == nullptr || !pack->has_pack() || repository.objects == nullptr)
-    return txn.AddPack(id, objects);
-  REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(id));
-  return parts.Call(id, [&](const ActiveCall&) -> absl::Status {
+    return txn.handle().AddPack(id, objects);
+  REPOTXN_RETURN_IF_ERROR(PrepareToWrite(txn, id));
+  const auto add = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(pack->WritePack());
     const storage::StorePath file =
         pack->directory() / objects::PackFilePath(pack->pack_name(), objects::PathKind::kPack);
-    REPOTXN_ASSIGN_OR_RETURN(const objects::InputSource bytes,
-                             objects::FileSource(*parts.state->file_system(), file));
-    return AddWrittenPack(*parts.state, *parts.stager, parts.changes, &repository, bytes,
-                          pack->context().options.shallow.value_or(""))
+    REPOTXN_ASSIGN_OR_RETURN(const objects::InputSource bytes, objects::FileSource(txn.fs(), file));
+    return AddWrittenPack(txn, &repository, bytes, pack->context().options.shallow.value_or(""))
         .status();
-  });
+  };
+  return txn.Read(add, &id);
 }
 
 absl::Status StageHookObjects(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
@@ -162,7 +155,8 @@ absl::Status StageHookObjects(Transaction& txn, const RepositoryId& id, const Ho
     if (file.path == "shallow")
       REPOTXN_RETURN_IF_ERROR(StageShallowLines(txn, id, file, /*removes=*/false));
   }
-  return writes.objects != nullptr ? AddHookPack(txn, id, writes.objects) : absl::OkStatus();
+  return writes.objects != nullptr ? AddHookPack(ActiveTransaction::Of(txn), id, writes.objects)
+                                   : absl::OkStatus();
 }
 
 }  // namespace

@@ -21,27 +21,26 @@ constexpr absl::string_view kNeededBytesDetail = "needed_bytes";
 
 }  // namespace
 
-absl::Status SetRoomAsideForJob(CommittedState& committed, const StagedChanges& changes,
-                                int64_t pack_bytes, int64_t objects) {
+absl::Status SetRoomAsideForJob(const ActiveTransaction& txn, int64_t pack_bytes, int64_t objects) {
   // Without a reserve, writes are attempted until they fail.
-  if (changes.job == nullptr || committed.root().options().reserve_bytes == 0)
+  if (txn.job() == nullptr || txn.committed().root().options().reserve_bytes == 0)
     return absl::OkStatus();
   const int64_t bytes = pack_bytes + objects * kJobBytesPerObject;
-  const int64_t of_all_jobs = changes.job->SetRoomAside(bytes);
+  const int64_t of_all_jobs = txn.job()->SetRoomAside(bytes);
   // The old packs may stay, as for a fork, so the background must not use up the released reserve.
   const int64_t kept_back =
-      changes.job->is_background() ? committed.root().space()->released_bytes() / 2 : 0;
+      txn.job()->is_background() ? txn.committed().root().space()->released_bytes() / 2 : 0;
   // What the others have written so far counts twice, which must not hold up the smallest merges.
   const int64_t needed = kept_back + (bytes > kClientRoomMin ? of_all_jobs : bytes) +
                          std::clamp(bytes / kJobBytesPerClientByte, kClientRoomMin, kClientRoomMax);
-  const auto measure = [&] { return committed.file_system()->FreeBytes().value_or(needed); };
+  const auto measure = [&] { return txn.fs().FreeBytes().value_or(needed); };
   int64_t free_bytes = measure();
-  if (free_bytes < needed && committed.gate() != nullptr) {
-    committed.gate()->EvictFor(needed, changes.limit.cancellation);
+  if (free_bytes < needed && txn.committed().gate() != nullptr) {
+    txn.committed().gate()->EvictFor(needed, txn.limit().cancellation);
     free_bytes = measure();
   }
   if (free_bytes >= needed) return absl::OkStatus();
-  changes.job->SetRoomAside(0);
+  txn.job()->SetRoomAside(0);
   const absl::Status put_off = absl::FailedPreconditionError(
       absl::StrCat("the task is put off: it needs ", (needed >> 20) + 1,
                    " MiB of free disk space, and there are ", free_bytes >> 20, " MiB"));

@@ -15,8 +15,8 @@
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
-#include "txn/calls/stream_wait.h"
 #include "txn/calls/object_calls.h"
+#include "txn/calls/stream_wait.h"
 #include "txn/calls/tree_merger.h"
 #include "txn/git_operations.h"
 
@@ -26,8 +26,8 @@ namespace {
 // The state of one call of Merge() or Rebase().
 class MergeCall {
  public:
-  MergeCall(const TransactionParts* parts, const RepositoryId& id, ObjectView* view)
-      : parts_(*parts), id_(id), view_(view), batch_(view) {}
+  MergeCall(ActiveTransaction& txn, const RepositoryId& id, ObjectView* view)
+      : txn_(txn), id_(id), view_(view), batch_(view) {}
 
   absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
@@ -111,8 +111,8 @@ class MergeCall {
 
   absl::Status PrepareGit() {
     REPOTXN_DCHECK(!scratch_);
-    REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(parts_, id_, /*reads_history=*/true));
-    trees_.emplace(parts_.state->file_system(), &*scratch_, &batch_);
+    REPOTXN_ASSIGN_OR_RETURN(scratch_, ObjectScratch::Make(txn_, id_, /*reads_history=*/true));
+    trees_.emplace(&txn_.fs(), &*scratch_, &batch_);
     return absl::OkStatus();
   }
 
@@ -176,7 +176,7 @@ class MergeCall {
 
   absl::StatusOr<ObjectId> Write(const objects::Commit& commit, const CommitEditor& edit) {
     objects::Commit edited = commit;
-    if (edit) REPOTXN_RETURN_IF_ERROR(AwaitCallback(parts_, [&] { return edit(edited); }));
+    if (edit) REPOTXN_RETURN_IF_ERROR(AwaitCallback(txn_, [&] { return edit(edited); }));
     if (edited.tree != commit.tree || edited.parents != commit.parents)
       return absl::InvalidArgumentError("edit_commit must not change the tree or the parents");
     REPOTXN_ASSIGN_OR_RETURN(const std::string text,
@@ -184,7 +184,7 @@ class MergeCall {
     return batch_.Add(objects::ObjectType::kCommit, text);
   }
 
-  const TransactionParts& parts_;
+  ActiveTransaction& txn_;
   const RepositoryId id_;
   ObjectView* const view_;
   objects::ObjectBatch batch_;
@@ -196,13 +196,14 @@ class MergeCall {
 absl::StatusOr<MergeResult> RunMergeCall(
     Transaction& transaction, const RepositoryId& id, bool only_checks,
     absl::FunctionRef<absl::StatusOr<MergeResult>(MergeCall&)> body) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  if (!only_checks) REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(id));
-  return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
-    MergeCall call(&parts, id, &view);
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  if (!only_checks) REPOTXN_RETURN_IF_ERROR(PrepareToWrite(txn, id));
+  return WithView(txn, id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
+    MergeCall call(txn, id, &view);
     REPOTXN_ASSIGN_OR_RETURN(MergeResult result, body(call));
     if (result.outcome == MergeOutcome::kMerged && !only_checks)
-      parts.Keep(id, std::move(call.batch()));
+      StageBatch(txn, id, std::move(call.batch()));
     return result;
   });
 }
@@ -225,8 +226,8 @@ absl::StatusOr<MergeResult> Rebase(Transaction& transaction, const RepositoryId&
 
 absl::StatusOr<std::vector<ObjectId>> MergeBase(Transaction& transaction, const RepositoryId& id,
                                                 const ObjectId& one, const ObjectId& other) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  return WithView(txn, id, [&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId first,
                              view.RequirePeeled(one, objects::ObjectType::kCommit));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId second,

@@ -13,23 +13,22 @@ constexpr int64_t kPendingObjectBytesMax = 32 << 20;
 
 }  // namespace
 
-absl::Status TransactionParts::PrepareToWrite(const RepositoryId& id) const {
-  return Call(id, [&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state, changes, id));
+absl::Status PrepareToWrite(ActiveTransaction& txn, const RepositoryId& id) {
+  return txn.ChangeRepository(id, [&](StagedRepository* repository) -> absl::Status {
     const auto& pending = repository->pending_objects;
     if (pending == nullptr || pending->memory_bytes() <= kPendingObjectBytesMax)
       return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(*stager, changes->id, repository));
+    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(txn, repository));
     // Content that compresses well makes a small pack, and those must not pile up in memory.
     return repository->written_packs.back()->WritePack();
   });
 }
 
-void TransactionParts::Keep(const RepositoryId& id, objects::ObjectBatch&& batch) const {
+void StageBatch(ActiveTransaction& txn, const RepositoryId& id, objects::ObjectBatch&& batch) {
   objects::PendingObjects added = std::move(batch).Release();
   if (added.empty()) return;
-  std::shared_ptr<objects::PendingObjects>& pending = changes->repositories.at(id).pending_objects;
+  std::shared_ptr<objects::PendingObjects>& pending =
+      txn.changes().repositories.at(id).pending_objects;
   if (pending == nullptr) pending = std::make_shared<objects::PendingObjects>();
   pending->Merge(std::move(added));
 }

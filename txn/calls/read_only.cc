@@ -8,7 +8,6 @@
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/calls/read_only_check.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/fork_network.h"
 #include "txn/state/usability.h"
 #include "wal/format/note_fields.h"
@@ -34,14 +33,14 @@ bool StagesNewContent(const StagedRepository& repository) {
 
 }  // namespace
 
-absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges& changes) {
-  for (const auto& [id, repository] : changes.repositories) {
-    if (repository.live == nullptr || repository.live->IsKnownWritable(changes.snapshot_lsn) ||
+absl::Status CheckNoneIsReadOnly(const ActiveTransaction& txn) {
+  for (const auto& [id, repository] : txn.changes().repositories) {
+    if (repository.live == nullptr || repository.live->IsKnownWritable(txn.snapshot_lsn()) ||
         !StagesNewContent(repository) || StagesReadOnlySwitch(repository)) {
       continue;
     }
-    const absl::Status usable = CheckUsable(committed, *repository.live,
-                                            RepositoryUse::kChangeContent, changes.snapshot_lsn);
+    const absl::Status usable = CheckUsable(txn.committed(), *repository.live,
+                                            RepositoryUse::kChangeContent, txn.snapshot_lsn());
     // Callers may compare this refusal as a whole, so it leaves without a payload.
     if (WhyUnusable(usable) == Unusable::kReadOnly) return {usable.code(), usable.message()};
     REPOTXN_RETURN_IF_ERROR(usable);
@@ -50,19 +49,18 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
 }
 
 absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id) {
-  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
-  const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.CheckOpen());
   // Opening the repository has declared a read of its root, which a later switch writes. A step of
   // RunOnce() needs a read of its own.
-  const StagedRepository* const opened = changes.Find(id);
-  if (opened != nullptr && opened->live != nullptr && !opened->is_removed &&
-      !changes.is_in_step() && !StagesReadOnlySwitch(*opened) &&
-      opened->live->IsKnownWritable(changes.snapshot_lsn)) {
+  const StagedRepository* const opened = txn.Find(id);
+  if (opened != nullptr && opened->live != nullptr && !opened->is_removed && !txn.is_in_step() &&
+      !StagesReadOnlySwitch(*opened) && opened->live->IsKnownWritable(txn.snapshot_lsn())) {
     return false;
   }
   absl::Status read = transaction.ReadFile(id, kReadOnlyMarker).status();
   if (read.ok()) return true;
-  const StagedRepository* const found = changes.Find(id);
+  const StagedRepository* const found = txn.Find(id);
   if (absl::IsNotFound(read) && found != nullptr && !found->is_removed) return false;
   return read;
 }
@@ -72,12 +70,12 @@ absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool 
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, transaction.Describe(id));
   if (!read_only && locks::IsNetworkPool(id, info.path))
     return absl::FailedPreconditionError("the pool of a fork network is always read-only");
-  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckWritable(transaction));
-  StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const bool was_read_only, IsReadOnly(transaction, id));
-  changes.repositories.at(id).is_made_read_only = read_only;
+  txn.changes().repositories.at(id).is_made_read_only = read_only;
   if (was_read_only == read_only) return absl::OkStatus();
-  FileState& marker = changes.repositories.at(id).files[std::string(kReadOnlyMarker)];
+  FileState& marker = txn.changes().repositories.at(id).files[std::string(kReadOnlyMarker)];
   marker = FileState{};
   if (read_only) {
     marker.kind = FileState::Kind::kFile;

@@ -3,14 +3,13 @@
 #define REPOTXN_TXN_CALLS_READ_ONLY_CHECK_H_
 
 #include "absl/status/status.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
-// kPermissionDenied if `changes` alters a repository that is read-only at their snapshot. A switch
+// kPermissionDenied if `txn` alters a repository that is read-only at its snapshot. A switch
 // that commits after the snapshot is a conflict instead (CommitPipeline::SplitFootprint).
-absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges& changes);
+absl::Status CheckNoneIsReadOnly(const ActiveTransaction& txn);
 
 }  // namespace repotxn::txn
 

@@ -5,11 +5,11 @@
 
 #include "objects/error_detail.h"
 #include "storage/status_macros.h"
-#include "txn/calls/object_calls.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/current_answers.h"
 #include "txn/ref_history.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
@@ -46,30 +46,27 @@ std::optional<LostRace> FindMovedRef(Store& store, const RefusedRequest& request
 absl::Status ReportIfLostRace(Store& store, const RefusedRequest& request) {
   if (request.refs.empty() && request.objects.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin(LocalReading()));
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts,
-                           TransactionParts::Of(*reader, request.repository));
-  return parts.Call(request.repository, [&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    const StagedRepository& repository = parts.changes->repositories.at(request.repository);
-    CommitPipeline* const pipeline = parts.validator->pipeline();
+  ActiveTransaction& txn = ActiveTransaction::Of(*reader);
+  const auto report = [&](const StagedRepository* repository) -> absl::Status {
     absl::Status refusal = absl::FailedPreconditionError("the request was refused");
     std::optional<LostRace> race;
-    if (!request.refs.empty() && repository.live->changed_lsn() > request.began_at)
+    if (!request.refs.empty() && repository->live->changed_lsn() > request.began_at)
       race = FindMovedRef(store, request);
-    const auto lenders = LendersOf(*parts.state, *parts.changes, repository.id);
+    const auto lenders = LendersOf(txn, repository->id);
     for (const ObjectId& oid :
          absl::MakeConstSpan(request.objects).subspan(0, kRefusedObjectsMax)) {
       if (race) break;
-      race = LostObjects(parts.state, pipeline, reader->snapshot_lsn())
-                 .Find({repository.id, lenders, lenders}, oid, request.began_at);
+      race = LostObjects(&txn.committed(), &txn.pipeline(), reader->snapshot_lsn())
+                 .Find({repository->id, lenders, lenders}, oid, request.began_at);
       if (race) refusal = objects::WithDetail(refusal, "oid", oid.ToHex());
     }
     if (!race) return absl::OkStatus();
     refusal = WithLostRace(refusal, *race);
-    ConflictReporter(parts.state, pipeline)
+    ConflictReporter(&txn.committed(), &txn.pipeline())
         .Record({request.id, ShortName(request.actor), request.began_at}, &refusal);
     return absl::OkStatus();
-  });
+  };
+  return txn.ReadRepository(request.repository, report);
 }
 
 }  // namespace repotxn::txn

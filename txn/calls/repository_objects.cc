@@ -18,14 +18,13 @@
 #include "objects/write/tree_editor.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
-#include "txn/apply/entry_applier.h"
-#include "txn/calls/call_runner.h"
 #include "txn/calls/object_calls.h"
+#include "txn/pack_deltas.h"
+#include "txn/staging/active_transaction.h"
+#include "txn/staging/delta_records.h"
 #include "txn/staging/object_view.h"
-#include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/stored_objects.h"
-#include "txn/transaction.h"
 #include "txn/written_objects.h"
 
 namespace repotxn::txn {
@@ -45,14 +44,10 @@ absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& 
 
 class TransactionObjects final : public StoredObjects {
  public:
-  TransactionObjects(const TransactionParts& parts, const StagedRepository& repository)
-      : parts_(parts), id_(repository.id), format_(repository.format()) {}
+  TransactionObjects(ActiveTransaction& txn, const StagedRepository& repository)
+      : txn_(txn), id_(repository.id), format_(repository.format()) {}
 
-  const TransactionParts& parts() const { return parts_; }
   void set_watch(objects::ObjectBatch::Watch watch) { watch_ = std::move(watch); }
-  WriteSnapshot* Own(std::unique_ptr<WriteSnapshot> handle) {
-    return write_snapshots_.emplace_back(std::move(handle)).get();
-  }
 
   ObjectFormat format() const override { return format_; }
 
@@ -65,7 +60,7 @@ class TransactionObjects final : public StoredObjects {
         return objects::FollowRevision(view, *oid, revision);
       }
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip,
-                               ResolveShortName(*parts_.transaction, id_, revision.name));
+                               ResolveShortName(txn_.handle(), id_, revision.name));
       REPOTXN_RETURN_IF_ERROR(objects::MustExist(view.Require(tip)).status());
       return objects::FollowRevision(view, tip, revision);
     });
@@ -198,62 +193,56 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
-    return LookupFor(parts_.changes->id);
+    return LookupFor(txn_.id());
   }
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> LookupFor(
       const TransactionId& holder) override {
-    return parts_.Call(
-        id_, [&](const ActiveCall& call) -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
-          REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-          REPOTXN_ASSIGN_OR_RETURN(const auto live,
-                                   parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
-          REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
-          REPOTXN_RETURN_IF_ERROR(
-              HoldPacksOf(*parts_.state, *parts_.changes, {id_}, PackReader::kThisProcess));
-          // It is used after this call.
-          const auto held =
-              std::make_shared<std::pair<FileHold, std::shared_ptr<objects::ObjectLookup>>>();
-          REPOTXN_ASSIGN_OR_RETURN(held->first,
-                                   parts_.state->Hold({id_}, {.strength = HoldStrength::kFiles}));
-          held->first.BindTo(holder, HoldEnd::kAbort);
-          REPOTXN_ASSIGN_OR_RETURN(held->second, live->Objects());
-          return std::shared_ptr<objects::ObjectLookup>(held, held->second.get());
-        });
+    const auto open = [&]() -> absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> {
+      REPOTXN_ASSIGN_OR_RETURN(const auto live, txn_.committed().StateOf(id_, txn_.snapshot_lsn()));
+      REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
+      REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn_, {id_}, PackReader::kThisProcess));
+      // It is used after this call.
+      const auto held =
+          std::make_shared<std::pair<FileHold, std::shared_ptr<objects::ObjectLookup>>>();
+      REPOTXN_ASSIGN_OR_RETURN(held->first,
+                               txn_.committed().Hold({id_}, {.strength = HoldStrength::kFiles}));
+      held->first.BindTo(holder, HoldEnd::kAbort);
+      REPOTXN_ASSIGN_OR_RETURN(held->second, live->Objects());
+      return std::shared_ptr<objects::ObjectLookup>(held, held->second.get());
+    };
+    return txn_.Read(open, &id_);
   }
 
   absl::StatusOr<std::string> Version() override {
-    const ActiveCall call(parts_.outcomes, parts_.changes);
+    const ActiveCall call(txn_);
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, parts_.transaction->Describe(id_));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, txn_.handle().Describe(id_));
     std::string version = absl::StrCat(info.version.value());
-    absl::Status failure;
-    for (const RepositoryId& id :
-         parts_.state->ChainOf(id_, parts_.changes->snapshot_lsn, &failure)) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto live,
-                               parts_.state->StateOf(id, parts_.changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn_.ChainAtSnapshot(id_));
+    for (const RepositoryId& id : chain) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto live, txn_.committed().StateOf(id, txn_.snapshot_lsn()));
       const wal::Lsn changed = std::max(live->changed_lsn(), live->objects_removed());
-      if (changed > parts_.changes->snapshot_lsn)
+      if (changed > txn_.snapshot_lsn())
         return absl::AbortedError("the repository has changed since the snapshot");
       absl::StrAppend(&version, " ", id.ToHex(), "@", changed.value());
     }
-    REPOTXN_RETURN_IF_ERROR(failure);
     return version;
   }
 
  private:
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(Body body) {
-    return parts_.WithView(id_, body, &kept_);
+    return txn::WithView(txn_, id_, body, &kept_);
   }
 
   absl::StatusOr<ObjectId> WithBatch(
       absl::FunctionRef<absl::StatusOr<ObjectId>(objects::ObjectBatch&)> body) {
-    REPOTXN_RETURN_IF_ERROR(parts_.PrepareToWrite(id_));
+    REPOTXN_RETURN_IF_ERROR(PrepareToWrite(txn_, id_));
     return WithView([&](ObjectView& view) -> absl::StatusOr<ObjectId> {
       objects::ObjectBatch batch(&view, watch_);
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, body(batch));
-      parts_.Keep(id_, std::move(batch));
+      StageBatch(txn_, id_, std::move(batch));
       return oid;
     });
   }
@@ -276,10 +265,9 @@ class TransactionObjects final : public StoredObjects {
     return parse(*content, format_);
   }
 
-  const TransactionParts parts_;
+  ActiveTransaction& txn_;
   const RepositoryId id_;
   const ObjectFormat format_;
-  std::vector<std::unique_ptr<WriteSnapshot>> write_snapshots_;
   objects::ObjectBatch::Watch watch_;
   KeptView kept_;
   // EditTree() checks each path that it adds. Of a tree that was written or placed whole, only a
@@ -310,27 +298,17 @@ absl::StatusOr<std::optional<refs::NamedRef>> FindNamedRef(Transaction& transact
 }
 
 absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryObjects*> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    if (repository->objects_handle == nullptr) {
-      const TransactionParts parts{
-          this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
-      repository->objects_handle = std::make_shared<TransactionObjects>(parts, *repository);
-    }
-    return repository->objects_handle.get();
-  });
+  return active_->ReadRepository(
+      id, [&](StagedRepository* repository) -> absl::StatusOr<RepositoryObjects*> {
+        if (repository->objects_handle == nullptr)
+          repository->objects_handle = std::make_shared<TransactionObjects>(*active_, *repository);
+        return repository->objects_handle.get();
+      });
 }
 
 absl::StatusOr<StoredObjects*> StoredObjects::Of(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
   return static_cast<TransactionObjects*>(handle);
-}
-
-absl::StatusOr<TransactionParts> TransactionParts::Of(Transaction& transaction,
-                                                      const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
-  return static_cast<TransactionObjects*>(handle)->parts();
 }
 
 absl::Status WatchWrittenObjects(Transaction& transaction, const RepositoryId& id,
@@ -340,10 +318,12 @@ absl::Status WatchWrittenObjects(Transaction& transaction, const RepositoryId& i
   return absl::OkStatus();
 }
 
-absl::StatusOr<WriteSnapshot*> KeepWithTransaction(Transaction& transaction, const RepositoryId& id,
-                                                   std::unique_ptr<WriteSnapshot> handle) {
-  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * owner, transaction.Objects(id));
-  return static_cast<TransactionObjects*>(owner)->Own(std::move(handle));
+absl::StatusOr<std::vector<PackDeltas>> ListPackDeltas(Transaction& transaction,
+                                                       const RepositoryId& id) {
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  return txn.ReadRepository(id, [&](StagedRepository*) {
+    return DeltasOfChain(txn.committed(), id, txn.snapshot_lsn());
+  });
 }
 
 }  // namespace repotxn::txn

@@ -8,78 +8,77 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/calls/answer_check.h"
+#include "txn/calls/git_runner.h"
 #include "txn/staging/child_limits.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/stored_objects.h"
 
 namespace repotxn::txn {
 namespace {
 
 template <typename Wait>
-auto WaitAtRest(const TransactionParts& parts, bool needs_snapshot, Wait wait) -> decltype(wait()) {
-  std::optional<HostWait> waiting(std::in_place, parts.outcomes, parts.changes, needs_snapshot);
+auto WaitAtRest(ActiveTransaction& txn, bool needs_snapshot, Wait wait) -> decltype(wait()) {
+  std::optional<HostWait> waiting(std::in_place, txn, needs_snapshot);
   auto result = wait();
   waiting.reset();
-  if (needs_snapshot) REPOTXN_RETURN_IF_ERROR(parts.changes->life->CheckNotEnded());
+  if (needs_snapshot) REPOTXN_RETURN_IF_ERROR(txn.life().CheckNotEnded());
   return result;
 }
 
 }  // namespace
 
-absl::StatusOr<size_t> AwaitSource(const TransactionParts& parts, const ByteSource& source,
+absl::StatusOr<size_t> AwaitSource(ActiveTransaction& txn, const ByteSource& source,
                                    absl::Span<char> out) {
-  return WaitAtRest(parts, /*needs_snapshot=*/true, [&] { return ReadFromSource(source, out); });
+  return WaitAtRest(txn, /*needs_snapshot=*/true, [&] { return ReadFromSource(source, out); });
 }
 
-absl::Status AwaitCallback(const TransactionParts& parts,
-                           absl::FunctionRef<absl::Status()> callback) {
-  REPOTXN_RETURN_IF_ERROR(WaitAtRest(parts, /*needs_snapshot=*/true, callback));
-  return parts.changes->has_ended
-             ? absl::FailedPreconditionError("a callback has ended the transaction")
-             : absl::OkStatus();
+absl::Status AwaitCallback(ActiveTransaction& txn, absl::FunctionRef<absl::Status()> callback) {
+  REPOTXN_RETURN_IF_ERROR(WaitAtRest(txn, /*needs_snapshot=*/true, callback));
+  return txn.has_ended() ? absl::FailedPreconditionError("a callback has ended the transaction")
+                         : absl::OkStatus();
 }
 
-absl::Status AwaitStep(SnapshotRegistry* registry, OutcomeTable* outcomes, StagedChanges* changes,
-                       absl::FunctionRef<void()> step) {
+absl::Status AwaitStep(ActiveTransaction& txn, absl::FunctionRef<void()> step) {
   const auto wait = std::make_shared<SnapshotRegistry::GitWait>(
-      SnapshotRegistry::GitWait{changes->life.get(), changes->record, {}});
-  registry->AddGitWait(wait);
-  const absl::Cleanup leave = [&] { registry->RemoveGitWait(wait); };
-  const HostWait waiting(outcomes, changes, /*needs_snapshot=*/!changes->is_attempt);
+      SnapshotRegistry::GitWait{&txn.life(), txn.record(), {}});
+  txn.committed().registry()->AddGitWait(wait);
+  const absl::Cleanup leave = [&] { txn.committed().registry()->RemoveGitWait(wait); };
+  const HostWait waiting(txn, /*needs_snapshot=*/!txn.is_attempt());
   step();
-  const bool has_kept_holds = changes->is_attempt && changes->record->CheckNotAborted().ok();
-  return has_kept_holds ? absl::OkStatus() : CheckWriteSnapshotsAreWhole(*changes);
+  const bool has_kept_holds = txn.is_attempt() && txn.record()->CheckNotAborted().ok();
+  return has_kept_holds ? absl::OkStatus() : CheckWriteSnapshotsAreWhole(txn);
 }
 
 absl::Status EndWithNextStream(Transaction& transaction, const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  REPOTXN_DCHECK(parts.changes->access == Access::kReadOnly && !parts.changes->is_attempt);
-  parts.changes->ends_with_stream = true;
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.Open(id));
+  REPOTXN_DCHECK(txn.is_read_only() && !txn.is_attempt());
+  txn.set_ends_with_stream();
   return absl::OkStatus();
 }
 
-absl::Status AwaitSink(const TransactionParts& parts, const ByteSink& sink,
-                       absl::string_view bytes) {
-  return WaitAtRest(parts, /*needs_snapshot=*/false, [&] { return sink(bytes); });
+absl::Status AwaitSink(ActiveTransaction& txn, const ByteSink& sink, absl::string_view bytes) {
+  return WaitAtRest(txn, /*needs_snapshot=*/false, [&] { return sink(bytes); });
 }
 
-absl::StatusOr<objects::GitResult> AwaitGit(const TransactionParts& parts, const RepositoryId& id,
+absl::StatusOr<objects::GitResult> AwaitGit(ActiveTransaction& txn, const RepositoryId& id,
                                             bool needs_snapshot, const objects::GitCommand& command,
                                             objects::InputSource input, absl::Duration timeout,
                                             const ByteSink& sink) {
-  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(*parts.state, *parts.changes, {id}));
+  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(txn, {id}));
   const auto wait = std::make_shared<SnapshotRegistry::GitWait>(
-      SnapshotRegistry::GitWait{parts.changes->life.get(), parts.changes->record, ids});
-  parts.state->registry()->AddGitWait(wait);
-  const absl::Cleanup remove = [&] { parts.state->registry()->RemoveGitWait(wait); };
+      SnapshotRegistry::GitWait{&txn.life(), txn.record(), ids});
+  txn.committed().registry()->AddGitWait(wait);
+  const absl::Cleanup remove = [&] { txn.committed().registry()->RemoveGitWait(wait); };
   // The call's own hold ends with the transaction, which Git may outlast.
-  FileHold files(parts.state->registry(), std::move(ids),
-                 {HoldOwner::kTransaction, HoldStrength::kFiles, parts.changes->snapshot_lsn});
-  files.BindTo(parts.changes->id, HoldEnd::kAbort);
-  auto result = WaitAtRest(parts, needs_snapshot, [&] {
-    return StreamGit(parts, command, std::move(input), timeout, sink);
+  FileHold files(txn.committed().registry(), std::move(ids),
+                 {HoldOwner::kTransaction, HoldStrength::kFiles, txn.snapshot_lsn()});
+  files.BindTo(txn.id(), HoldEnd::kAbort);
+  auto result = WaitAtRest(txn, needs_snapshot, [&] {
+    return StreamGit(txn, command, std::move(input), timeout, sink);
   });
   if (result.ok() && result->exit_code != 0)
-    REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(*parts.state, *parts.changes, wait->repositories));
+    REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(txn, wait->repositories));
   return result;
 }
 

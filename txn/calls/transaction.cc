@@ -1,13 +1,9 @@
 #include "refs/ref_staging.h"
-#include "txn/apply/entry_applier.h"
-#include "txn/calls/call_runner.h"
+#include "txn/calls/answer_check.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/calls/stream_wait.h"
 #include "txn/calls/transaction_committer.h"
 #include "txn/commit/outcome_table.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
 
 #include <algorithm>
 #include <limits>
@@ -28,11 +24,11 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/ref_selection.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/link_graph.h"
-#include "txn/staging/live_objects.h"
+#include "txn/staging/manifest_builder.h"
 #include "txn/staging/shallow_rules.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "wal/format/note_fields.h"
@@ -41,7 +37,7 @@ namespace repotxn::txn {
 namespace {
 
 // A ref in the snapshot, declared as read.
-absl::StatusOr<refs::RefValue> ReadSnapshotRef(StagedChanges* changes, const StagedRepository& repository,
+absl::StatusOr<refs::RefValue> ReadSnapshotRef(ActiveTransaction& txn, const StagedRepository& repository,
                                                const refs::RefName& name) {
   if (repository.live == nullptr) {
     // An adoption sets aside a HEAD that is a symbolic link, and then creates it as a ref.
@@ -50,11 +46,11 @@ absl::StatusOr<refs::RefValue> ReadSnapshotRef(StagedChanges* changes, const Sta
     return refs::RefValue::Symbolic(std::move(target));
   }
   // An update reads its ref more than once. A step needs its own list of reads.
-  std::vector<locks::DeclaredReads::OfRepository>& read = changes->reads.refs;
-  if (read.empty() || read.back().id != repository.id || read.back().name != name.text() || changes->is_in_step()) {
+  std::vector<locks::DeclaredReads::OfRepository>& read = txn.reads().refs;
+  if (read.empty() || read.back().id != repository.id || read.back().name != name.text() || txn.is_in_step()) {
     read.push_back({repository.id, name.text()});
   }
-  return repository.live->ReadRef(name, changes->snapshot_lsn);
+  return repository.live->ReadRef(name, txn.snapshot_lsn());
 }
 
 // The refs as the transaction sees them: its snapshot with its own changes. For the D/F rule, whose answers need no
@@ -99,14 +95,13 @@ class TransactionView final : public refs::ExistingRefs {
 };
 
 // The value to stage for a ref: checked to exist, and peeled when it is an annotated tag.
-absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges* changes,
-                                        const StagedRepository& repository, const refs::RefName& name,
+absl::StatusOr<refs::RefValue> CheckTip(ActiveTransaction& txn, const StagedRepository& repository, const refs::RefName& name,
                                         const refs::RefValue& value) {
   if (value.is_absent()) return refs::RefValue::Absent();
   if (!value.is_object()) return value;
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(txn, repository));
   const auto missing = [&]() -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, repository, value.oid()));
+    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(txn, repository, value.oid()));
     return objects::WithDetail(objects::TipFaultError(objects::TipFaultKind::kMissing), "tip", value.oid().ToHex());
   };
   if (objects == nullptr) return missing();
@@ -133,12 +128,11 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
 constexpr const char* kSkeletonFile = "config";
 
 // A path as the transaction sees it. Declares no read.
-absl::StatusOr<FileState> PeekFile(const StagedChanges& changes, const StagedRepository& repository,
-                                   const std::string& path) {
+absl::StatusOr<FileState> PeekFile(const ActiveTransaction& txn, const StagedRepository& repository, const std::string& path) {
   static_assert(wal::kNoteFields == 9, "Show a staged change of files here and in ListDirectory().");
   const auto staged = repository.files.find(path);
   if (staged != repository.files.end()) return staged->second;
-  if (repository.live != nullptr) return repository.live->ReadFile(path, changes.snapshot_lsn);
+  if (repository.live != nullptr) return repository.live->ReadFile(path, txn.snapshot_lsn());
   // Refuses a path that is too long to be materialized, as reading a live repository does.
   REPOTXN_RETURN_IF_ERROR(layout::RepositoryDirectory(repository.id).Child(path).status());
   if (path != kSkeletonFile) return FileState{};
@@ -146,26 +140,25 @@ absl::StatusOr<FileState> PeekFile(const StagedChanges& changes, const StagedRep
                    std::make_shared<const std::string>(objects::SkeletonConfig(repository.format()))};
 }
 
-absl::StatusOr<FileState> ReadStagedFile(StagedChanges* changes, const StagedRepository& repository,
-                                         const std::string& path) {
+absl::StatusOr<FileState> ReadStagedFile(ActiveTransaction& txn, const StagedRepository& repository, const std::string& path) {
   if (repository.live != nullptr && !repository.files.contains(path)) {
-    changes->reads.files.push_back({repository.id, path});
+    txn.reads().files.push_back({repository.id, path});
   } else {
-    ++changes->reads_of_staged;
+    ++txn.changes().reads_of_staged;
   }
-  return PeekFile(*changes, repository, path);
+  return PeekFile(txn, repository, path);
 }
 
 // Stages `state` at `path`, and each missing parent as a directory, so that the parent has an operation and a lock of its
 // own. Parents are not declared as read: two transactions may create the same one.
-absl::Status StageWithParents(StagedChanges* changes, StagedRepository* repository, const std::string& path,
+absl::Status StageWithParents(ActiveTransaction& txn, StagedRepository* repository, const std::string& path,
                               const FileState& state) {
   std::vector<std::string> missing;
   for (size_t slash = path.find('/'); slash != std::string::npos; slash = path.find('/', slash + 1)) {
     std::string parent = path.substr(0, slash);
-    REPOTXN_ASSIGN_OR_RETURN(const FileState found, PeekFile(*changes, *repository, parent));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState found, PeekFile(txn, *repository, parent));
     if (found.kind == FileState::Kind::kFile) {
-      changes->reads.files.push_back({repository->id, std::move(parent)});
+      txn.reads().files.push_back({repository->id, std::move(parent)});
       return absl::FailedPreconditionError("a parent of the path is a file");
     }
     if (found.kind == FileState::Kind::kAbsent) missing.push_back(std::move(parent));
@@ -182,11 +175,11 @@ absl::Status StageWithParents(StagedChanges* changes, StagedRepository* reposito
 }
 
 // Only the rules for `config` depend on the ref format, so no other file declares it as read.
-absl::StatusOr<RepositoryFormats> FormatsForFile(StagedChanges* changes, const StagedRepository& repository,
+absl::StatusOr<RepositoryFormats> FormatsForFile(ActiveTransaction& txn, const StagedRepository& repository,
                                                  absl::string_view path) {
   RepositoryFormats formats{repository.format()};
   if (path != "config") return formats;
-  REPOTXN_ASSIGN_OR_RETURN(formats.refs, RefFormatOf(changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(formats.refs, RefFormatOf(txn, repository));
   return formats;
 }
 
@@ -201,57 +194,46 @@ void DeclareBlockersRead(StagedChanges* changes, const RepositoryId& id, const s
 
 }  // namespace
 
-Transaction::Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes,
-                         TransactionValidator* validator, ObjectStager* stager, TransactionCommitter* committer,
-                         std::unique_ptr<StagedChanges> changes)
-    : state_(state),
-      applier_(applier),
-      outcomes_(outcomes),
-      validator_(validator),
-      stager_(stager),
-      committer_(committer),
-      changes_(std::move(changes)) {}
+Transaction::Transaction(TransactionCommitter* committer, std::unique_ptr<ActiveTransaction> active)
+    : committer_(committer), active_(std::move(active)) {
+  active_->handle_ = this;
+}
 
 Transaction::~Transaction() { Abort(); }
 
-const TransactionId& Transaction::id() const { return changes_->id; }
-wal::Lsn Transaction::snapshot_lsn() const { return changes_->snapshot_lsn; }
+const TransactionId& Transaction::id() const { return active_->id(); }
+wal::Lsn Transaction::snapshot_lsn() const { return active_->snapshot_lsn(); }
 
-const absl::Status& Transaction::previous_conflict() const { return changes_->previous_conflict; }
+const absl::Status& Transaction::previous_conflict() const { return active_->attempt().previous_conflict; }
 
 absl::Status Transaction::Extend() {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    return validator_->ExtendSnapshot(changes_.get());
-  });
+  return active_->Read([&] { return active_->ExtendSnapshot(); });
 }
 
 absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+  return active_->Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     call.MarkAsDeciding();
-    if (changes_->paths.count(path.text()) == 0) {
-      changes_->reads.repository_paths.push_back(path.text());
+    if (active_->changes().paths.count(path.text()) == 0) {
+      active_->reads().repository_paths.push_back(path.text());
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*active_, path.text()));
     // No server may offer the pool of a fork network under a name of its own.
     if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
       return RepositoryNotFound(path);
     }
-    REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
+    REPOTXN_RETURN_IF_ERROR(active_->Touch(*row->repository).status());
     return *row->repository;
   });
 }
 
 absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, const refs::RefName& name) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<refs::RefValue> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  return active_->ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<refs::RefValue> {
     if (auto staged = repository->refs.Staged(name)) {
-      ++changes_->reads_of_staged;
+      ++active_->changes().reads_of_staged;
       return *std::move(staged);
     }
-    absl::StatusOr<refs::RefValue> value = ReadSnapshotRef(changes_.get(), *repository, name);
+    absl::StatusOr<refs::RefValue> value = ReadSnapshotRef(*active_, *repository, name);
     // A caller may copy the result to another ref.
     if (value.ok() && value->is_unset()) *value = refs::RefValue::Absent();
     return value;
@@ -266,16 +248,15 @@ absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transactio
 absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ScanRefs(
     const RepositoryId& id, absl::string_view prefix, absl::string_view after, int limit) {
   using Listed = std::pair<refs::RefName, refs::RefValue>;
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<Listed>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::vector<Listed>> {
     if (limit <= 0) return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->Touch(id));
     const auto count = static_cast<size_t>(limit);
     const std::string from = std::string(after) + '\0';  // No string sorts between the two.
     const auto walk_snapshot = [&](refs::RefStaging::Visitor visit) {
       if (repository->live == nullptr) return absl::OkStatus();
-      changes_->reads.ref_prefixes.push_back({id, std::string(prefix)});
-      return repository->live->WalkRefs(prefix, from, count, changes_->snapshot_lsn, visit);
+      active_->reads().ref_prefixes.push_back({id, std::string(prefix)});
+      return repository->live->WalkRefs(prefix, from, count, active_->snapshot_lsn(), visit);
     };
     return refs::CollectRefs<Listed>(count, [&](refs::RefStaging::Visitor visit) {
       return repository->refs.Walk(prefix, from, walk_snapshot, visit);
@@ -284,15 +265,12 @@ absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transactio
 }
 
 absl::StatusOr<RefSelection> SelectRefs(Transaction& transaction, const RepositoryId& id, std::vector<std::string> prefixes) {
-  StagedChanges* const changes = transaction.changes_.get();
-  return transaction.Call([&](const ActiveCall& call) -> absl::StatusOr<RefSelection> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*transaction.state_, changes, id));
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  return txn.ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<RefSelection> {
     prefixes = refs::DisjointPrefixes(std::move(prefixes));
-    absl::StatusOr<RefSelection> selection =
-        repository->live != nullptr
-            ? repository->live->SelectRefs(prefixes, changes->snapshot_lsn)
-            : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
+    absl::StatusOr<RefSelection> selection = repository->live != nullptr
+                                                 ? repository->live->SelectRefs(prefixes, txn.snapshot_lsn())
+                                                 : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
     if (!selection.ok()) return selection;
     std::vector<refs::RefList::Override> staged;
     for (const std::string& prefix : prefixes) {
@@ -303,16 +281,15 @@ absl::StatusOr<RefSelection> SelectRefs(Transaction& transaction, const Reposito
     std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
     selection->refs.Apply(std::move(staged));
     if (repository->live != nullptr) {
-      for (std::string& prefix : prefixes) changes->reads.ref_prefixes.push_back({id, std::move(prefix)});
+      for (std::string& prefix : prefixes) txn.reads().ref_prefixes.push_back({id, std::move(prefix)});
     }
     return selection;
   });
 }
 
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
-  const auto stage = [&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
+  const auto stage = [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->TouchToChange(id));
     if (update.value.is_unset()) {
       return absl::InvalidArgumentError(
           "the new value of the ref is missing or has an empty object id, as after a failed merge: expected an object id, "
@@ -323,7 +300,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     }
     ObjectId old_tip;
     const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
-      auto value = ReadSnapshotRef(changes_.get(), *repository, name);
+      auto value = ReadSnapshotRef(*active_, *repository, name);
       // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
       // Nor with an inventory, whose digest has the value that was lost.
       if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr &&
@@ -354,15 +331,15 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     if (update.value.is_symbolic() && update.value.target() == target) {
       return absl::InvalidArgumentError("symbolic ref cannot point to itself");
     }
-    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue& checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue& checked, CheckTip(*active_, *repository, target, update.value));
     const bool is_absent = update.value.is_absent();
     const bool is_created = !is_absent && !target.IsHead() && before->is_absent();
     if (is_created) {
-      TransactionView view(repository, changes_->snapshot_lsn);
+      TransactionView view(repository, active_->snapshot_lsn());
       REPOTXN_ASSIGN_OR_RETURN(const auto conflict, refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
       if (conflict) {
         // Whoever goes on without this ref relies on what stood in its way.
-        changes_->reads.refs.push_back({id, conflict->blocked_by});
+        active_->reads().refs.push_back({id, conflict->blocked_by});
         return refs::DirectoryFileError(*conflict);
       }
     }
@@ -374,41 +351,38 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     } else if (is_absent) {
       if (repository->present.erase(target.text()) > 0) {
         if (const auto first = lookup(target); first.ok() && first->is_absent()) {
-          DeclareBlockersRead(changes_.get(), id, target.text());
+          DeclareBlockersRead(&active_->changes(), id, target.text());
         }
       }
       repository->absent.insert(target.text());
     }
     return absl::OkStatus();
   };
-  return RunTransactionCall(outcomes_, validator_, changes_.get(), stage, &id);
+  return active_->Write(stage, &id);
 }
 
 absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::string_view path) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<FileValue> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<FileValue> {
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
-    REPOTXN_ASSIGN_OR_RETURN(const FileState state,
-                             ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->Touch(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState state, ReadStagedFile(*active_, *repository, std::string(path.data(), path.size())));
     if (state.kind != FileState::Kind::kFile) return FileNotFound(id, path);
     return FileValue{*state.content, state.mode};
   });
 }
 
 absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path, FileValue value) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
     if ((value.mode_if_new() & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
     if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
       return absl::InvalidArgumentError("file content is larger than 64 MiB");
     }
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->TouchToChange(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
     const std::string text(path.data(), path.size());
-    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(*active_, *repository, text));
     if (before.kind == FileState::Kind::kDirectory) {
       return absl::FailedPreconditionError("path is a directory");
     }
@@ -418,59 +392,56 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
     }
     value.mode = value.mode_if_new();
     const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(*active_, *repository, path));
     REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));
-    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
-    return StageWithParents(changes_.get(), repository, text,
-                            FileState{FileState::Kind::kFile, value.mode,
-                                      std::make_shared<const std::string>(std::move(value.content))});
+    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*active_, repository, value.content));
+    return StageWithParents(
+        *active_, repository, text,
+        FileState{FileState::Kind::kFile, value.mode, std::make_shared<const std::string>(std::move(value.content))});
   });
 }
 
 absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view path) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
     // Clearing the sharing mark only withholds objects from others, which must always be possible.
-    const auto touch = path == kSharingMarker ? Touch : TouchToChange;
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, touch(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository,
+                             path == kSharingMarker ? active_->Touch(id) : active_->TouchToChange(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
     const std::string text(path.data(), path.size());
-    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(*active_, *repository, text));
     if (before.kind != FileState::Kind::kFile) return FileNotFound(id, path);
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(*active_, *repository, path));
     REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
-    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
+    if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*active_, repository, ""));
     repository->files[text] = FileState{};
     return absl::OkStatus();
   });
 }
 
 absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_view path) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->TouchToChange(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
     const std::string text(path.data(), path.size());
     // Not a declared read: making a directory that is there commutes with making it.
-    REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*active_, *repository, text));
     if (before.kind == FileState::Kind::kFile) {
-      changes_->reads.files.push_back({id, text});
+      active_->reads().files.push_back({id, text});
       return absl::FailedPreconditionError("path is a file");
     }
-    return StageWithParents(changes_.get(), repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+    return StageWithParents(*active_, repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
   });
 }
 
 absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_view path) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->TouchToChange(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
     const std::string text(path.data(), path.size());
-    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(*active_, *repository, text));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
     if (before.kind == FileState::Kind::kFile) return absl::FailedPreconditionError("path is a file");
     if (!names.empty()) return absl::FailedPreconditionError("directory is not empty");
@@ -482,16 +453,14 @@ absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_v
 
 absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const RepositoryId& id,
                                                                    absl::string_view path) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::string>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::vector<std::string>> {
     if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->Touch(id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(*active_, *repository, path));
     std::set<std::string> names;
     if (repository->live != nullptr) {
-      changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});
-      REPOTXN_ASSIGN_OR_RETURN(const auto listed,
-                               repository->live->ListDirectory(path, changes_->snapshot_lsn));
+      active_->reads().directories.push_back({id, std::string(path.data(), path.size())});
+      REPOTXN_ASSIGN_OR_RETURN(const auto listed, repository->live->ListDirectory(path, active_->snapshot_lsn()));
       names.insert(listed.begin(), listed.end());
     } else if (path.empty()) {
       names.insert(kSkeletonFile);
@@ -513,42 +482,36 @@ absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const Reposi
 }
 
 absl::Status Transaction::ReadWholeRepository(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
-    changes_->reads.whole_repositories.push_back(id);
-    DeclareAllKeysRead(changes_.get(), *repository, id);
+  return active_->ReadRepository(id, [&](const StagedRepository* repository) -> absl::Status {
+    active_->reads().whole_repositories.push_back(id);
+    DeclareAllKeysRead(&active_->changes(), *repository, id);
     return absl::OkStatus();
   });
 }
 
 absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const ObjectId& oid) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<bool> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
+  return active_->ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*active_, *repository));
     if (objects == nullptr) return false;
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
     // A purge on demand does not wait, and may have taken the directory away during the call.
     if (!exists && repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(repository->live->CheckNotPurged());
-    if (!exists) REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*state_, changes_.get(), *repository, oid));
-    if (!exists || changes_->access == Access::kReadOnly) return exists;
+    if (!exists) REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*active_, *repository, oid));
+    if (!exists || active_->is_read_only()) return exists;
     repository->found_objects.push_back(oid);
     // Declares where it was looked for.
-    REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*active_).Chain(id).status());
     return exists;
   });
 }
 
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, TouchToChange(*state_, changes_.get(), id));
+  return active_->ChangeRepository(id, [&](StagedRepository* repository) -> absl::Status {
     auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
     if (staged == nullptr) {
       return absl::InvalidArgumentError("staged objects belong to another store");
     }
-    if (staged->transaction_id() != changes_->id) {
+    if (staged->transaction_id() != active_->id()) {
       return absl::InvalidArgumentError("staged objects belong to another transaction");
     }
     if (staged->format() != repository->format()) {
@@ -561,7 +524,7 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
     REPOTXN_RETURN_IF_ERROR(staged->Seal());
     auto previous = std::exchange(repository->objects, std::move(staged));
     const size_t needed = repository->needed_objects.size();
-    absl::Status checked = CheckShallowPack(*state_, changes_.get(), repository);
+    absl::Status checked = CheckShallowPack(*active_, repository);
     if (!checked.ok()) {
       repository->objects = std::move(previous);
       repository->needed_objects.resize(needed);
@@ -571,32 +534,30 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
 }
 
 void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
-  if (changes_->is_in_step()) changes_->memo->steps.ForbidRetry();
-  changes_->actor = std::string(actor.data(), actor.size());
-  changes_->origin = std::string(origin.data(), origin.size());
-  changes_->record->SetActor(actor, origin);
+  if (active_->is_in_step()) active_->attempt().steps.ForbidRetry();
+  active_->changes().actor = std::string(actor.data(), actor.size());
+  active_->changes().origin = std::string(origin.data(), origin.size());
+  active_->record()->SetActor(actor, origin);
 }
 
 void Transaction::SetPushOptions(std::vector<std::string> options) {
-  if (changes_->is_in_step()) changes_->memo->steps.ForbidRetry();
-  changes_->push_options = std::move(options);
+  if (active_->is_in_step()) active_->attempt().steps.ForbidRetry();
+  active_->changes().push_options = std::move(options);
 }
 
 absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action,
                                         std::any* result) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
-    RecordedSteps& steps = changes_->memo->steps;
+  return active_->Read([&]() -> absl::Status {
+    RecordedSteps& steps = active_->attempt().steps;
     const std::string name(step.data(), step.size());
     if (!steps.Has(name)) {
-      const auto run = [&] { steps.Record(name, action, changes_.get()); };
+      const auto run = [&] { steps.Record(name, action, &active_->changes()); };
       // An inner step must not hide what the outer one has changed so far.
       if (!steps.is_running()) {
-        for (const auto& snapshot : changes_->write_snapshots) REPOTXN_RETURN_IF_ERROR(snapshot->NoteStepBegins());
+        for (const auto& snapshot : active_->write_snapshots()) REPOTXN_RETURN_IF_ERROR(snapshot->NoteStepBegins());
       }
-      REPOTXN_RETURN_IF_ERROR(AwaitStep(state_->registry(), outcomes_, changes_.get(), run));
-      for (const auto& snapshot : changes_->write_snapshots) {
+      REPOTXN_RETURN_IF_ERROR(AwaitStep(*active_, run));
+      for (const auto& snapshot : active_->write_snapshots()) {
         if (snapshot->MayHaveChangedInStep()) steps.ForbidRetry();
       }
     }
@@ -605,21 +566,21 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
 }
 
 absl::Status Transaction::DryRun() {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    return validator_->DryRunChanges(*changes_);
+  return active_->Read([&]() -> absl::Status {
+    if (ChangesNothing(active_->changes()) || REPOTXN_PLANT("check.dry_run")) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(active_->pipeline().refusal());
+    return active_->Validate();
   });
 }
 
 absl::Status Transaction::Confirm() {
-  return Call([&](const ActiveCall& call) { return ConfirmReads(*validator_, *changes_, HoldsSnapshot(call, *changes_)); });
+  return active_->Call([&](const ActiveCall& call) { return active_->ConfirmReads(call.HoldsSnapshot()); });
 }
 
 absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::string>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::vector<std::string>> {
     PendingCommit commit;
-    REPOTXN_RETURN_IF_ERROR(validator_->DeriveFootprint(*changes_, &commit));
+    REPOTXN_RETURN_IF_ERROR(active_->DeriveFootprint(&commit));
     std::vector<std::string> described;
     for (const PendingCommit::Part& part : commit.parts) {
       for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
@@ -631,12 +592,12 @@ absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
 namespace {
 
 // The result of a commit that cannot start because of `why`. An earlier call may have committed the transaction.
-CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes, const absl::Status& why) {
-  CommitResult result = changes.result.value_or(NotCommitted(changes.id, why));
-  if (changes.is_detached) {
+CommitResult RefusedCommit(const ActiveTransaction& txn, const absl::Status& why) {
+  CommitResult result = txn.attempt().result.value_or(NotCommitted(txn.id(), why));
+  if (txn.attempt().is_detached) {
     BeginOptions same_id;
-    same_id.transaction_id = changes.id;
-    result = outcomes.ResultOfRefusedRun(same_id, /*holds_id=*/false, why);
+    same_id.transaction_id = txn.id();
+    result = txn.outcomes().ResultOfRefusedRun(same_id, /*holds_id=*/false, why);
     if (result.outcome == CommitOutcome::kPending) result.outcome = CommitOutcome::kUnknown;
   }
   result.status = why;
@@ -644,10 +605,10 @@ CommitResult RefusedCommit(OutcomeTable& outcomes, const StagedChanges& changes,
 }
 
 // Run() does this itself, after its last attempt.
-CommitResult WithEarlierCommit(CommitResult result, OutcomeTable& outcomes, const StagedChanges& changes) {
-  if (changes.is_attempt) return result;
-  return ConfirmNotCommitted(std::move(result), outcomes, changes.freshness.get(), changes.request_id,
-                             changes.is_id_given ? changes.id : TransactionId());
+CommitResult WithEarlierCommit(const ActiveTransaction& txn, CommitResult result) {
+  if (txn.is_attempt()) return result;
+  return ConfirmNotCommitted(std::move(result), txn.outcomes(), txn.freshness(), txn.changes().request_id,
+                             txn.is_id_given() ? txn.id() : TransactionId());
 }
 
 // A replicated log rejects an entry when another node may own it, and that node may have committed the request. The thread
@@ -662,52 +623,52 @@ AsyncCommits::Callback DoubtingRejection(AsyncCommits::Callback done) {
 }  // namespace
 
 CommitResult Transaction::Commit() {
-  const ActiveCall call(outcomes_, changes_.get());
+  const ActiveCall call(*active_);
   if (const absl::Status& open = call.CheckOpen(); !open.ok()) {
-    return RefusedCommit(*outcomes_, *changes_, validator_->Report(open, changes_.get(), /*holds_snapshot=*/false));
+    return RefusedCommit(*active_, ReportCallError(*active_, open, /*holds_snapshot=*/false));
   }
-  CommitResult result = committer_->CommitChanges(changes_.get());
-  committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
-  changes_->result = WithEarlierCommit(std::move(result), *outcomes_, *changes_);
-  return *changes_->result;
+  CommitResult result = committer_->CommitChanges(*active_);
+  active_->End(result.outcome == CommitOutcome::kUnknown);
+  active_->attempt().result = WithEarlierCommit(*active_, std::move(result));
+  return *active_->attempt().result;
 }
 
 void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
-  AsyncCommits* const async = committer_->async();
+  AsyncCommits* const async = active_->pipeline().async();
   CommitResult result;
-  result.transaction_id = changes_->id;
+  result.transaction_id = active_->id();
   if (async->is_abandoned()) {
     // The store has been destroyed, so nobody else would run the callback or wait for it.
-    result.status = state_->root().CheckNotClosed();
+    result.status = active_->committed().root().CheckNotClosed();
     REPOTXN_DCHECK(!result.status.ok());
-    return AsyncCommits::Call(done, RefusedCommit(*outcomes_, *changes_, result.status));
+    return AsyncCommits::Call(done, RefusedCommit(*active_, result.status));
   }
   if (const absl::Status started = async->StartThreads(); !started.ok()) {
-    result = RefusedCommit(*outcomes_, *changes_, started);
-    if (!changes_->has_ended) changes_->result = result;
+    result = RefusedCommit(*active_, started);
+    if (!active_->has_ended()) active_->attempt().result = result;
     Abort();
     return AsyncCommits::Call(done, result);
   }
   std::unique_ptr<PendingCommit> commit;
   {
-    const ActiveCall call(outcomes_, changes_.get());
-    async->Enter(changes_->limit);
+    const ActiveCall call(*active_);
+    async->Enter(active_->limit());
     result.status = call.CheckOpen();
     if (result.status.ok()) {
-      if (changes_->is_attempt) {
+      if (active_->is_attempt()) {
         result.status = absl::FailedPreconditionError(
             "CommitAsync() cannot be called inside Store::Run(); use Store::Begin()");
       } else {
-        commit = committer_->StartCommit(changes_.get(), &result);
+        commit = committer_->StartCommit(*active_, &result);
       }
       if (commit == nullptr) {
-        changes_->result = result = WithEarlierCommit(result, *outcomes_, *changes_);
-      } else if (changes_->freshness != nullptr && (changes_->is_id_given || !changes_->request_id.empty())) {
+        active_->attempt().result = result = WithEarlierCommit(*active_, result);
+      } else if (active_->freshness() != nullptr && (active_->is_id_given() || !active_->changes().request_id.empty())) {
         done = DoubtingRejection(std::move(done));
       }
-      committer_->End(changes_.get(), /*outcome_unknown=*/false);
+      active_->End(/*outcome_unknown=*/false);
     } else {
-      result = RefusedCommit(*outcomes_, *changes_, validator_->Report(result.status, changes_.get(), /*holds_snapshot=*/false));
+      result = RefusedCommit(*active_, ReportCallError(*active_, result.status, /*holds_snapshot=*/false));
     }
   }
   // From here on the callback may run and destroy this transaction.
@@ -719,7 +680,7 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
 }
 
 void Transaction::Abort() {
-  if (!changes_->has_ended) committer_->End(changes_.get(), false);
+  if (!active_->has_ended()) active_->End(false);
 }
 
 }  // namespace repotxn::txn

@@ -1,6 +1,7 @@
 #include "txn/calls/transaction_committer.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <set>
 #include <utility>
@@ -9,7 +10,6 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
-#include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/calls/answer_check.h"
 #include "txn/calls/freeing_commit.h"
@@ -17,11 +17,10 @@
 #include "txn/forks/link_proof.h"
 #include "txn/forks/spare_objects.h"
 #include "txn/history/history_table.h"
+#include "txn/staging/call_errors.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/transaction_internal.h"
-#include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
 #include "txn/state/usability.h"
 
@@ -44,25 +43,24 @@ void LogNewInventories(const StagedChanges& changes, const CommitPipeline& pipel
 }
 
 // This also loads the inventories that the entry changes, which its publication needs.
-absl::Status CheckNoneIsBlocked(CommittedState& committed, const StagedChanges& changes,
-                                const EntryEffects& effects) {
+absl::Status CheckNoneIsBlocked(const ActiveTransaction& txn, const EntryEffects& effects) {
   for (const InventoryChange& change : effects.inventories) {
-    const std::shared_ptr<RepositoryState>& live = changes.repositories.at(change.id).live;
+    const std::shared_ptr<RepositoryState>& live = txn.changes().repositories.at(change.id).live;
     if (live == nullptr) continue;
     REPOTXN_RETURN_IF_ERROR(
-        CheckUsable(committed, *live, RepositoryUse::kChangeInventory, changes.snapshot_lsn));
+        CheckUsable(txn.committed(), *live, RepositoryUse::kChangeInventory, txn.snapshot_lsn()));
   }
   return absl::OkStatus();
 }
 
 }  // namespace
 
-CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
+CommitResult TransactionCommitter::CommitChanges(ActiveTransaction& txn) {
   Cleanup cleanup;
   CommitResult result;
   // Returns false if the commit has to be detached.
   const auto run = [&](PendingCommit* pending) {
-    if (auto ended = Reserve(changes, pending, &cleanup)) {
+    if (auto ended = Reserve(txn, pending, &cleanup)) {
       result = *std::move(ended);
       return true;
     }
@@ -71,8 +69,7 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
     return true;
   };
   // Without a limit the commit never outlives this call, and needs no allocation.
-  if (changes->limit.deadline == absl::InfiniteFuture() &&
-      !changes->limit.cancellation.stop_possible()) {
+  if (txn.limit().deadline == absl::InfiniteFuture() && !txn.limit().cancellation.stop_possible()) {
     PendingCommit local;
     [[maybe_unused]] const bool is_settled = run(&local);
     REPOTXN_DCHECK(is_settled);
@@ -80,36 +77,34 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
   }
   auto commit = std::make_unique<PendingCommit>();
   if (run(commit.get())) return result;
-  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  PrepareToDetach(txn, std::move(cleanup), commit.get());
   pipeline_->committer()->Detach(std::move(commit));
   // Nobody may come by: then the background carries it on.
   wake_background_();
   return result;
 }
 
-std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(StagedChanges* changes,
+std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(ActiveTransaction& txn,
                                                                  CommitResult* result) {
   auto commit = std::make_unique<PendingCommit>();
   Cleanup cleanup;
-  if (auto ended = Reserve(changes, commit.get(), &cleanup)) {
+  if (auto ended = Reserve(txn, commit.get(), &cleanup)) {
     *result = *std::move(ended);
     return nullptr;
   }
-  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  PrepareToDetach(txn, std::move(cleanup), commit.get());
   return commit;
 }
 
-void TransactionCommitter::PrepareToDetach(StagedChanges* changes, Cleanup cleanup,
+void TransactionCommitter::PrepareToDetach(ActiveTransaction& txn, Cleanup cleanup,
                                            PendingCommit* commit) {
-  changes->is_detached = true;
+  txn.attempt().is_detached = true;
   // Publication expects the repositories to be open.
   absl::InlinedVector<std::shared_ptr<RepositoryState>, 1> open;
-  for (const auto& [id, repository] : changes->repositories) open.push_back(repository.live);
+  for (const auto& [id, repository] : txn.changes().repositories) open.push_back(repository.live);
   // An eviction cannot see that the entry needs the packs until it is published.
   std::vector<PackHold> packs;
-  if (changes->memo != nullptr) {
-    for (const auto& [id, hold] : changes->memo->pack_holds) packs.push_back(hold);
-  }
+  for (const auto& [id, hold] : txn.attempt().pack_holds) packs.push_back(hold);
   commit->settle = [this, cleanup = std::move(cleanup), packs = std::move(packs),
                     open = std::move(open)](const CommitResult& result) mutable {
     packs.clear();
@@ -132,61 +127,60 @@ void TransactionCommitter::CleanUp(const Cleanup& cleanup, const CommitResult& r
                          cleanup.file_bytes, /*is_in_place=*/applier_->deferred()->empty());
 }
 
-std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes,
+std::optional<CommitResult> TransactionCommitter::Reserve(ActiveTransaction& txn,
                                                           PendingCommit* commit, Cleanup* cleanup) {
   if (absl::Status open = root_->CheckNotClosed(); !open.ok())
-    return NotCommitted(changes->id, std::move(open));
-  if (!changes->request_id.empty() && !changes->fences_request) {
-    auto recorded = outcomes_->RecordedRequest(changes->request_id, changes->snapshot_lsn);
-    if (!recorded.ok()) return NotCommitted(changes->id, recorded.status());
+    return NotCommitted(txn.id(), std::move(open));
+  if (!txn.changes().request_id.empty() && !txn.changes().fences_request) {
+    auto recorded = outcomes_->RecordedRequest(txn.changes().request_id, txn.snapshot_lsn());
+    if (!recorded.ok()) return NotCommitted(txn.id(), recorded.status());
     if (*recorded) return AsRepeat(**std::move(recorded));
   }
-  const bool is_empty = ChangesNothing(*changes) && changes->request_id.empty();
+  const bool is_empty = ChangesNothing(txn.changes()) && txn.changes().request_id.empty();
   std::optional<CommitResult> ended;
-  absl::Status whole = changes->memo != nullptr ? changes->memo->steps.refusal() : absl::OkStatus();
-  if (whole.ok()) whole = CheckWriteSnapshotsAreStaged(*changes);
+  absl::Status whole = txn.attempt().steps.refusal();
+  if (whole.ok()) whole = CheckWriteSnapshotsAreStaged(txn);
   if (!whole.ok()) {
-    ended = NotCommitted(changes->id, std::move(whole));
+    ended = NotCommitted(txn.id(), std::move(whole));
   } else {
-    ended = is_empty ? CommitNothing(*changes) : ReserveEntry(changes, commit, cleanup);
+    ended = is_empty ? CommitNothing(txn) : ReserveEntry(txn, commit, cleanup);
   }
   if (ended && !ended->committed()) {
-    ended->status = validator_->ReportRefusedCommit(
-        ConfirmRefusal(ended->status, *validator_, *changes, /*holds_snapshot=*/true), changes);
+    ended->status =
+        ReportRefusedCommit(txn, txn.ConfirmRefusal(ended->status, /*holds_snapshot=*/true));
   }
   return ended;
 }
 
-CommitResult TransactionCommitter::CommitNothing(const StagedChanges& changes) {
-  if (absl::Status current = ConfirmReads(*validator_, changes, /*holds_snapshot=*/true);
-      !current.ok())
-    return NotCommitted(changes.id, std::move(current));
-  if (absl::Status admitted = changes.record->Admit(); !admitted.ok())
-    return NotCommitted(changes.id, std::move(admitted));
-  outcomes_->empty_commits()->Add(changes.id);
+CommitResult TransactionCommitter::CommitNothing(const ActiveTransaction& txn) {
+  if (absl::Status current = txn.ConfirmReads(/*holds_snapshot=*/true); !current.ok())
+    return NotCommitted(txn.id(), std::move(current));
+  if (absl::Status admitted = txn.record()->Admit(); !admitted.ok())
+    return NotCommitted(txn.id(), std::move(admitted));
+  outcomes_->empty_commits()->Add(txn.id());
   CommitResult result;
   result.outcome = CommitOutcome::kCommitted;
-  result.transaction_id = changes.id;
-  result.read_lsn = changes.snapshot_lsn;
+  result.transaction_id = txn.id();
+  result.read_lsn = txn.snapshot_lsn();
   return result;
 }
 
-std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* changes,
+std::optional<CommitResult> TransactionCommitter::ReserveEntry(ActiveTransaction& txn,
                                                                PendingCommit* commit,
                                                                Cleanup* cleanup) {
   commit->begun_at = root_->clock()->Monotonic();
-  commit->actor = changes->record->actor();
-  absl::Status status = FinishStaging(changes);
-  if (!status.ok()) return NotCommitted(changes->id, std::move(status));
+  commit->actor = txn.record()->actor();
+  absl::Status status = FinishStaging(txn);
+  if (!status.ok()) return NotCommitted(txn.id(), std::move(status));
   const auto reserve = [&](bool logs_inventories) -> absl::StatusOr<bool> {
     REPOTXN_ASSIGN_OR_RETURN(const EntryLevels levels,
-                             MakeEntry(*changes, logs_inventories, commit, cleanup));
-    REPOTXN_RETURN_IF_ERROR(CheckEntry(*commit, changes));
-    return TakeLsn(levels, changes, commit);
+                             MakeEntry(txn, logs_inventories, commit, cleanup));
+    REPOTXN_RETURN_IF_ERROR(CheckEntry(txn, *commit));
+    return TakeLsn(txn, levels, commit);
   };
   absl::StatusOr<bool> is_reserved = reserve(/*logs_inventories=*/true);
   if (is_reserved.ok() && !*is_reserved) {
-    CleanUp(*cleanup, NotCommitted(changes->id, absl::AbortedError("the entry is made again")));
+    CleanUp(*cleanup, NotCommitted(txn.id(), absl::AbortedError("the entry is made again")));
     cleanup->created.clear();
     commit->parts.clear();
     commit->object_uses.clear();
@@ -195,45 +189,43 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(StagedChanges* ch
   }
   REPOTXN_DCHECK(is_reserved.value_or(true));
   if (is_reserved.ok()) return std::nullopt;
-  CommitResult result = NotCommitted(changes->id, std::move(is_reserved).status());
+  CommitResult result = NotCommitted(txn.id(), std::move(is_reserved).status());
   CleanUp(*cleanup, result);
   return result;
 }
 
-absl::Status TransactionCommitter::FinishStaging(StagedChanges* changes) {
+absl::Status TransactionCommitter::FinishStaging(ActiveTransaction& txn) {
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
     return absl::ResourceExhaustedError(
         "too many committed changes are waiting to be materialized, or kept for old snapshots");
   }
-  REPOTXN_RETURN_IF_ERROR(SettleSpares(*state_, *validator_, *stager_, changes));
-  REPOTXN_RETURN_IF_ERROR(SealWrittenPacks(*stager_, changes));
+  REPOTXN_RETURN_IF_ERROR(SettleSpares(txn));
+  REPOTXN_RETURN_IF_ERROR(SealWrittenPacks(txn));
   // A full disk takes only the commits that are a way out.
-  if (absl::Status room = root_->space()->CheckNotFull();
-      !room.ok() && !OnlyFreesSpace(*state_, changes))
+  if (absl::Status room = root_->space()->CheckNotFull(); !room.ok() && !OnlyFreesSpace(txn))
     return room;
-  REPOTXN_RETURN_IF_ERROR(RenewDroppedTips(*state_, *validator_, *stager_, changes));
+  REPOTXN_RETURN_IF_ERROR(RenewDroppedTips(txn));
   // This comes last, because it judges all that the steps above have added.
-  return ProveNothingIsLost(*state_, *validator_, changes);
+  return ProveNothingIsLost(txn);
 }
 
-absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const StagedChanges& changes,
+absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const ActiveTransaction& txn,
                                                             bool logs_inventories,
                                                             PendingCommit* commit,
                                                             Cleanup* cleanup) {
-  cleanup->id = changes.id;
-  if (ChangesFiles(changes) || payloads_->IsHeld(changes.id))
-    cleanup->payload = payloads_->Of(changes.id);
+  cleanup->id = txn.id();
+  if (ChangesFiles(txn.changes()) || payloads_->IsHeld(txn.id()))
+    cleanup->payload = payloads_->Of(txn.id());
   // The manifest can be large, so it does not live on while the commit waits.
-  REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest,
-                           BuildManifest(*root_, changes, cleanup->payload.get()));
+  REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest, BuildManifest(txn, cleanup->payload.get()));
   EntryLevels levels{.required = wal::FormatLevelOf(manifest)};
   if (logs_inventories && pipeline_->is_replicated()) {
     const bool had_none = manifest.note.inventories.empty();
-    LogNewInventories(changes, *pipeline_, &manifest.note);
+    LogNewInventories(txn.changes(), *pipeline_, &manifest.note);
     levels.has_optional_inventories = had_none && !manifest.note.inventories.empty();
   }
   cleanup->file_bytes = LargeFileBytes(manifest);
-  const absl::Status prepared = Prepare(changes, manifest, &cleanup->payload, commit);
+  const absl::Status prepared = Prepare(txn, manifest, &cleanup->payload, commit);
   // Some skeletons may have been staged even if that has failed.
   for (const wal::CreateRepository& operation : commit->effects.created)
     cleanup->created.push_back(operation.id);
@@ -242,40 +234,41 @@ absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const StagedChanges&
   return levels;
 }
 
-absl::Status TransactionCommitter::CheckEntry(const PendingCommit& commit, StagedChanges* changes) {
+absl::Status TransactionCommitter::CheckEntry(ActiveTransaction& txn, const PendingCommit& commit) {
   REPOTXN_RETURN_IF_ERROR(CheckNotSetAside(commit.effects));
-  REPOTXN_RETURN_IF_ERROR(CheckNoneIsBlocked(*state_, *changes, commit.effects));
-  REPOTXN_RETURN_IF_ERROR(CheckNoneIsReadOnly(*state_, *changes));
-  return YieldToLines(commit, changes);
+  REPOTXN_RETURN_IF_ERROR(CheckNoneIsBlocked(txn, commit.effects));
+  REPOTXN_RETURN_IF_ERROR(CheckNoneIsReadOnly(txn));
+  return YieldToLines(txn, commit);
 }
 
-absl::StatusOr<bool> TransactionCommitter::TakeLsn(const EntryLevels& levels,
-                                                   StagedChanges* changes, PendingCommit* commit) {
-  pipeline_->AwaitPackMerge(commit->effects, changes->limit);
-  ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
+absl::StatusOr<bool> TransactionCommitter::TakeLsn(ActiveTransaction& txn,
+                                                   const EntryLevels& levels,
+                                                   PendingCommit* commit) {
+  pipeline_->AwaitPackMerge(commit->effects, txn.limit());
+  ObjectLooks looks(txn, intents_, commit);
   absl::Status reserved;
   // The critical section only tests whether the looks are still current, and cannot repeat them.
   do {
     REPOTXN_RETURN_IF_ERROR(looks.Take());
-    REPOTXN_RETURN_IF_ERROR(CheckNotDeferred(*changes, commit->effects));
-    REPOTXN_RETURN_IF_ERROR(changes->record->Admit());
+    REPOTXN_RETURN_IF_ERROR(CheckNotDeferred(txn, commit->effects));
+    REPOTXN_RETURN_IF_ERROR(txn.record()->Admit());
     absl::StatusOr<bool> has_levels = pipeline_->RaiseLevelsFor(levels, commit);
     if (!has_levels.value_or(false)) {
-      changes->record->Reopen();
+      txn.record()->Reopen();
       return has_levels;
     }
     reserved = pipeline_->committer()->Reserve(commit);
-    if (!reserved.ok()) changes->record->Reopen();
+    if (!reserved.ok()) txn.record()->Reopen();
   } while (commit->are_looks_outdated());
-  if (!reserved.ok() && commit->lost_on) NoteLoss(*commit, *commit->lost_on, changes);
+  if (!reserved.ok() && commit->lost_on) NoteLoss(txn, *commit, *commit->lost_on);
   REPOTXN_RETURN_IF_ERROR(reserved);
   return true;
 }
 
-absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,
-                                                StagedChanges* changes) {
+absl::Status TransactionCommitter::YieldToLines(ActiveTransaction& txn,
+                                                const PendingCommit& commit) {
   const bool has_slow_writers = !slow_writers_->empty();
-  if (changes->has_turn && (changes->is_attempt || !has_slow_writers)) return absl::OkStatus();
+  if (txn.attempt().has_turn && (txn.is_attempt() || !has_slow_writers)) return absl::OkStatus();
   Claims lines;
   const auto look = [&](const locks::Footprint& footprint) {
     for (locks::IntentQueue::Claim& claim : intents_->Contended(footprint))
@@ -286,90 +279,61 @@ absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,
     if (has_slow_writers) look(RangeLinesPassedBy(part.footprint));
   }
   if (lines.empty()) return absl::OkStatus();
-  if (!changes->has_turn) {
-    changes->lines_to_stand_in = std::move(lines);
-    changes->was_put_off = true;
+  if (!txn.attempt().has_turn) {
+    std::ranges::move(lines, std::back_inserter(txn.attempt().lines));
+    txn.attempt().was_put_off = true;
     return absl::AbortedError("other transactions are queued for a contended key");
   }
   // Outside Run() there is no body to repeat, so the commit itself waits, but only for slow
   // writers.
   const absl::Duration needed = slow_writers_->TimeNeededIn(lines);
   if (needed == absl::ZeroDuration()) return absl::OkStatus();
-  intents_->LineUp(std::move(lines), changes->limit, needed).GiveUp();
-  return changes->limit.Check();
+  intents_->LineUp(std::move(lines), txn.limit(), needed).GiveUp();
+  return txn.limit().Check();
 }
 
 std::optional<absl::Duration> TransactionCommitter::SlowLengthOf(
-    const StagedChanges& changes) const {
-  const absl::Duration length = root_->clock()->Monotonic() - changes.life->begun_at();
+    const ActiveTransaction& txn) const {
+  const absl::Duration length = root_->clock()->Monotonic() - txn.life().begun_at();
   // Work on packs can be repeated later, and must not hold up pushes for its whole length.
-  if (!IsSlowAttempt(length) || changes.life->has_had_long_step()) return std::nullopt;
+  if (!IsSlowAttempt(length) || txn.life().has_had_long_step()) return std::nullopt;
   return length;
 }
 
-void TransactionCommitter::NoteLoss(const PendingCommit& commit, const locks::LockKey& key,
-                                    StagedChanges* changes) const {
-  if (!changes->is_attempt) return;
-  Claims* const lines = &changes->lines_to_stand_in;
-  if (!SlowLengthOf(*changes)) {
+void TransactionCommitter::NoteLoss(ActiveTransaction& txn, const PendingCommit& commit,
+                                    const locks::LockKey& key) const {
+  if (!txn.is_attempt()) return;
+  Claims* const lines = &txn.attempt().lines;
+  if (!SlowLengthOf(txn)) {
     if (auto line = locks::IntentQueue::LineFor(key)) lines->push_back(*std::move(line));
     return;
   }
   AddSlowWritersLine(key, lines);
   // One line was not enough, and there are too few retries to learn the hot keys one by one.
-  if (changes->previous_conflict.ok()) return;
+  if (txn.attempt().previous_conflict.ok()) return;
   for (const PendingCommit::Part& part : commit.parts) {
     for (const locks::Lock& lock : part.footprint.locks()) AddSlowWritersLine(lock.key, lines);
   }
 }
 
-void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
-  if (changes->is_attempt && changes->memo != nullptr && !changes->memo->steps.empty()) {
-    const ActiveCall call(outcomes_, changes);
-    const auto check = [&](const locks::DeclaredReads& reads, wal::Lsn since) -> absl::Status {
-      // The history since the snapshot is gone if the store has ended the attempt.
-      REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-      return validator_->CheckReadsSince(reads, since);
-    };
-    changes->memo->steps.EndAttempt(state_->registry(), changes->snapshot_lsn, check);
-  }
-  changes->has_ended = true;
-  // The caller may have started Git by itself, and the directories are about to go.
-  for (const auto& snapshot : changes->write_snapshots) {
-    for (const RepositoryId& id : snapshot->repositories()) {
-      storage::EndChildrenIn(snapshot->absolute_path(id),
-                             absl::FailedPreconditionError("transaction has ended"));
-    }
-  }
-  changes->life->children()->Release();
-  changes->write_snapshots.clear();
-  if (changes->memo != nullptr && !changes->is_attempt) {
-    changes->memo->pack_holds.clear();
-    changes->memo->pack_claims.clear();
-  }
-  if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
-  // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.
-  if (!changes->is_attempt && !changes->is_detached)
-    outcomes_->live()->Leave(changes->id, outcome_unknown);
-}
-
-absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
+absl::Status TransactionCommitter::Prepare(const ActiveTransaction& txn,
                                            const wal::Manifest& manifest,
                                            std::shared_ptr<TransactionPayload>* payload,
                                            PendingCommit* commit) {
-  commit->snapshot_lsn = changes.snapshot_lsn;
-  commit->limit = changes.limit;
-  REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, changes.reads, payload, commit));
+  commit->snapshot_lsn = txn.snapshot_lsn();
+  commit->limit = txn.limit();
+  REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, txn.reads(), payload, commit));
   const auto content = [&](const wal::PutFile& put) {
-    return changes.repositories.at(put.id).files.at(put.path).content;
+    return txn.changes().repositories.at(put.id).files.at(put.path).content;
   };
   if (absl::Status made = FillEffectsToPublish(manifest, content, &commit->effects); !made.ok()) {
     commit->effects = {};  // The caller cleans up what they name.
     return made;
   }
-  commit->effects.only_merges_packs = std::ranges::all_of(
-      commit->effects.removed_packs,
-      [&](const wal::RemovePack& pack) { return changes.repositories.at(pack.id).merges_packs; });
+  commit->effects.only_merges_packs =
+      std::ranges::all_of(commit->effects.removed_packs, [&](const wal::RemovePack& pack) {
+        return txn.changes().repositories.at(pack.id).merges_packs;
+      });
   commit->effects.history = applier_->history()->Encode(manifest);
   for (const wal::CreateRepository& created : commit->effects.created) {
     if (created.is_adopted()) continue;
@@ -395,21 +359,19 @@ absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects)
   return absl::OkStatus();
 }
 
-absl::Status TransactionCommitter::CheckNotDeferred(const StagedChanges& changes,
+absl::Status TransactionCommitter::CheckNotDeferred(const ActiveTransaction& txn,
                                                     const EntryEffects& effects) {
   // These decide from the directories of a whole fork network which objects are needed.
   const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
   if (!applier_->deferred()->empty() &&
       (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
-    for (const auto& [id, repository] : changes.repositories) {
+    for (const auto& [id, repository] : txn.changes().repositories) {
       std::set<RepositoryId> related;
       if (moves_objects) {
-        REPOTXN_ASSIGN_OR_RETURN(related, state_->BorrowersOf(id, changes.snapshot_lsn));
+        REPOTXN_ASSIGN_OR_RETURN(related, state_->BorrowersOf(id, txn.snapshot_lsn()));
       }
-      absl::Status failure;
-      for (const RepositoryId& pool : state_->ChainOf(id, changes.snapshot_lsn, &failure))
-        related.insert(pool);
-      REPOTXN_RETURN_IF_ERROR(failure);
+      REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
+      related.insert(chain.begin(), chain.end());
       for (const RepositoryId& other : related) {
         if (!applier_->deferred()->Concerns(other)) continue;
         return MarkUnusable(Unusable::kDeferred, absl::UnavailableError(absl::StrCat(
@@ -418,7 +380,7 @@ absl::Status TransactionCommitter::CheckNotDeferred(const StagedChanges& changes
       }
     }
   }
-  if (!moves_objects || applier_->deferred()->generation() == changes.deferred_generation)
+  if (!moves_objects || applier_->deferred()->generation() == txn.deferred_generation())
     return absl::OkStatus();
   return absl::AbortedError("a repository was set aside or restored during the transaction");
 }

@@ -19,22 +19,17 @@
 #include "objects/repack/derived_files.h"
 #include "objects/repack/whole_history.h"
 #include "storage/status_macros.h"
-#include "txn/calls/call_runner.h"
+#include "txn/calls/pack_calls.h"
 #include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/forks/network_staging.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -58,16 +53,16 @@ absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const Stage
 }
 
 // The pool of a network has no refs, so its bitmap is made for those of its members. Any choice of them is correct.
-absl::StatusOr<std::vector<ObjectId>> TipsOfMembers(CommittedState& committed, const StagedChanges& changes,
-                                                    const RepositoryState& pool, const std::vector<std::string>& packs) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(pool.id(), changes.snapshot_lsn));
+absl::StatusOr<std::vector<ObjectId>> TipsOfMembers(const ActiveTransaction& txn, const RepositoryState& pool,
+                                                    const std::vector<std::string>& packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, txn.committed().LinksTo(pool.id(), txn.snapshot_lsn()));
   std::set<ObjectId> all;
   for (const LinkRow& link : links) {
-    const auto member = committed.StateOf(link.member, changes.snapshot_lsn);
-    const auto tips = member.ok() ? AllTips(member->get(), changes.snapshot_lsn) : member.status();
+    const auto member = txn.committed().StateOf(link.member, txn.snapshot_lsn());
+    const auto tips = member.ok() ? AllTips(member->get(), txn.snapshot_lsn()) : member.status();
     if (tips.ok()) all.insert(tips->begin(), tips->end());
   }
-  PacksOf pooled(committed.file_system(), pool, packs);
+  PacksOf pooled(&txn.fs(), pool, packs);
   std::vector<ObjectId> tips;
   for (const ObjectId& tip : all) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_pooled, pooled.Contains(tip));
@@ -76,51 +71,51 @@ absl::StatusOr<std::vector<ObjectId>> TipsOfMembers(CommittedState& committed, c
   return tips;
 }
 
-absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-                                            Transaction& transaction, StagedChanges* changes, StagedRepository* repository) {
+absl::StatusOr<DerivedIndexes> StageIndexes(ActiveTransaction& txn, StagedRepository* repository, PackEffort effort) {
   const RepositoryId& id = repository->id;
   const std::shared_ptr<RepositoryState> live = repository->live;
   // Git would index the committed packs, which this transaction removes or has indexed already.
   if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
-    return IndexesAfter(*committed.file_system(), *repository);
+    return IndexesAfter(txn.fs(), *repository);
   }
   // From here on what is there stays, removed or not. A job needs only the packs that it declares as read.
-  const StagingOptions staging{.keeps_replaced_packs = changes->job == nullptr};
-  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager.StageObjectsOf(changes->id, live, live->format(), staging));
+  const StagingOptions staging{.keeps_replaced_packs = txn.job() == nullptr};
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged, txn.StageObjects(live, live->format(), staging));
   // What was pushed since the transaction began is covered too.
-  REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
+  REPOTXN_RETURN_IF_ERROR(txn.ExtendSnapshot());
   objects::DerivedFilesRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));
-  if (changes->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes->job->Reserve(request.packs, /*is_long=*/true));
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(txn.committed(), *live, txn.snapshot_lsn()));
+  if (txn.job() != nullptr) REPOTXN_RETURN_IF_ERROR(txn.job()->Reserve(request.packs, /*is_long=*/true));
   int64_t count = 0;
-  for (const std::string& pack : request.packs) count += DeltasOf(committed, *live, pack).objects;
-  REPOTXN_RETURN_IF_ERROR(SetRoomAsideForJob(committed, *changes, /*pack_bytes=*/0, count));
+  for (const std::string& pack : request.packs) count += DeltasOf(txn.committed(), *live, pack).objects;
+  REPOTXN_RETURN_IF_ERROR(SetRoomAsideForJob(txn, /*pack_bytes=*/0, count));
   request.format = live->format();
-  request.is_incremental = changes->is_incremental;
-  if (changes->job != nullptr) {
-    request.new_filters_max /= changes->job->filter_terms().divisor;
-    request.completes_filters = changes->job->filter_terms().completes;
+  request.is_incremental = effort.is_incremental;
+  if (txn.job() != nullptr) {
+    request.new_filters_max /= txn.job()->filter_terms().divisor;
+    request.completes_filters = txn.job()->filter_terms().completes;
   }
   request.snapshot = staged->directory();
   request.live = live->directory();
-  request.lock_fd = committed.root().lock_descriptor();
-  request.cancellation = changes->limit.cancellation;
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed, *changes, id));
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, is_network ? TipsOfMembers(committed, *changes, *live, request.packs)
-                                                    : AllTips(live.get(), changes->snapshot_lsn));
+  request.lock_fd = txn.committed().root().lock_descriptor();
+  request.cancellation = txn.limit().cancellation;
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(txn, id));
+  REPOTXN_ASSIGN_OR_RETURN(request.tips,
+                           is_network ? TipsOfMembers(txn, *live, request.packs) : AllTips(live.get(), txn.snapshot_lsn()));
   // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
   repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
   // The indexes describe the committed packs, which depend on the committed links whatever is staged.
-  REPOTXN_RETURN_IF_ERROR(transaction.Alternates(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
-  for (const std::string& pack : request.packs) changes->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
+  REPOTXN_RETURN_IF_ERROR(txn.handle().Alternates(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, txn.committed().AlternatesOf(id, txn.snapshot_lsn()));
+  for (const std::string& pack : request.packs)
+    txn.reads().files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
   bool is_member = false, needs_no_pool = false;
   if (alternates.size() == 1 && objects::Reaches(count, objects::Threshold::kOutgrowingObjects)) {
-    REPOTXN_ASSIGN_OR_RETURN(is_member, IsPoolOfNetwork(committed, *changes, alternates[0]));
-    REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
-      needs_no_pool = is_member && objects::HoldAllCommits(*committed.file_system(), {request.live / objects::kPackDirectory, request.packs},
+    REPOTXN_ASSIGN_OR_RETURN(is_member, IsPoolOfNetwork(txn, alternates[0]));
+    REPOTXN_RETURN_IF_ERROR(txn.RunLongStep([&] {
+      needs_no_pool = is_member && objects::HoldAllCommits(txn.fs(), {request.live / objects::kPackDirectory, request.packs},
                                                            request.tips, request.format, request.cancellation);
-      return changes->limit.Check();
+      return txn.limit().Check();
     }));
   }
   // Git then cannot see the pool, so the indexes name only what the member has itself.
@@ -131,7 +126,7 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   for (const RepositoryId& pool : alternates) {
     request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
   }
-  const auto shallow = transaction.ReadFile(id, "shallow");
+  const auto shallow = txn.handle().ReadFile(id, "shallow");
   if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
   const bool may_be_whole = !repository->alternates && (!shallow.ok() || shallow->content.empty());
   // Once its refs lead into the pool, only a repack can make a new bitmap possible. The old one stays valid.
@@ -143,34 +138,29 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   // The refs of all members may have moved on to commits of their own.
   request.has_bitmap_of_all_commits = is_network;
   request.has_bitmap = is_whole && (is_network || !request.tips.empty());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, txn.committed().LinksTo(id, txn.snapshot_lsn()));
   // The unreachable commits of a member may have their parents in the pool.
   request.has_all_commits =
       !needs_no_pool && std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
 
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
-                           objects::ListDerivedFiles(*committed.file_system(), request.live));
-  DeclareDerivedRead(changes, id, objects::kCommitGraph, before);
-  DeclareDerivedRead(changes, id, objects::kMultiPackIndex, before);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before, objects::ListDerivedFiles(txn.fs(), request.live));
+  DeclareDerivedRead(&txn.changes(), id, objects::kCommitGraph, before);
+  DeclareDerivedRead(&txn.changes(), id, objects::kMultiPackIndex, before);
   for (const std::string& pack : request.packs) {
     // Git copies the ids into the multi-pack-index without checking them.
-    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*committed.file_system(), request.live / "objects/pack", pack,
-                                                    objects::PathKind::kPackIndex));
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(txn.fs(), request.live / "objects/pack", pack, objects::PathKind::kPackIndex));
   }
-  const auto list_loose = [&] {
-    return objects::ListLooseObjects(*committed.file_system(), request.live / "objects", live->format());
-  };
+  const auto list_loose = [&] { return objects::ListLooseObjects(txn.fs(), request.live / "objects", live->format()); };
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, list_loose());
-  auto files = validator.RunLongStep(changes,
-                                       [&] { return objects::WriteDerivedFiles(*committed.file_system(), request); });
+  auto files = txn.RunLongStep([&] { return objects::WriteDerivedFiles(txn.fs(), request); });
   if (absl::IsDataLoss(files.status())) {
     // Nothing is missing when what Git looked for lay loose, and is packed now.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
     if (now != loose) return LostToPackChange("loose objects were packed concurrently", id);
   }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, files.status()));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(txn, id, files.status()));
   const objects::DerivedFiles& written = *files;
-  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(stager, changes, repository, written));
+  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(txn, repository, written));
   DerivedIndexes indexes;
   indexes.has_commit_graph = written.has_commit_graph;
   indexes.has_multi_pack_index = written.has_multi_pack_index;
@@ -181,18 +171,16 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
 }
 
 }  // namespace
-absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<DerivedIndexes> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    const std::shared_ptr<RepositoryState> live = repository->live;
-    if (live == nullptr) return CreatedInSameTransaction();
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
-    auto indexes = StageIndexes(*state_, *validator_, *stager_, *this, changes_.get(), repository);
-    // A purge on demand does not wait, and may have taken the directory away during the call.
-    if (!indexes.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-    return indexes;
+
+absl::StatusOr<DerivedIndexes> WriteIndexesWith(ActiveTransaction& txn, const RepositoryId& id, PackEffort effort) {
+  return RunPackCall(txn, id, [&](StagedRepository* repository) -> absl::StatusOr<DerivedIndexes> {
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, id));
+    return StageIndexes(txn, repository, effort);
   });
+}
+
+absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
+  return WriteIndexesWith(*active_, id, {});
 }
 
 }  // namespace repotxn::txn

@@ -6,16 +6,11 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
-#include "txn/calls/call_runner.h"
 #include "txn/calls/empty_key_ranges.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_internal.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
+#include "txn/staging/active_transaction.h"
 #include "wal/format/reserved_keys.h"
 
 namespace repotxn::txn {
@@ -31,11 +26,11 @@ struct Place {
   std::string Of(absl::string_view key) const { return absl::StrCat(prefix, key); }
 };
 
-absl::StatusOr<Place> PlaceOf(CommittedState& committed, const KeySpace& space, StagedChanges* changes) {
+absl::StatusOr<Place> PlaceOf(ActiveTransaction& txn, const KeySpace& space) {
   if (!space.repository) return Place{space.partition, std::string(kKeyPrefixOfPartition)};
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(committed, changes, *space.repository));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, txn.Touch(*space.repository));
   // The repository's root: its keys go with it.
-  changes->reads.files.push_back({*space.repository, ""});
+  txn.reads().files.push_back({*space.repository, ""});
   return Place{repository->live != nullptr ? repository->live->partition() : repository->created->partition,
                KeyPrefixOfRepository(*space.repository)};
 }
@@ -83,19 +78,19 @@ class StoredKeys {
 };
 
 // The first `limit` keys in [from, to) as the transaction sees them.
-absl::StatusOr<KeyRows> MergeKeys(CommittedState& committed, const StagedChanges* changes, const Place& place,
-                                  const std::string& from, const std::string& to, size_t limit) {
-  const EmptyKeyRanges* const empty = changes->memo != nullptr ? changes->memo->empty_keys.get() : nullptr;
-  StoredKeys stored(committed.rows(), place, changes->snapshot_lsn, limit);
+absl::StatusOr<KeyRows> MergeKeys(const ActiveTransaction& txn, const Place& place, const std::string& from, const std::string& to,
+                                  size_t limit) {
+  const EmptyKeyRanges* const empty = txn.changes().empty_keys.get();
+  StoredKeys stored(txn.committed().rows(), place, txn.snapshot_lsn(), limit);
   const EmptyKeyRanges::Key end{place.partition, to};
   KeyRows rows;
   for (EmptyKeyRanges::Key at{place.partition, from}; rows.size() < limit; at.second.push_back('\0')) {
     if (empty != nullptr) at = empty->Skip(at);
     if (at >= end) break;
     REPOTXN_ASSIGN_OR_RETURN(Row* const row, stored.Seek(at.second));
-    const auto staged = changes->keys.lower_bound(at);
+    const auto staged = txn.changes().keys.lower_bound(at);
     at.second = row != nullptr ? row->key : to;
-    const bool is_staged = staged != changes->keys.end() && staged->first <= at;
+    const bool is_staged = staged != txn.changes().keys.end() && staged->first <= at;
     if (is_staged) at = staged->first;
     if (at >= end) break;
     std::optional<std::string> value = is_staged ? staged->second : std::move(row->value);
@@ -108,62 +103,55 @@ absl::StatusOr<KeyRows> MergeKeys(CommittedState& committed, const StagedChanges
 
 absl::StatusOr<std::optional<std::string>> Transaction::GetKey(const KeySpace& space,
                                                                absl::string_view key) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::optional<std::string>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::optional<std::string>> {
     REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*active_, space));
     const std::string name = place.Of(key);
-    const auto staged = changes_->keys.find({place.partition, name});
-    if (staged != changes_->keys.end()) {
-      ++changes_->reads_of_staged;
+    const auto staged = active_->changes().keys.find({place.partition, name});
+    if (staged != active_->changes().keys.end()) {
+      ++active_->changes().reads_of_staged;
       return staged->second;
     }
-    changes_->reads.keys.push_back({place.partition, name});
+    active_->reads().keys.push_back({place.partition, name});
     REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row,
-                             state_->rows()->Get(KeyOfKeySpace(place.partition, name), changes_->snapshot_lsn));
+                             active_->committed().rows()->Get(KeyOfKeySpace(place.partition, name), active_->snapshot_lsn()));
     return row ? std::optional<std::string>(std::move(row->value)) : std::nullopt;
   });
 }
 
 absl::Status Transaction::PutKey(const KeySpace& space, absl::string_view key, absl::string_view value) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckKey(key));
     if (value.size() > kValueBytesMax) return absl::InvalidArgumentError("value is larger than 1 MiB");
-    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-    changes_->keys[{place.partition, place.Of(key)}] = std::string(value.data(), value.size());
-    if (changes_->memo != nullptr && changes_->memo->empty_keys != nullptr) {
-      changes_->memo->empty_keys->Remove({place.partition, place.Of(key)});
-    }
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*active_, space));
+    active_->changes().keys[{place.partition, place.Of(key)}] = std::string(value.data(), value.size());
+    if (const auto& empty = active_->changes().empty_keys) empty->Remove({place.partition, place.Of(key)});
     return absl::OkStatus();
   });
 }
 
 absl::Status Transaction::DeleteKey(const KeySpace& space, absl::string_view key) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
-    changes_->keys[{place.partition, place.Of(key)}] = std::nullopt;
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*active_, space));
+    active_->changes().keys[{place.partition, place.Of(key)}] = std::nullopt;
     return absl::OkStatus();
   });
 }
 
 absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::ScanKeys(
     const KeySpace& space, absl::string_view first, absl::string_view end, int limit) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<std::pair<std::string, std::string>>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::vector<std::pair<std::string, std::string>>> {
     if (limit <= 0) {
       return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
     }
-    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
+    REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*active_, space));
     const std::string from = place.Of(first);
     const std::string to = end.empty() ? storage::PrefixEnd(place.prefix) : place.Of(end);
-    REPOTXN_ASSIGN_OR_RETURN(KeyRows rows, MergeKeys(*state_, changes_.get(), place, from, to, static_cast<size_t>(limit)));
+    REPOTXN_ASSIGN_OR_RETURN(KeyRows rows, MergeKeys(*active_, place, from, to, static_cast<size_t>(limit)));
     // Only its own deletions can make a transaction pass over the same keys again and again.
-    if (!changes_->keys.empty()) {
-      if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
-      std::shared_ptr<EmptyKeyRanges>& empty = changes_->memo->empty_keys;
+    if (!active_->changes().keys.empty()) {
+      std::shared_ptr<EmptyKeyRanges>& empty = active_->changes().empty_keys;
       if (empty == nullptr) empty = std::make_shared<EmptyKeyRanges>();
       std::string gap = from;
       for (const auto& [key, value] : rows) {
@@ -178,7 +166,7 @@ absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::Sc
       read_end = place.Of(rows.back().first);
       read_end.push_back('\0');
     }
-    changes_->reads.key_ranges.push_back({place.partition, from, std::move(read_end)});
+    active_->reads().key_ranges.push_back({place.partition, from, std::move(read_end)});
     return rows;
   });
 }

@@ -15,9 +15,7 @@
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/calls/answer_check.h"
-#include "txn/calls/call_runner.h"
 #include "txn/commit/conflict_reporter.h"
-#include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {
 namespace {
@@ -37,6 +35,12 @@ absl::Status CheckGivenRequestId(absl::string_view request_id) {
   return OutcomeTable::CheckRequestId(request_id);
 }
 
+// Returns `refusal`, which ends the transaction and so becomes the answer, as a call would.
+absl::Status ReportRefusal(ActiveTransaction& txn, const absl::Status& refusal) {
+  return txn.Call(
+      [&](const ActiveCall& call) { return txn.ConfirmRefusal(refusal, call.HoldsSnapshot()); });
+}
+
 }  // namespace
 
 TransactionManager::TransactionManager(StoreRoot* root, CommittedState* state,
@@ -45,13 +49,11 @@ TransactionManager::TransactionManager(StoreRoot* root, CommittedState* state,
                                        std::function<void()> wake_background)
     : root_(root),
       state_(state),
-      applier_(applier),
       pipeline_(pipeline),
       outcomes_(outcomes),
-      validator_(root, state, pipeline),
       stager_(root, state, payloads, applier->snapshots()),
-      committer_(root, state, applier, payloads, pipeline, outcomes, &validator_, &stager_,
-                 &intents_, &slow_writers_, std::move(wake_background)) {}
+      context_{state, applier, pipeline, outcomes, &stager_},
+      committer_(root, context_, payloads, &intents_, &slow_writers_, std::move(wake_background)) {}
 
 storage::WaitLimit TransactionManager::LimitOf(const BeginOptions& options) const {
   return storage::WaitLimit{root_->clock(), options.deadline, options.cancellation};
@@ -79,35 +81,31 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(const Begi
           "cannot reach the requested LSN: this node has stopped applying entries");
     }
   }
-  auto changes = std::make_unique<StagedChanges>();
-  changes->freshness = is_attempt ? run->freshness : FreshnessFor(options);
-  changes->deferred_generation = applier_->deferred()->generation();
-  changes->id =
-      options.transaction_id.IsZero() ? outcomes_->NewTransactionId() : options.transaction_id;
-  changes->access = options.access;
-  changes->limit = LimitOf(options);
-  changes->request_id = options.request_id;
-  changes->is_attempt = is_attempt;
-  changes->is_id_given = !is_attempt && !options.transaction_id.IsZero();
+  ActiveTransaction::Identity identity{
+      .id = options.transaction_id,
+      .access = options.access,
+      .limit = LimitOf(options),
+      .is_attempt = is_attempt,
+      .is_id_given = !is_attempt && !options.transaction_id.IsZero(),
+      .freshness = is_attempt ? run->freshness : FreshnessFor(options)};
+  if (identity.id.IsZero()) identity.id = outcomes_->NewTransactionId();
   const absl::Duration now = root_->clock()->Monotonic();
-  changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now, changes->limit);
-  changes->record = is_attempt ? run->record : std::make_shared<TransactionRecord>(now);
-  if (!is_attempt) {
+  identity.record = is_attempt ? run->record : std::make_shared<TransactionRecord>(now);
+  if (!is_attempt)
     REPOTXN_RETURN_IF_ERROR(
-        outcomes_->live()->Enter(changes->id, options.request_id, &changes->record));
-  }
-  changes->record->SetReadOnly(options.access == Access::kReadOnly);
-  changes->first_snapshot_lsn = changes->snapshot_lsn =
-      state_->registry()->Open(changes->life.get());
+        outcomes_->live()->Enter(identity.id, options.request_id, &identity.record));
+  identity.record->SetReadOnly(options.access == Access::kReadOnly);
   std::unique_ptr<Transaction> transaction(new Transaction(
-      state_, applier_, outcomes_, &validator_, &stager_, &committer_, std::move(changes)));
+      &committer_, std::make_unique<ActiveTransaction>(context_, std::move(identity), now)));
+  ActiveTransaction& txn = ActiveTransaction::Of(*transaction);
+  txn.changes().request_id = options.request_id;
   // An abort marks the record and then looks for the snapshot, so one of the two sees the other.
-  REPOTXN_RETURN_IF_ERROR(transaction->changes_->record->CheckNotAborted());
-  if (!is_attempt && !options.transaction_id.IsZero())
+  REPOTXN_RETURN_IF_ERROR(txn.record()->CheckNotAborted());
+  if (txn.is_id_given())
     REPOTXN_RETURN_IF_ERROR(outcomes_->CheckIdIsUnused(options.transaction_id));
   for (const RepositoryPath& path : options.repositories) {
     const absl::Status opened = transaction->OpenRepository(path).status();
-    if (!opened.ok()) return ReportRefusal(*transaction, opened);
+    if (!opened.ok()) return ReportRefusal(txn, opened);
   }
   return transaction;
 }
@@ -152,9 +150,11 @@ CommitResult TransactionManager::RunWithRetries(
   };
   if (!result.status.ok()) return refused(/*holds_id=*/false);
   const auto leave = absl::MakeCleanup([&] {
-    if (!call.is_detached) {
-      outcomes_->live()->Leave(call.begin.transaction_id, call.is_unknown);
-    }
+    // The body may throw after its own Commit(), and Run() must still not report that as undone.
+    const std::optional<CommitResult>& last = call.attempt.result;
+    if (!call.attempt.is_detached)
+      outcomes_->live()->Leave(call.begin.transaction_id,
+                               last && last->outcome == CommitOutcome::kUnknown);
   });
   absl::Duration backoff = kFirstBackoff;
   call.retries_left = options.retries_max;
@@ -162,7 +162,6 @@ CommitResult TransactionManager::RunWithRetries(
     call.is_retry = attempt > 1;
     result = RunAttempt(&call, body);
     result.attempts = attempt;
-    call.is_unknown = result.outcome == CommitOutcome::kUnknown;
     if (!call.has_run_body && !result.committed() && !absl::IsAborted(result.status))
       return refused(/*holds_id=*/true);
     if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status))
@@ -172,22 +171,20 @@ CommitResult TransactionManager::RunWithRetries(
       result.status = std::move(aborted);
       return result;
     }
-    if (call.memo != nullptr && !call.memo->steps.allows_retry())
-      return OutcomeOfWinner(call, result).value_or(result);
+    if (!call.attempt.steps.allows_retry()) return OutcomeOfWinner(call, result).value_or(result);
     // Standing in line costs no retry: it is done at most once between two conflicts.
-    if (!call.was_put_off) {
+    if (!call.attempt.was_put_off) {
       if (call.retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
         if (auto first = OutcomeOfWinner(call, result)) return *std::move(first);
         retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
         ExplainLastConflict(call, &result.status);
         return result;
       }
-      call.previous_conflict = result.status;
+      call.attempt.previous_conflict = result.status;
       retries_.fetch_add(1, std::memory_order_relaxed);
     }
-    if (call.memo != nullptr) call.memo->empty_keys.reset();
     AwaitRetry(&call, result, backoff);
-    if (!call.was_put_off) backoff = std::min(2 * backoff, kBackoffMax);
+    if (!call.attempt.was_put_off) backoff = std::min(2 * backoff, kBackoffMax);
     if (absl::Status over = call.limit.Check(); !over.ok()) {
       result.status = std::move(over);
       return result;
@@ -196,10 +193,10 @@ CommitResult TransactionManager::RunWithRetries(
 }
 
 void TransactionManager::ExplainLastConflict(const RunCall& call, absl::Status* lost) {
-  if (call.memo == nullptr || !call.memo->unexplained || storage::HasHostText(*lost)) return;
+  if (!call.attempt.unexplained || storage::HasHostText(*lost)) return;
   // The body may have returned another abort than the one that it got.
   const auto detail = locks::ConflictDetailOf(*lost);
-  const ConflictLog::Entry& conflict = *call.memo->unexplained;
+  const ConflictLog::Entry& conflict = *call.attempt.unexplained;
   if (detail && detail->rule == conflict.result.rule &&
       detail->conflicting_lsn == conflict.result.conflicting_lsn) {
     *lost = ConflictReporter(state_, pipeline_).Explain(*lost, conflict);
@@ -213,17 +210,18 @@ void TransactionManager::AwaitRetry(RunCall* call, const CommitResult& lost,
   call->notice.reset();
   if (const auto conflict = locks::ConflictDetailOf(lost.status))
     pipeline_->AwaitWinner(conflict->conflicting_lsn, call->limit);
-  if (root_->options().intent_queue && !call->is_impatient && !call->lines.empty()) {
+  if (root_->options().intent_queue && !call->is_impatient && !call->attempt.lines.empty()) {
     if (AwaitTurn(call)) return;
     call->is_impatient = true;
   }
-  if (!call->was_put_off) Pause(backoff, call->limit);
+  if (!call->attempt.was_put_off) Pause(backoff, call->limit);
 }
 
 bool TransactionManager::AwaitTurn(RunCall* call) {
-  const absl::Duration patience = kLinePatience + slow_writers_.TimeNeededIn(call->lines);
-  if (call->slow_length) call->notice.emplace(&slow_writers_, call->lines, *call->slow_length);
-  call->turn = intents_.LineUp(call->lines, call->limit, patience);
+  const absl::Duration patience = kLinePatience + slow_writers_.TimeNeededIn(call->attempt.lines);
+  if (call->slow_length)
+    call->notice.emplace(&slow_writers_, call->attempt.lines, *call->slow_length);
+  call->turn = intents_.LineUp(call->attempt.lines, call->limit, patience);
   if (!call->turn.is_held()) {
     call->notice.reset();
     return false;
@@ -239,16 +237,16 @@ bool TransactionManager::AwaitTurn(RunCall* call) {
   return true;
 }
 
-void TransactionManager::NoteLossInBody(const absl::Status& lost, StagedChanges* changes) {
+void TransactionManager::NoteLossInBody(ActiveTransaction& txn, const absl::Status& lost) {
   const auto conflict = locks::ConflictDetailOf(lost);
-  if (!conflict || !committer_.SlowLengthOf(*changes)) return;
-  const ActiveCall call(outcomes_, changes);
+  if (!conflict || !committer_.SlowLengthOf(txn)) return;
+  const ActiveCall call(txn);
   PendingCommit check;
-  if (!call.CheckOpen().ok() || !validator_.DeriveFootprint(*changes, &check).ok()) return;
+  if (!call.CheckOpen().ok() || !txn.DeriveFootprint(&check).ok()) return;
   for (const PendingCommit::Part& part : check.parts) {
     for (const locks::Lock& lock : part.footprint.locks()) {
       if (lock.key.ToString() != conflict->key) continue;
-      return committer_.NoteLoss(check, lock.key, changes);
+      return committer_.NoteLoss(txn, check, lock.key);
     }
   }
 }
@@ -257,55 +255,45 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
                                             absl::FunctionRef<absl::Status(Transaction&)> body) {
   CommitResult result;
   result.transaction_id = call->begin.transaction_id;
-  call->was_put_off = false;
+  Attempt& attempt = call->attempt;
+  REPOTXN_DCHECK(!attempt.is_detached);
+  attempt.result.reset();
+  attempt.was_put_off = false;
+  attempt.has_retry = call->retries_left != 0;
+  attempt.has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
+  if (REPOTXN_PLANT("check.run_once")) attempt.steps = RecordedSteps();
   auto transaction = Open(call->begin, call);
   result.status = transaction.status();
   if (!result.status.ok()) return result;
-  StagedChanges* const changes = (*transaction)->changes_.get();
-  changes->previous_conflict = call->previous_conflict;
-  if (!REPOTXN_PLANT("check.run_once")) changes->memo = call->memo;
-  if (changes->memo != nullptr) {
-    changes->memo->steps.BeginAttempt(
-        std::bind_front(&TransactionValidator::CheckReadsSince, &validator_), &changes->reads);
-  }
-  changes->has_retry = call->retries_left != 0;
-  changes->has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
+  ActiveTransaction& txn = ActiveTransaction::Of(**transaction);
+  // Only now, because an attempt that fails to open must leave the recorded steps unchecked.
+  txn.Resume(&attempt);
   // What the body expects may not hold any more because the request was committed: that comes
   // first.
-  auto recorded = outcomes_->RecordedRequest(call->begin.request_id, changes->snapshot_lsn);
+  auto recorded = outcomes_->RecordedRequest(call->begin.request_id, txn.snapshot_lsn());
   if (recorded.ok() && *recorded) return AsRepeat(**std::move(recorded));
   result.status = recorded.status();
   // Before each retry too: another node may have owned the log, and fenced the id, in between.
   if (call->is_id_given || call->is_retry)
-    result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
+    result.status.Update(outcomes_->CheckIdIsUnused(txn.id(), call->is_retry));
   if (!result.status.ok()) return result;
   call->has_run_body = true;
   {
-    storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(changes->life->children());
-    // The body may throw after its own Commit(), and Run() must still not report that as undone.
-    const auto after_body = absl::MakeCleanup([&] {
-      storage::ChildScope::MakeCurrent(outer);
-      call->is_detached = changes->is_detached;
-      call->is_unknown = changes->result && changes->result->outcome == CommitOutcome::kUnknown;
-    });
+    storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(txn.life().children());
+    const absl::Cleanup after_body = [outer] { storage::ChildScope::MakeCurrent(outer); };
     result.status = body(**transaction);
   }
   // If the body called Commit(), that outcome stands whatever the body returned.
-  if (result.status.ok() || changes->result) {
-    result = changes->result ? *changes->result : (*transaction)->Commit();
+  if (result.status.ok() || attempt.result) {
+    result = attempt.result ? *attempt.result : (*transaction)->Commit();
   } else {
-    const absl::Status lost = CheckWriteSnapshotsAreWhole(*changes);
+    const absl::Status lost = CheckWriteSnapshotsAreWhole(txn);
     if (!lost.ok() && !absl::IsAborted(result.status)) result.status = lost;
     // The store's own bodies also stage changes without a call of the transaction.
-    result.status = ReportRefusal(**transaction, result.status);
-    NoteLossInBody(result.status, changes);
+    result.status = ReportRefusal(txn, result.status);
+    NoteLossInBody(txn, result.status);
   }
-  if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(*changes);
-  call->memo = changes->memo;
-  call->is_detached = changes->is_detached;
-  call->was_put_off = changes->was_put_off;
-  call->lines.insert(call->lines.end(), changes->lines_to_stand_in.begin(),
-                     changes->lines_to_stand_in.end());
+  if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(txn);
   return result;
 }
 
@@ -323,17 +311,17 @@ void TransactionManager::Pause(absl::Duration backoff, const storage::WaitLimit&
 
 absl::Status TransactionManager::RecordRequest(absl::string_view request_id, bool is_fence) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, Begin(BeginOptions()));
-  StagedChanges* const changes = transaction->changes_.get();
+  ActiveTransaction& txn = ActiveTransaction::Of(*transaction);
   // It may have been recorded since the caller looked: this look is at the entry's own snapshot.
   REPOTXN_ASSIGN_OR_RETURN(const auto recorded,
-                           outcomes_->RecordedRequest(request_id, changes->snapshot_lsn));
+                           outcomes_->RecordedRequest(request_id, txn.snapshot_lsn()));
   if (recorded) return absl::AbortedError("request id was recorded concurrently");
-  changes->request_id = std::string(request_id.data(), request_id.size());
-  changes->fences_request = is_fence;
+  txn.changes().request_id = std::string(request_id.data(), request_id.size());
+  txn.changes().fences_request = is_fence;
   transaction->SetActor("repotxn", "");
   absl::Status status = transaction->Commit().status;
   if (const auto conflict = locks::ConflictDetailOf(status))
-    pipeline_->AwaitWinner(conflict->conflicting_lsn, changes->limit);
+    pipeline_->AwaitWinner(conflict->conflicting_lsn, txn.limit());
   return status;
 }
 
@@ -347,26 +335,6 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
                                                   absl::Time issued_at) {
   return outcomes_->OutcomeOfRequest(request_id, issued_at,
                                      std::bind_front(&TransactionManager::RecordRequest, this));
-}
-
-absl::Status TransactionManager::ReportError(Transaction& transaction, const absl::Status& error) {
-  return transaction.Call([&error](const ActiveCall&) { return error; });
-}
-
-absl::Status TransactionManager::ReportRefusal(Transaction& transaction,
-                                               const absl::Status& refusal) {
-  const StagedChanges& changes = *transaction.changes_;
-  return transaction.Call([&](const ActiveCall& call) {
-    return ConfirmRefusal(refusal, validator_, changes, HoldsSnapshot(call, changes));
-  });
-}
-
-absl::Status TransactionManager::CheckOpen(Transaction& transaction) {
-  return transaction.Call([](const ActiveCall& call) { return call.CheckOpen(); });
-}
-
-absl::Status TransactionManager::CheckWritable(Transaction& transaction) {
-  return transaction.Call([](const ActiveCall& call) { return call.CheckWritable(); });
 }
 
 void TransactionManager::AddTo(StoreMetrics* metrics) const {

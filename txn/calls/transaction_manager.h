@@ -7,19 +7,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/calls/transaction_committer.h"
-#include "txn/commit/commit_pipeline.h"
-#include "txn/commit/outcome_table.h"
 #include "txn/commit/slow_writers.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {
@@ -37,15 +31,6 @@ class TransactionManager {
   CommitResult OutcomeOf(const TransactionId& id);
   CommitResult OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at);
 
-  // For maintenance work that stages operations which Transaction does not offer.
-  static StagedChanges* ChangesOf(Transaction& transaction) { return transaction.changes_.get(); }
-  static CommittedState* StateOf(Transaction& transaction) { return transaction.state_; }
-  // Returns `error` as a call of the transaction would, for work that was done on it from outside.
-  static absl::Status ReportError(Transaction& transaction, const absl::Status& error);
-  // Fails as a call of the transaction would: once it has ended, or the store is closed.
-  static absl::Status CheckOpen(Transaction& transaction);
-  // Fails as a call that stages a change would.
-  static absl::Status CheckWritable(Transaction& transaction);
   CommitPipeline* pipeline() { return pipeline_; }
   ObjectStager* stager() { return &stager_; }
   void AddTo(StoreMetrics* metrics) const;
@@ -56,22 +41,16 @@ class TransactionManager {
     BeginOptions begin;
     storage::WaitLimit limit;
     std::shared_ptr<TransactionRecord> record;
-    std::shared_ptr<RunMemo> memo;
     std::shared_ptr<RequestFreshness> freshness;
-    absl::Status previous_conflict;
-    bool is_detached = false;
-    bool is_unknown = false;  // The outcome of the last commit.
+    Attempt attempt;
     bool is_id_given = false;
     bool is_retry = false;
     int retries_left = 0;
     bool has_run_body = false;
-    // The contended keys to queue on, and the turn that was granted.
-    Claims lines;
     std::optional<absl::Duration> slow_length;  // Of the last attempt, if it was slow.
     std::optional<SlowWriters::Notice> notice;
-    locks::IntentQueue::Turn turn;
-    bool was_put_off = false;   // The last attempt yielded to queued writers.
-    bool is_impatient = false;  // A wait timed out, so later attempts do not queue.
+    locks::IntentQueue::Turn turn;  // For the lines of `attempt`.
+    bool is_impatient = false;      // A wait timed out, so later attempts do not queue.
   };
 
   // `run` is null except for the attempts of Run(), which registers and releases their id.
@@ -79,15 +58,13 @@ class TransactionManager {
   CommitResult RunWithRetries(const RunOptions& options, RunCall& call,
                               absl::FunctionRef<absl::Status(Transaction&)> body);
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
-  // ReportError() for an error that ends the transaction, and so becomes the answer.
-  absl::Status ReportRefusal(Transaction& transaction, const absl::Status& refusal);
   // The winner over a last attempt may be another call of the same request. Returns its outcome
   // then.
   std::optional<CommitResult> OutcomeOfWinner(const RunCall& call, const CommitResult& lost);
   // Explains the conflict of an attempt that was to be retried, but has turned out to be the last.
   void ExplainLastConflict(const RunCall& call, absl::Status* lost);
   // For a slow body that has returned the conflict `lost` of Extend() or a similar call.
-  void NoteLossInBody(const absl::Status& lost, StagedChanges* changes);
+  void NoteLossInBody(ActiveTransaction& txn, const absl::Status& lost);
   // Waits for the conflicting commit, then for a turn in the intent queue or for the backoff.
   void AwaitRetry(RunCall* call, const CommitResult& lost, absl::Duration backoff);
   // Returns whether the call has got a turn.
@@ -101,13 +78,12 @@ class TransactionManager {
 
   StoreRoot* const root_;
   CommittedState* const state_;
-  EntryApplier* const applier_;
   CommitPipeline* const pipeline_;
   OutcomeTable* const outcomes_;
   locks::IntentQueue intents_;
   SlowWriters slow_writers_;
-  TransactionValidator validator_;
   ObjectStager stager_;
+  const TransactionContext context_;
   TransactionCommitter committer_;
   std::atomic<int64_t> retries_{0};
   std::atomic<int64_t> retries_exhausted_{0};

@@ -9,7 +9,6 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/id_file.h"
 #include "objects/error_detail.h"
@@ -28,25 +27,20 @@
 #include "objects/repack/path_hints.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/calls/call_runner.h"
+#include "txn/calls/pack_calls.h"
 #include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/forks/linked_objects.h"
 #include "txn/forks/spare_objects.h"
 #include "txn/format/layout.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -90,17 +84,17 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
 
 // The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
 // replicate, and leaves out those of a multi-pack-index that is worth keeping.
-absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const RepositoryState& live, std::vector<std::string> names,
-                                        bool all, bool may_be_long, const StagedChanges& changes, int64_t bytes_max = INT64_MAX) {
-  storage::FileSystem& fs = *committed.file_system();
-  const bool is_incremental = changes.is_incremental;
+absl::StatusOr<ChosenPacks> ChoosePacks(const ActiveTransaction& txn, const RepositoryState& live, std::vector<std::string> names,
+                                        bool all, bool may_be_long, PackEffort effort, int64_t bytes_max = INT64_MAX) {
+  storage::FileSystem& fs = txn.fs();
   std::vector<std::string> indexed;
-  if (is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
+  if (effort.is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
   REPOTXN_RETURN_IF_ERROR(LeaveOutKept(fs, live.directory() / objects::kPackDirectory, &names));
-  if (changes.job != nullptr && !all) {
+  if (txn.job() != nullptr && !all) {
     // In this order, because a job gives up its packs only after it has removed them.
-    const std::set<std::string> reserved = changes.job->ReservedByOthers();
-    std::erase_if(names, [&](const auto& name) { return reserved.contains(name) || committed.condemned().Contains(live.id(), name); });
+    const std::set<std::string> reserved = txn.job()->ReservedByOthers();
+    std::erase_if(
+        names, [&](const auto& name) { return reserved.contains(name) || txn.committed().condemned().Contains(live.id(), name); });
   }
   std::vector<objects::PackSize> sizes;
   absl::flat_hash_map<std::string, std::pair<int64_t, int64_t>> objects_and_bytes;
@@ -113,11 +107,14 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
       REPOTXN_ASSIGN_OR_RETURN(
           pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
     }
-    if (may_be_long || !objects::Reaches(pack->size(), Threshold::kTieredPackBytes)) sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+    if (may_be_long || !objects::Reaches(pack->size(), Threshold::kTieredPackBytes))
+      sizes.push_back({name, effort.is_incremental ? pack->size() : pack->count()});
     objects_and_bytes[name] = {pack->count(), pack->size()};
   }
-  const auto is_searched = [&](const std::string& name) { return RecordedOrigin(committed, live, name) == PackOrigin::kSearched; };
-  if (is_incremental && !all) {
+  const auto is_searched = [&](const std::string& name) {
+    return RecordedOrigin(txn.committed(), live, name) == PackOrigin::kSearched;
+  };
+  if (effort.is_incremental && !all) {
     std::ranges::stable_sort(sizes, std::greater(), [&](const objects::PackSize& pack) { return objects_and_bytes[pack.name].second; });
     int64_t left = 0;
     std::vector<objects::PackSize> searched, others;
@@ -125,7 +122,7 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
       if (!is_searched(pack.name)) {
         others.push_back(std::move(pack));
       } else if (objects::Reaches(++left, Threshold::kMergedSearchedPacks)) {
-        (changes.is_in_flood ? others : searched).push_back(std::move(pack));
+        (effort.is_in_flood ? others : searched).push_back(std::move(pack));
       }
     }
     // A pack of both kinds would be searched whole, so the kind with fewer packs waits for the next merge.
@@ -138,8 +135,9 @@ absl::StatusOr<ChosenPacks> ChoosePacks(CommittedState& committed, const Reposit
   }
   ChosenPacks chosen{std::move(names)};
   if (!all) {
-    chosen.names = changes.is_in_flood ? objects::PacksToMergeInFlood(sizes, kPackGrowth, objects::SizeAt(Threshold::kTieredPackBytes), kPacksInTier)
-                                       : objects::PacksToMerge(sizes, kPackGrowth);
+    chosen.names = effort.is_in_flood ? objects::PacksToMergeInFlood(sizes, kPackGrowth,
+                                                                     objects::SizeAt(Threshold::kTieredPackBytes), kPacksInTier)
+                                      : objects::PacksToMerge(sizes, kPackGrowth);
   }
   for (const std::string& name : chosen.names) {
     chosen.objects += objects_and_bytes[name].first;
@@ -166,14 +164,14 @@ bool WouldBloatClones(CommittedState& committed, const RepositoryState& live, co
          others.objects > kSearchedPerUnsearchedMax * joined.objects && input.can_be_searched();
 }
 
-absl::Status SetRoomAsideForMerge(CommittedState& committed, const StagedChanges& changes, const RepositoryState& live,
-                                  const ChosenPacks& input, const std::vector<ObjectId>& loose) {
+absl::Status SetRoomAsideForMerge(const ActiveTransaction& txn, const RepositoryState& live, const ChosenPacks& input,
+                                  const std::vector<ObjectId>& loose) {
   int64_t bytes = input.bytes;
   for (const ObjectId& oid : loose) {
-    const auto file = committed.file_system()->Stat(live.directory() / "objects" / objects::LooseObjectName(oid));
+    const auto file = txn.fs().Stat(live.directory() / "objects" / objects::LooseObjectName(oid));
     if (file.ok()) bytes += file->size;
   }
-  return SetRoomAsideForJob(committed, changes, bytes, input.objects + std::ssize(loose));
+  return SetRoomAsideForJob(txn, bytes, input.objects + std::ssize(loose));
 }
 
 absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndexOf(storage::FileSystem& fs, const RepositoryState& live,
@@ -239,74 +237,72 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
 
 // A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
 // get them back meanwhile; the pool cannot.
-absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* changes, const StagedObjects& pushed,
-                                   const StagedRepository& pool) {
-  storage::FileSystem& fs = *committed.file_system();
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, pool));
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup, changes->limit));
+absl::Status CheckPushedPackInPool(ActiveTransaction& txn, const StagedObjects& pushed, const StagedRepository& pool) {
+  storage::FileSystem& fs = txn.fs();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, pool));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup, txn.limit()));
   if (!missing) return absl::OkStatus();
   return objects::WithDetail(
       absl::FailedPreconditionError("an object that the staged pack depends on is missing"), "oid",
       missing->ToHex());
 }
 
-absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-                                     StagedChanges* changes, StagedRepository* repository, const PackMergeOptions& options) {
+absl::StatusOr<PackMerge> StageMerge(ActiveTransaction& txn, StagedRepository* repository, const PackMergeOptions& options,
+                                     PackEffort effort) {
   const RepositoryId& id = repository->id;
   const std::shared_ptr<RepositoryState> live = repository->live;
-  storage::FileSystem* const fs = committed.file_system();
+  storage::FileSystem* const fs = &txn.fs();
   // What was added since the snapshot waits for the next merge [hard case A7].
-  PackJob* const job = changes->job;
+  PackJob* const job = txn.job();
   const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn, gone));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(txn.committed(), *live, txn.snapshot_lsn(), gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
   for (const std::string& name : repository->unlink.left_packs) std::erase(names, name);
   const bool may_be_long = options.all || job == nullptr || job->MayBeLong();
-  REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(committed, *live, names, options.all, may_be_long, *changes));
+  REPOTXN_ASSIGN_OR_RETURN(ChosenPacks input, ChoosePacks(txn, *live, names, options.all, may_be_long, effort));
   const std::vector<std::string>& chosen = input.names;
   std::vector<ObjectId> loose;
   if (job == nullptr || job->takes_loose_objects()) {
     REPOTXN_ASSIGN_OR_RETURN(loose, objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   }
   if (chosen.size() < 2 && loose.empty()) return merge;
-  if (absl::Status room = SetRoomAsideForMerge(committed, *changes, *live, input, loose); !room.ok()) {
+  if (absl::Status room = SetRoomAsideForMerge(txn, *live, input, loose); !room.ok()) {
     // Small packs must not pile up while the large ones wait for room.
     if (options.all) return room;
     loose.clear();
     int64_t bytes_max = input.bytes;
     do {
-      REPOTXN_ASSIGN_OR_RETURN(input, ChoosePacks(committed, *live, names, /*all=*/false, may_be_long, *changes, bytes_max));
+      REPOTXN_ASSIGN_OR_RETURN(input, ChoosePacks(txn, *live, names, /*all=*/false, may_be_long, effort, bytes_max));
       if (chosen.size() < 2) return room;
       bytes_max = input.bytes / 4 * 3;
-    } while (!SetRoomAsideForMerge(committed, *changes, *live, input, loose).ok());
+    } while (!SetRoomAsideForMerge(txn, *live, input, loose).ok());
   }
   merge.loose_objects = static_cast<int64_t>(loose.size());
-  const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
-  const bool has_time = may_be_long && !changes->is_in_flood;
+  const int64_t bytes_max = kCopiedSmallPacks * txn.committed().root().options().small_pack_bytes_max;
+  const bool has_time = may_be_long && !effort.is_in_flood;
   const bool is_large = objects::Reaches(input.bytes, Threshold::kTieredPackBytes) && input.bytes > bytes_max;
   // Git would compare most objects of a large merge anyway, so it compares all, and the repack need not do that again.
-  const bool searches_for_good =
-      changes->is_incremental && has_time && is_large && !input.are_searched && input.can_be_searched();
+  const bool searches_for_good = effort.is_incremental && has_time && is_large && !input.are_searched && input.can_be_searched();
   const bool searches_all =
-      searches_for_good || (changes->is_incremental && has_time && WouldBloatClones(committed, *live, names, input));
+      searches_for_good || (effort.is_incremental && has_time && WouldBloatClones(txn.committed(), *live, names, input));
   // Git compares the whole objects of different packs by their paths, which is all that a repack would do for searched ones.
   const bool ends_searched = (input.are_searched || searches_for_good) && loose.empty() && has_time;
   const bool is_long = searches_all || ends_searched || !loose.empty() || is_large;
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, stager.pack_jobs(), changes, id, chosen));
+  REPOTXN_RETURN_IF_ERROR(txn.GuardPacks(id, chosen));
   std::optional<objects::IndexedPack> copied;
   if (loose.empty() && !searches_all && !ends_searched) copied = CopySmallPacks(*fs, *live, input, bytes_max);
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
   // verified them in memory, which is enough for a routine merge.
-  if (!copied || !changes->is_incremental) {
+  if (!copied || !effort.is_incremental) {
     for (const std::string& name : chosen) {
       REPOTXN_RETURN_IF_ERROR(
           objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
     }
   }
   const StagingOptions staging{.waits_with_directory = copied.has_value(), .keeps_replaced_packs = job == nullptr};
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsOf(changes->id, live, live->format(), staging));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, txn.StageObjects(live, live->format(), staging));
   objects::PackedObjects packed;
   if (copied) {
     REPOTXN_PROBE("txn.packs_copied");
@@ -315,30 +311,29 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     // The commit may prove the pack's links, for which it reads the shallow commits from that directory.
     if (staged->context().options.shallow != "") REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
   } else {
-    objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
-    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live, changes->snapshot_lsn, *staged, &packing));
+    objects::ObjectPackingOptions packing = PackingOptions(txn.committed(), live->format(), txn.limit());
+    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live, txn.snapshot_lsn(), *staged, &packing));
     packing.searches_deltas =
-        ends_searched || !changes->is_incremental || !loose.empty() || (!changes->is_in_flood && input.can_be_searched());
+        ends_searched || !effort.is_incremental || !loose.empty() || (!effort.is_in_flood && input.can_be_searched());
     packing.reuses_entries = !searches_all;
     const auto rewrite = [&] {
       if (packing.searches_deltas || bytes_max == 0) return MergeWithGit(*fs, *live, *staged, loose, chosen, packing);
       return MergeByStreaming(*fs, *live, *staged, chosen, packing);
     };
-    REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
+    REPOTXN_ASSIGN_OR_RETURN(packed, txn.RunLongStep(rewrite));
   }
   const PackOrigin origin = ends_searched ? PackOrigin::kSearched : PackOrigin::kJoined;
-  REPOTXN_RETURN_IF_ERROR(
-      validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), origin, repository); }));
+  REPOTXN_RETURN_IF_ERROR(txn.RunLongStep([&] { return StagePacked(packed, std::move(staged), origin, repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   repository->merges_packs = !removed.empty() && repository->unlink.left_packs.empty();
   for (const std::string& name : removed) {
     repository->operations.push_back(wal::RemovePack{id, name});
-    if (RecordedOrigin(committed, *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
+    if (RecordedOrigin(txn.committed(), *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
   }
   // A job beside this one may have changed the multi-pack-index, which is read only now.
-  if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removed));
+  if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(txn.ExtendSnapshot());
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(txn, repository, removed));
   merge.packs_merged = static_cast<int64_t>(chosen.size());
   merge.objects = packed.objects;
   return merge;
@@ -346,58 +341,53 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
 
 }  // namespace
 
-absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<PackMerge> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    const std::shared_ptr<RepositoryState> live = repository->live;
-    if (live == nullptr) return CreatedInSameTransaction();
+absl::StatusOr<PackMerge> MergePacksWith(ActiveTransaction& txn, const RepositoryId& id, const PackMergeOptions& options,
+                                         PackEffort effort) {
+  return RunPackCall(txn, id, [&](StagedRepository* repository) -> absl::StatusOr<PackMerge> {
     if (repository->is_repacked()) return absl::FailedPreconditionError("transaction already repacks a repository");
     // A merge that needs Git makes a staging directory, which writes the waiting packs.
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/false, PackReader::kThisProcess));
-    auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
-    // A purge on demand does not wait, and may have taken the directory away during the call.
-    if (!merge.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-    return merge;
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, id, /*has_borrowers=*/false, PackReader::kThisProcess));
+    return StageMerge(txn, repository, options, effort);
   });
+}
+
+absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
+  return MergePacksWith(*active_, id, options, {});
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
                                                      const RepositoryPath& path) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
+  return active_->ManageRepository(member, [&](const StagedRepository* borrower) -> absl::StatusOr<RepositoryId> {
     const std::shared_ptr<RepositoryState> live = borrower->live;
     if (live == nullptr) return CreatedInSameTransaction();
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*active_).Pools(member));
     if (!alternates.empty()) {
       return absl::FailedPreconditionError(
           "cannot create a pool from a repository that borrows objects");
     }
-    REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member));
-    REPOTXN_RETURN_IF_ERROR(StageUsedSpares(*state_, *validator_, *stager_, changes_.get()));
+    REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*active_));
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*active_, member));
+    REPOTXN_RETURN_IF_ERROR(StageUsedSpares(*active_));
     CreateOptions create;
     create.format = live->format();
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
-    auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
-    StagedRepository& pool = changes_->repositories[id];
-    REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, stager_->pack_jobs(), changes_.get(), member, {}));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(*active_, path, create, live->partition()));
+    auto undo = absl::MakeCleanup([&] { active_->changes().repositories.erase(id); });
+    StagedRepository& pool = active_->changes().repositories[id];
+    REPOTXN_RETURN_IF_ERROR(active_->GuardPacks(member, {}));
     const LinkedObjects wanted{.from = {member}, .with_staged = true, .is_long_step = true};
-    const absl::Status pooled = StageLinkedObjects(*state_, *validator_, *stager_, changes_.get(), wanted, &pool);
-    REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
-    if (borrower->objects != nullptr)
-      REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
+    const absl::Status pooled = StageLinkedObjects(*active_, wanted, &pool);
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(*active_, member, pooled));
+    if (borrower->objects != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*active_, *borrower->objects, pool));
     for (const auto& written : borrower->written_packs) {
-      const absl::Status checked = CheckPushedPackInPool(*state_, changes_.get(), *written, pool);
+      const absl::Status checked = CheckPushedPackInPool(*active_, *written, pool);
       // Unlike a pushed pack, it is built again by a retry.
-      if (absl::IsFailedPrecondition(checked)) return LostToPrune(absl::AbortedError(checked.message()), *state_, changes_.get(), member);
+      if (absl::IsFailedPrecondition(checked)) return LostToPrune(*active_, absl::AbortedError(checked.message()), member);
       REPOTXN_RETURN_IF_ERROR(checked);
     }
     REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
     REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
     std::move(undo).Cancel();
-    StagePath(path, id, changes_.get());
+    StagePath(path, id, &active_->changes());
     return id;
   });
 }

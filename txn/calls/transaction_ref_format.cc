@@ -17,30 +17,27 @@
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
-#include "txn/apply/entry_applier.h"
 #include "txn/apply/ref_storage_check.h"
-#include "txn/calls/call_runner.h"
 #include "txn/format/layout.h"
-#include "txn/staging/staged_changes.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
 
 // The backend's directory must not exist as an ordinary path, in the snapshot or staged. Once the
 // migration is published, readers take whatever the disk has there for the backend's.
-absl::Status CheckOwnDirectoryIsFree(StagedChanges* changes, const StagedRepository& repository,
+absl::Status CheckOwnDirectoryIsFree(ActiveTransaction& txn, const StagedRepository& repository,
                                      const refs::RefBackend& backend) {
   const std::string name(backend.traits().own_directory);
   if (name.empty()) return absl::OkStatus();
   bool is_taken = repository.files.contains(name);
   if (!is_taken && repository.live != nullptr) {
     if (!REPOTXN_PLANT("derive.ref_storage_read"))
-      changes->reads.files.push_back({repository.id, name});
+      txn.reads().files.push_back({repository.id, name});
     REPOTXN_ASSIGN_OR_RETURN(const FileState file,
-                             repository.live->ReadFile(name, changes->snapshot_lsn));
+                             repository.live->ReadFile(name, txn.snapshot_lsn()));
     is_taken = file.kind != FileState::Kind::kAbsent;
   }
   if (!is_taken) return absl::OkStatus();
@@ -68,14 +65,12 @@ absl::Status CheckRefsAreSound(EntryApplier& applier, RepositoryState* live, wal
 }
 
 // A crash may undo a download, and recovery cannot fetch the packs again for a conversion.
-absl::Status SyncDownloads(CommittedState& state, EntryApplier& applier,
-                           const StagedChanges& changes) {
-  if (changes.memo == nullptr) return absl::OkStatus();
-  for (const auto& [id, hold] : changes.memo->pack_holds) {
+absl::Status SyncDownloads(const ActiveTransaction& txn) {
+  for (const auto& [id, hold] : txn.attempt().pack_holds) {
     const absl::Status synced =
-        state.file_system()->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack");
+        txn.fs().SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack");
     if (!absl::IsNotFound(synced))
-      REPOTXN_RETURN_IF_ERROR(applier.materializer()->NoteSync(synced));
+      REPOTXN_RETURN_IF_ERROR(txn.applier().materializer()->NoteSync(synced));
   }
   return absl::OkStatus();
 }
@@ -102,50 +97,46 @@ absl::Status StageRefFormat(StagedRepository* repository, const FileValue& confi
   return absl::OkStatus();
 }
 
-absl::StatusOr<RefFormat> RefFormatOf(StagedChanges* changes, const StagedRepository& repository) {
+absl::StatusOr<RefFormat> RefFormatOf(ActiveTransaction& txn, const StagedRepository& repository) {
   if (repository.ref_format) return *repository.ref_format;
   if (repository.live == nullptr) return RefFormat::kFiles;
   if (!REPOTXN_PLANT("derive.ref_format_read"))
-    changes->reads.files.push_back({repository.id, "config"});
-  return repository.live->RefFormatAt(changes->snapshot_lsn);
+    txn.reads().files.push_back({repository.id, "config"});
+  return repository.live->RefFormatAt(txn.snapshot_lsn());
 }
 
-absl::Status CheckIsNotRefStorage(StagedChanges* changes, const StagedRepository& repository,
+absl::Status CheckIsNotRefStorage(ActiveTransaction& txn, const StagedRepository& repository,
                                   absl::string_view path) {
   const refs::RefBackend* const owner = refs::RefBackend::OwnerOf(path);
   if (owner == nullptr) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, RefFormatOf(changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, RefFormatOf(txn, repository));
   if (format != owner->format()) return absl::OkStatus();
   return absl::InvalidArgumentError("path is reserved for refs, objects or git itself");
 }
 
 absl::StatusOr<RefFormat> Transaction::ReadRefFormat(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RefFormat> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository,
-                             Touch(*state_, changes_.get(), id));
-    return RefFormatOf(changes_.get(), *repository);
-  });
+  return active_->ReadRepository(
+      id, [&](const StagedRepository* repository) -> absl::StatusOr<RefFormat> {
+        return RefFormatOf(*active_, *repository);
+      });
 }
 
 absl::Status Transaction::SetRefFormat(const RepositoryId& id, RefFormat format) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(format));
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository,
-                             TouchToChange(*state_, changes_.get(), id));
-    REPOTXN_ASSIGN_OR_RETURN(const RefFormat current, RefFormatOf(changes_.get(), *repository));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, active_->TouchToChange(id));
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat current, RefFormatOf(*active_, *repository));
     if (current == format) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(
-        CheckOwnDirectoryIsFree(changes_.get(), *repository, refs::RefBackend::Of(format)));
+        CheckOwnDirectoryIsFree(*active_, *repository, refs::RefBackend::Of(format)));
     RefFormat committed = RefFormat::kFiles;
     if (repository->live != nullptr) {
       RepositoryState* const live = repository->live.get();
-      REPOTXN_ASSIGN_OR_RETURN(committed, live->RefFormatAt(changes_->snapshot_lsn));
-      REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(*applier_, live, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(committed, live->RefFormatAt(active_->snapshot_lsn()));
+      REPOTXN_RETURN_IF_ERROR(CheckRefsAreSound(active_->applier(), live, active_->snapshot_lsn()));
       // The conversion peels tags.
-      REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes_, {id}));
-      REPOTXN_RETURN_IF_ERROR(SyncDownloads(*state_, *applier_, *changes_));
+      REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*active_, {id}));
+      REPOTXN_RETURN_IF_ERROR(SyncDownloads(*active_));
     }
     absl::StatusOr<FileValue> config = ReadFile(id, "config");
     if (absl::IsNotFound(config.status())) {

@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
@@ -18,32 +17,24 @@
 #include "objects/write/quarantine.h"
 #include "refs/ref_inspection.h"
 #include "storage/status_macros.h"
-#include "txn/apply/entry_applier.h"
-#include "txn/calls/call_runner.h"
+#include "txn/calls/pack_calls.h"
 #include "txn/calls/job_room.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/forks/borrower_needs.h"
 #include "txn/forks/network_staging.h"
 #include "txn/format/damage.h"
-#include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/history/history_roots.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 #include "txn/state/usability.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -88,18 +79,16 @@ absl::Status CheckNoRefIsLost(storage::FileSystem& fs, EntryApplier& applier, Re
 }
 
 // Whether history is cut in the repository or one that it borrows from; that it is not stays so until the commit.
-absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
-  absl::Status failure;
-  const std::vector<RepositoryId> chain = committed.ChainOf(id, changes->snapshot_lsn, &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
+absl::StatusOr<bool> IsChainShallow(ActiveTransaction& txn, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
   bool is_shallow = false;
   for (const RepositoryId& each : chain) {
-    changes->reads.files.push_back({each, "shallow"});
+    txn.reads().files.push_back({each, "shallow"});
     // It may be one that this transaction undeletes.
-    const StagedRepository* const staged = changes->Find(each);
+    const StagedRepository* const staged = txn.Find(each);
     REPOTXN_ASSIGN_OR_RETURN(const auto state,
-                             staged != nullptr ? staged->live : committed.StateOf(each, changes->snapshot_lsn));
-    REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, state->ReadFile("shallow", changes->snapshot_lsn));
+                             staged != nullptr ? staged->live : txn.committed().StateOf(each, txn.snapshot_lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, state->ReadFile("shallow", txn.snapshot_lsn()));
     is_shallow |= shallow.kind != FileState::Kind::kAbsent;
   }
   return is_shallow;
@@ -107,13 +96,12 @@ absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* ch
 
 // The longest grace period that the settings of `users` ask for. A network has too many members to declare each `config` as
 // read, so the commit looks at those that have changed.
-absl::StatusOr<absl::Duration> GraceOfUsers(CommittedState& committed, StagedChanges* changes,
-                                            const std::set<RepositoryId>& users, ObjectRemoval* removal) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed, *changes, removal->id));
-  if (!is_network) return LongestConfiguredGrace(committed, changes, users);
+absl::StatusOr<absl::Duration> GraceOfUsers(ActiveTransaction& txn, const std::set<RepositoryId>& users, ObjectRemoval* removal) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(txn, removal->id));
+  if (!is_network) return LongestConfiguredGrace(txn, users);
   absl::Duration longest = absl::ZeroDuration();
   for (const auto& [id, watched] : removal->watched) {
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, txn.snapshot_lsn()));
     longest = std::max(longest, grace);
   }
   removal->grace = longest;
@@ -123,21 +111,14 @@ absl::StatusOr<absl::Duration> GraceOfUsers(CommittedState& committed, StagedCha
 // One call of RepackObjects(): plans the repack at the snapshot, runs it, and stages its result.
 class RepackStaging {
  public:
-  RepackStaging(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager, EntryApplier& applier,
-                StagedChanges* changes, StagedRepository* repository, const RepackOptions& options)
-      : committed_(committed),
-        validator_(validator),
-        stager_(stager),
-        applier_(applier),
-        changes_(changes),
-        repository_(repository),
-        options_(options) {}
+  RepackStaging(ActiveTransaction& txn, StagedRepository* repository, const RepackOptions& options, PackEffort effort)
+      : txn_(txn), repository_(repository), options_(options), effort_(effort) {}
 
   absl::StatusOr<Repack> Run() {
     REPOTXN_RETURN_IF_ERROR(ChoosePacks());
     REPOTXN_RETURN_IF_ERROR(CollectTips());
     REPOTXN_ASSIGN_OR_RETURN(const FileHold pooled, AddPools());
-    REPOTXN_ASSIGN_OR_RETURN(staged_, stager_.StageObjectsToWalk(changes_->id, live_, changes_->snapshot_lsn, staging_));
+    REPOTXN_ASSIGN_OR_RETURN(staged_, txn_.stager().StageObjectsToWalk(txn_.id(), live_, txn_.snapshot_lsn(), staging_));
     request_.snapshot = staged_->directory();
     if (repository_->unlink.copy != nullptr) REPOTXN_RETURN_IF_ERROR(AddCopyOfUnlink());
     REPOTXN_RETURN_IF_ERROR(DecideWhatExpires());
@@ -145,7 +126,7 @@ class RepackStaging {
     REPOTXN_ASSIGN_OR_RETURN(objects::RepackedObjects packed, Rewrite());
     REPOTXN_ASSIGN_OR_RETURN(Repack result, Summarize(packed));
     REPOTXN_RETURN_IF_ERROR(StageNewPacks(packed));
-    if (changes_->job != nullptr) changes_->job->set_put_off(packed.put_off);
+    if (txn_.job() != nullptr) txn_.job()->set_put_off(packed.put_off);
     if (repository_->unlink.copy != nullptr) DropCopyOfUnlink(packed);
     REPOTXN_RETURN_IF_ERROR(StageRemovals(std::move(packed)));
     return result;
@@ -154,20 +135,20 @@ class RepackStaging {
  private:
   absl::Status ChoosePacks() {
     request_.objects = live_->directory() / "objects";
-    request_.is_incremental = changes_->is_incremental;
-    request_.does_what_fits = request_.links_garbage = changes_->job != nullptr;
-    request_.collects_all_garbage = changes_->collects_all_garbage;
+    request_.is_incremental = effort_.is_incremental;
+    request_.does_what_fits = request_.links_garbage = txn_.job() != nullptr;
+    request_.collects_all_garbage = effort_.collects_all_garbage;
     request_.keeps_copies = repository_->has_operation<wal::UnlinkAlternate>();
     request_.replaced_packs = repository_->unlink.left_packs;
     REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
-    REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(committed_, *live_, changes_->snapshot_lsn));  // [hard case A7]
+    REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(txn_.committed(), *live_, txn_.snapshot_lsn()));  // [hard case A7]
     committed_packs_ = request_.packs;
-    if (changes_->job != nullptr) REPOTXN_RETURN_IF_ERROR(changes_->job->Reserve(request_.packs, /*is_long=*/true));
-    REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id_, request_.packs));
+    if (txn_.job() != nullptr) REPOTXN_RETURN_IF_ERROR(txn_.job()->Reserve(request_.packs, /*is_long=*/true));
+    REPOTXN_RETURN_IF_ERROR(txn_.GuardPacks(id_, request_.packs));
     for (const std::string& name : request_.packs) {
-      const PackDeltas pack = DeltasOf(committed_, *live_, name);
+      const PackDeltas pack = DeltasOf(txn_.committed(), *live_, name);
       const bool is_unknown = pack.origin == PackOrigin::kUnknown;
       if (options_.aggressive || pack.awaits_search() || (is_unknown && !request_.is_incremental)) {
         request_.unsearched.push_back(name);
@@ -186,15 +167,14 @@ class RepackStaging {
     WatchedUser& own = removal_->watched[id_];
     own.live = live_;
     own.packs.insert(request_.packs.begin(), request_.packs.end());
-    own.refs_seen = changes_->snapshot_lsn;
-    REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), changes_->snapshot_lsn));
-    REPOTXN_ASSIGN_OR_RETURN(borrowers_, committed_.BorrowersOf(id_, changes_->snapshot_lsn));
+    own.refs_seen = txn_.snapshot_lsn();
+    REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(live_.get(), txn_.snapshot_lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(borrowers_, txn_.committed().BorrowersOf(id_, txn_.snapshot_lsn()));
     std::vector<ObjectId> needs;
     if (!borrowers_.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto stored, objects::ObjectSet::Open(fs_, {request_.objects}, live_->format(),
-                                                                           RemovedAtSnapshot(committed_, *changes_)));
-      REPOTXN_RETURN_IF_ERROR(
-          CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, borrowers_, *stored, {}, &removal_->watched, &needs));
+      REPOTXN_ASSIGN_OR_RETURN(const auto stored,
+                               objects::ObjectSet::Open(fs_, {request_.objects}, live_->format(), RemovedAtSnapshot(txn_)));
+      REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(txn_, borrowers_, *stored, {}, &removal_->watched, &needs));
     }
     // A borrower may use a pack that came after the snapshot. That pack stays, and the commit looks at what it refers to.
     PacksOf repacked(&fs_, *live_, request_.packs);
@@ -209,26 +189,26 @@ class RepackStaging {
 
   absl::StatusOr<FileHold> AddPools() {
     // The chain must not change: what it has is given up here.
-    REPOTXN_RETURN_IF_ERROR(LinkGraph(committed_, changes_).Chain(id_).status());
-    REPOTXN_ASSIGN_OR_RETURN(request_.alternates, CommittedPoolDirectories(committed_, *changes_, id_));
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, committed_.AlternatesOf(id_, changes_->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(txn_).Chain(id_).status());
+    REPOTXN_ASSIGN_OR_RETURN(request_.alternates, CommittedPoolDirectories(txn_, id_));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, txn_.committed().AlternatesOf(id_, txn_.snapshot_lsn()));
     request_.stays_out_of_alternates = request_.is_incremental && !pools.empty();
     for (const RepositoryId& pool : pools) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed_, *changes_, pool));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(txn_, pool));
       request_.sheds_unused_copies |= is_network;
-      if (!is_network || pools.size() > 1 || changes_->job == nullptr) continue;
-      request_.whole_history_bytes_max = changes_->job->whole_history_bytes_max();
+      if (!is_network || pools.size() > 1 || txn_.job() == nullptr) continue;
+      request_.whole_history_bytes_max = txn_.job()->whole_history_bytes_max();
       network_ = pool;
     }
     // No guard covers the packs of the pools, so even a job has to keep those.
-    return committed_.Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles});
+    return txn_.committed().Hold(pools, {.owner = HoldOwner::kTransaction, .strength = HoldStrength::kFiles});
   }
 
   // A repack reads one directory, and most objects of a former fork are in the pack that its unlink has staged.
   absl::Status AddCopyOfUnlink() {
     const StagedObjects& copy = *repository_->unlink.copy;
     if (std::ranges::count(committed_packs_, copy.pack_name()) > 0) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(joined_, stager_.StageObjectsOf(changes_->id, live_, live_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(joined_, txn_.StageObjects(live_, live_->format()));
     for (std::vector<std::string>* const names : {&request_.packs, &request_.unsearched}) {
       names->insert(std::ranges::upper_bound(*names, copy.pack_name()), copy.pack_name());
     }
@@ -275,9 +255,9 @@ class RepackStaging {
   }
 
   absl::Status DecideWhatExpires() {
-    REPOTXN_ASSIGN_OR_RETURN(request_.is_chain_shallow, IsChainShallow(committed_, changes_, id_));
+    REPOTXN_ASSIGN_OR_RETURN(request_.is_chain_shallow, IsChainShallow(txn_, id_));
     if (request_.is_chain_shallow) {
-      REPOTXN_ASSIGN_OR_RETURN(request_.never_borrowed, ParentsOfShallowCommits(committed_, changes_, *repository_));
+      REPOTXN_ASSIGN_OR_RETURN(request_.never_borrowed, ParentsOfShallowCommits(txn_, *repository_));
     }
     // The walk cannot see the history that a staged change to the file exposes.
     if (!request_.is_chain_shallow || !repository_->files.contains("shallow")) {
@@ -285,25 +265,25 @@ class RepackStaging {
       request_.expiring = options_.expire_now;
       std::sort(request_.expiring.begin(), request_.expiring.end());
     }
-    request_.now = committed_.root().clock()->Now();
+    request_.now = txn_.committed().root().clock()->Now();
     // What a borrower's refs leave behind may be stored here.
     std::set<RepositoryId> users = borrowers_;
     users.insert(id_);
-    const absl::Time since = options_.history_since.value_or(applier_.history()->ObjectsKeptSince());
-    removal_->history_roots = [table = applier_.history(), since, expiring = request_.expiring](
-                                 const std::set<RepositoryId>& ids, wal::Lsn after) {
+    const absl::Time since = options_.history_since.value_or(txn_.applier().history()->ObjectsKeptSince());
+    removal_->history_roots = [table = txn_.applier().history(), since, expiring = request_.expiring](
+                                  const std::set<RepositoryId>& ids, wal::Lsn after) {
       auto roots = HistoryRoots(*table, ids, since, after);
       if (roots.ok()) std::erase_if(*roots, [&](const ObjectId& oid) { return std::ranges::binary_search(expiring, oid); });
       return roots;
     };
     REPOTXN_ASSIGN_OR_RETURN(request_.unexpiring, removal_->history_roots(users, wal::Lsn::Zero()));
     if (request_.is_chain_shallow) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(committed_, changes_, *repository_, borrowers_));
+      REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(txn_, *repository_, borrowers_));
       request_.unexpiring.insert(request_.unexpiring.end(), parents.begin(), parents.end());
       std::sort(request_.unexpiring.begin(), request_.unexpiring.end());
     }
     if (options_.honors_prune_expire) {
-      REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed_, changes_, users, removal_.get()));
+      REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(txn_, users, removal_.get()));
       if (grace > absl::ZeroDuration()) request_.expire_before = std::min(request_.expire_before, *request_.now - grace);
     }
     if (request_.expire_before > absl::InfinitePast()) REPOTXN_RETURN_IF_ERROR(ExpireNothingWithoutInventories());
@@ -319,7 +299,7 @@ class RepackStaging {
       request_.expire_before = absl::InfinitePast();
       // Whoever overrides the repository's settings insists on the prune, and must not take it for done.
       if (options_.honors_prune_expire) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(user, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(user));
       return absl::FailedPreconditionError(absl::StrCat(
           "cannot prune objects while repository ", user.ToHex(), " has no inventory: ",
           row && row->is_removed() ? "it is deleted, so purge or undelete it"
@@ -329,22 +309,22 @@ class RepackStaging {
   }
 
   absl::StatusOr<objects::RepackedObjects> Rewrite() {
-    objects::ObjectPackingOptions packing = PackingOptions(committed_, live_->format(), changes_->limit);
-    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live_, changes_->snapshot_lsn, *staged_, &packing));
-    packing.uses_one_core = changes_->is_in_flood;
-    request_.before_writing = [this](int64_t bytes, int64_t count) { return SetRoomAsideForJob(committed_, *changes_, bytes, count); };
-    auto repacked = validator_.RunLongStep(changes_, [&] { return objects::RepackObjects(fs_, request_, packing); });
+    objects::ObjectPackingOptions packing = PackingOptions(txn_.committed(), live_->format(), txn_.limit());
+    REPOTXN_RETURN_IF_ERROR(FollowDeltaSettings(*live_, txn_.snapshot_lsn(), *staged_, &packing));
+    packing.uses_one_core = effort_.is_in_flood;
+    request_.before_writing = [this](int64_t bytes, int64_t count) { return SetRoomAsideForJob(txn_, bytes, count); };
+    auto repacked = txn_.RunLongStep([&] { return objects::RepackObjects(fs_, request_, packing); });
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed_, id_));
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(txn_.committed(), id_));
       if (now != committed_packs_) {
         return LostToPackChange("packs of the repository changed concurrently", id_);
       }
     }
-    REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, id_, repacked.status()));
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(txn_, id_, repacked.status()));
     if (!repacked->expired.empty()) {
       for (const auto& [user, watched] : removal_->watched) {
-        REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs_, applier_, watched.live.get(), changes_->snapshot_lsn));
+        REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs_, txn_.applier(), watched.live.get(), txn_.snapshot_lsn()));
       }
     }
     return repacked;
@@ -359,7 +339,7 @@ class RepackStaging {
     result.cruft = packed.cruft;
     result.borrowers = std::ssize(borrowers_);
     for (const RepositoryId& borrower : borrowers_) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(borrower, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(borrower));
       if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
     }
     result.borrowed = static_cast<int64_t>(packed.borrowed.size());
@@ -377,24 +357,24 @@ class RepackStaging {
       // What the pool prunes or expunges meanwhile must not come back as a copy.
       repository_->has_unproved_links = true;
       // The copies keep their stored deltas.
-      const auto lent = DeltasOfChain(committed_, network_, changes_->snapshot_lsn);
+      const auto lent = DeltasOfChain(txn_.committed(), network_, txn_.snapshot_lsn());
       if (lent.ok() && NeedSearchWhenCopied(*lent)) origin = PackOrigin::kJoined;
     }
     std::vector<std::string> cruft_packs = packed.linked_cruft_packs;
     if (!packed.cruft_pack.empty()) cruft_packs.push_back(packed.cruft_pack);
     for (const std::string& cruft_pack : cruft_packs) {
-      REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_.StageObjectsOf(changes_->id, live_, live_->format(), staging_));
+      REPOTXN_ASSIGN_OR_RETURN(auto cruft, txn_.StageObjects(live_, live_->format(), staging_));
       for (const objects::PathKind kind : objects::kCruftPackFiles) {
         const std::string name = objects::PackFilePath(cruft_pack, kind);
         REPOTXN_RETURN_IF_ERROR(fs_.Rename(staged_->directory() / name, cruft->directory() / name));
       }
-      REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
+      REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&] {
         // A linked pack keeps its record.
         const PackOrigin of_cruft = cruft_pack == packed.cruft_pack ? origin : PackOrigin::kUnknown;
         return StagePacked({cruft_pack, packed.cruft}, std::move(cruft), of_cruft, repository_, /*is_cruft=*/true);
       }));
     }
-    REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, [&] {
+    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&] {
       return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged_), origin, repository_);
     }));
     return absl::OkStatus();
@@ -407,44 +387,41 @@ class RepackStaging {
     for (const std::string& name : committed_packs_) {
       if (stays.contains(name)) continue;
       repository_->operations.push_back(wal::RemovePack{id_, name});
-      if (RecordedOrigin(committed_, *live_, name)) repository_->operations.push_back(OriginRemoval(*repository_, name));
+      if (RecordedOrigin(txn_.committed(), *live_, name)) repository_->operations.push_back(OriginRemoval(*repository_, name));
       removal_->removed_packs.insert(name);
     }
     // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.
     // Nor should a pack get its record after it has gone.
     if (!removal_->removed_packs.empty() || !packed.searched_packs.empty() || !packed.linked_cruft_packs.empty()) {
       for (const std::string& name : packed.kept_packs) {
-        changes_->reads.files.push_back({id_, objects::PackFilePath(name, objects::PathKind::kPack)});
+        txn_.reads().files.push_back({id_, objects::PackFilePath(name, objects::PathKind::kPack)});
       }
     }
-    REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed_, changes_, repository_, removal_->removed_packs));
+    REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(txn_, repository_, removal_->removed_packs));
     // Git believes it about commits that are gone; those that are given up may go elsewhere later.
     if (!packed.expired.empty() || !packed.borrowed.empty()) {
       // What is left of a fork's own graph would hide that of its pool.
-      REPOTXN_RETURN_IF_ERROR(packed.borrowed.empty() ? StagePruneOfCommitGraph(committed_, stager_, staging_, changes_, repository_, packed.expired)
-                                                      : StageDropOfCommitGraph(committed_, changes_, repository_));
-      repository_->drops_after_changes = !MayRemoveObjects(*changes_);
+      REPOTXN_RETURN_IF_ERROR(packed.borrowed.empty() ? StagePruneOfCommitGraph(txn_, staging_, repository_, packed.expired)
+                                                      : StageDropOfCommitGraph(txn_, repository_));
+      repository_->drops_after_changes = !MayRemoveObjects(txn_.changes());
     }
     repository_->given_up_objects = std::move(packed.borrowed);
     if (!packed.expired.empty()) {
       removal_->objects.insert(packed.expired.begin(), packed.expired.end());
       repository_->removed_objects = std::move(packed.expired);
-      changes_->removal = std::move(removal_);
+      txn_.changes().removal = std::move(removal_);
     }
     return absl::OkStatus();
   }
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  ObjectStager& stager_;
-  EntryApplier& applier_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   StagedRepository* const repository_;
   const RepackOptions& options_;
+  const PackEffort effort_;
   const RepositoryId id_ = repository_->id;
   const std::shared_ptr<RepositoryState> live_ = repository_->live;
-  storage::FileSystem& fs_ = *committed_.file_system();
-  const StagingOptions staging_{.keeps_replaced_packs = changes_->job == nullptr};
+  storage::FileSystem& fs_ = txn_.fs();
+  const StagingOptions staging_{.keeps_replaced_packs = txn_.job() == nullptr};
 
   objects::RepackRequest request_;
   std::vector<std::string> committed_packs_;
@@ -458,25 +435,22 @@ class RepackStaging {
 
 }  // namespace
 
-absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<Repack> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    const std::shared_ptr<RepositoryState> live = repository->live;
-    if (live == nullptr) return CreatedInSameTransaction();
-    REPOTXN_RETURN_IF_ERROR(CheckUsable(*state_, *live, RepositoryUse::kBorrowObjects, changes_->snapshot_lsn));
-    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
+absl::StatusOr<Repack> RepackWith(ActiveTransaction& txn, const RepositoryId& id, const RepackOptions& options, PackEffort effort) {
+  return RunPackCall(txn, id, [&](StagedRepository* repository) -> absl::StatusOr<Repack> {
+    REPOTXN_RETURN_IF_ERROR(CheckUsable(txn.committed(), *repository->live, RepositoryUse::kBorrowObjects, txn.snapshot_lsn()));
+    REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, id, /*has_borrowers=*/true));
     // One: what a second one relies on may be what the first one gives up.
-    for (const auto& [other, staged] : changes_->repositories) {
+    for (const auto& [other, staged] : txn.changes().repositories) {
       if (staged.is_repacked() || !staged.given_up_objects.empty()) {
         return absl::FailedPreconditionError("transaction already repacks a repository");
       }
     }
-    auto repack = RepackStaging(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options).Run();
-    // A purge on demand does not wait, and may have taken the directory away during the call.
-    if (!repack.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
-    return repack;
+    return RepackStaging(txn, repository, options, effort).Run();
   });
+}
+
+absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
+  return RepackWith(*active_, id, options, {});
 }
 
 }  // namespace repotxn::txn

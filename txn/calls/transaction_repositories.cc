@@ -6,22 +6,15 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "locks/derivation.h"
-#include "objects/write/repository_skeleton.h"
 #include "storage/base/client_message.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
-#include "txn/apply/entry_applier.h"
-#include "txn/calls/call_runner.h"
 #include "txn/calls/moved_path.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/forks/network_staging.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/move_records.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
-#include "txn/transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -31,12 +24,6 @@ constexpr int kListedRows = 64;
 constexpr absl::string_view kNewPathPayload = "repotxn/new-path";
 
 bool IsOwnCreation(const StagedRepository& repository) { return repository.created.has_value(); }
-
-absl::Status CheckPathIsNotReserved(const RepositoryPath& path) {
-  if (!absl::StartsWith(path.text(), locks::kNetworkPathPrefix)) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat("paths that begin with ", locks::kNetworkPathPrefix, " are reserved for fork networks"));
-}
 
 // The operation that brings the repository back in this transaction, or nullptr.
 wal::SetPath* Undeletion(StagedRepository* repository) {
@@ -52,34 +39,31 @@ void DropMoves(StagedRepository* repository) {
 }
 
 // The path that a repository has in this transaction.
-absl::StatusOr<std::string> PathOf(CommittedState& committed, const StagedChanges& changes,
-                                   const StagedRepository& repository) {
+absl::StatusOr<std::string> PathOf(const ActiveTransaction& txn, const StagedRepository& repository) {
   for (auto op = repository.operations.rbegin(); op != repository.operations.rend(); ++op) {
     if (const auto* move = std::get_if<wal::SetPath>(&*op)) return move->path;
   }
   if (repository.created) return repository.created->path;
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info,
-                           committed.Describe(repository.id, changes.snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, txn.committed().Describe(repository.id, txn.snapshot_lsn()));
   return info.path;
 }
 
-absl::StatusOr<wal::RowFacts> FactsOf(CommittedState& committed, StagedChanges* changes, const StagedRepository& repository) {
+absl::StatusOr<wal::RowFacts> FactsOf(ActiveTransaction& txn, const StagedRepository& repository) {
   wal::RowFacts facts;
   facts.partition = repository.live->partition();
   facts.format = repository.live->format();
-  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(committed, changes).Pools(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(txn).Pools(repository.id));
   return facts;
 }
 
 // Names directly below `group` in the name space, as the transaction has it.
-absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, const StagedChanges& changes,
-                                                     const std::string& group) {
+absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(const ActiveTransaction& txn, const std::string& group) {
   const std::string prefix = group.empty() ? "" : absl::StrCat(group, "/");
   std::map<std::string, PathRow> found;
   std::string after;
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             committed.rows()->Scan(PathKey(prefix), after, changes.snapshot_lsn, kListedRows));
+                             txn.committed().rows()->Scan(PathKey(prefix), after, txn.snapshot_lsn(), kListedRows));
     if (rows.empty()) break;
     for (const Row& row : rows) {
       after = row.key;
@@ -98,7 +82,8 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, 
       found.emplace(path, decoded);
     }
   }
-  for (auto it = changes.paths.lower_bound(prefix); it != changes.paths.end() && absl::StartsWith(it->first, prefix); ++it) {
+  for (auto it = txn.changes().paths.lower_bound(prefix); it != txn.changes().paths.end() && absl::StartsWith(it->first, prefix);
+       ++it) {
     const auto& [path, row] = *it;
     if (path.find('/', prefix.size()) != std::string::npos) continue;
     found.erase(path);
@@ -112,14 +97,14 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, 
 }
 
 // The refusal to delete a pool. It names the first few members, and declares no read of them.
-absl::Status StillBorrowed(CommittedState& committed, const StagedChanges& changes, const std::vector<RepositoryId>& members) {
+absl::Status StillBorrowed(const ActiveTransaction& txn, const std::vector<RepositoryId>& members) {
   constexpr size_t kNamedMax = 5;
   std::vector<std::string> paths;
   for (const RepositoryId& member : absl::MakeConstSpan(members).subspan(0, kNamedMax)) {
-    if (const StagedRepository* const staged = changes.Find(member)) {
-      paths.push_back(PathOf(committed, changes, *staged).value_or(member.ToHex()));
+    if (const StagedRepository* const staged = txn.Find(member)) {
+      paths.push_back(PathOf(txn, *staged).value_or(member.ToHex()));
     } else {
-      const auto row = committed.RowOf(member, changes.snapshot_lsn).value_or(std::nullopt);
+      const auto row = txn.RowOf(member).value_or(std::nullopt);
       paths.push_back(row ? row->path : member.ToHex());
     }
   }
@@ -132,131 +117,96 @@ absl::Status StillBorrowed(CommittedState& committed, const StagedChanges& chang
 }  // namespace
 
 absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryInfo> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
+  return active_->ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<RepositoryInfo> {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*active_, *repository));
     if (IsOwnCreation(*repository)) {
       return RepositoryInfo{id, path, repository->created->format, wal::Lsn(), repository->created->partition};
     }
     if (Undeletion(repository) != nullptr) {
       return RepositoryInfo{id, path, repository->format(), wal::Lsn(), repository->live->partition()};
     }
-    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info,
-                             state_->Describe(id, changes_->snapshot_lsn));
-    changes_->reads.repository_paths.push_back(info.path);
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info, active_->committed().Describe(id, active_->snapshot_lsn()));
+    active_->reads().repository_paths.push_back(info.path);
     info.path = path;
     return info;
   });
 }
 
 absl::Status Transaction::EnsureGroup(absl::string_view text) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
     REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
     std::vector<std::string> groups = path.Ancestors();
     groups.push_back(path.text());
     for (const std::string& group : groups) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*active_, group));
       if (row && row->repository) {
-        changes_->reads.repository_paths.push_back(group);
+        active_->reads().repository_paths.push_back(group);
         return absl::AlreadyExistsError("the group path or one of its parents is a repository");
       }
     }
-    REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
+    REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(active_->fs(), groups));
     for (const std::string& group : groups) {
-      changes_->groups.insert(group);
-      changes_->removed_groups.erase(group);
-      changes_->paths[group] = PathRow{};
+      active_->changes().groups.insert(group);
+      active_->changes().removed_groups.erase(group);
+      active_->changes().paths[group] = PathRow{};
     }
     return absl::OkStatus();
   });
 }
 
 absl::Status Transaction::RemoveGroup(absl::string_view text) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*active_, path.text()));
     // Declared in every case: if the group is created again below, no operation locks it.
-    changes_->reads.repository_paths.push_back(path.text());
+    active_->reads().repository_paths.push_back(path.text());
     if (!row || row->repository) return absl::NotFoundError("group does not exist");
-    changes_->reads.groups.push_back(path.text());
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*state_, *changes_, path.text()));
+    active_->reads().groups.push_back(path.text());
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*active_, path.text()));
     if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
-    REPOTXN_ASSIGN_OR_RETURN(const auto committed, state_->LookUpPath(path.text(), changes_->snapshot_lsn));
-    changes_->groups.erase(path.text());
+    REPOTXN_ASSIGN_OR_RETURN(const auto committed, active_->committed().LookUpPath(path.text(), active_->snapshot_lsn()));
+    active_->changes().groups.erase(path.text());
     // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
-    if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
-    changes_->paths[path.text()] = std::nullopt;
+    if (committed && !committed->repository) active_->changes().removed_groups.insert(path.text());
+    active_->changes().paths[path.text()] = std::nullopt;
     return absl::OkStatus();
   });
 }
 
 absl::StatusOr<std::vector<GroupEntry>> Transaction::ListGroup(absl::string_view text) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<std::vector<GroupEntry>> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return active_->Read([&]() -> absl::StatusOr<std::vector<GroupEntry>> {
     std::string group(text.data(), text.size());
     if (!group.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
       group = path.text();
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*active_, group));
       if (!row || row->repository) {
-        changes_->reads.repository_paths.push_back(group);
+        active_->reads().repository_paths.push_back(group);
         return absl::NotFoundError("group does not exist");
       }
     }
-    changes_->reads.groups.push_back(group);
-    return EntriesBelow(*state_, *changes_, group);
+    active_->reads().groups.push_back(group);
+    return EntriesBelow(*active_, group);
   });
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::StatusOr<RepositoryId> {
     wal::PartitionId partition = wal::kNameSpacePartition;
     while (partition == wal::kNameSpacePartition) {
-      partition = storage::NextUint64(*state_->root().random());
+      partition = storage::NextUint64(*active_->committed().root().random());
     }
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
-    StagePath(path, id, changes_.get());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(*active_, path, options, partition));
+    StagePath(path, id, &active_->changes());
     return id;
   });
 }
 
-absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
-                                                   uint64_t partition, const std::optional<RepositoryId>& id) {
-  if (!id) REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
-  const auto head = refs::RefName::Parse(options.head_target);
-  if (!head.ok() || head->IsHead()) {
-    return absl::InvalidArgumentError("invalid HEAD target: expected a ref name under refs/");
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(options.ref_format));
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
-  wal::CreateRepository created;
-  created.id = id ? *id : storage::NewId<RepositoryId>(*state_->root().random());
-  created.path = path.text();
-  created.partition = partition;
-  created.format = options.format;
-  created.head_target = options.head_target;
-  StagedRepository repository;
-  repository.id = created.id;
-  repository.created = created;
-  // The skeleton has the files format. The first batch converts it.
-  if (options.ref_format != RefFormat::kFiles) {
-    REPOTXN_RETURN_IF_ERROR(StageRefFormat(&repository, {objects::SkeletonConfig(options.format)}, options.ref_format));
-  }
-  changes_->repositories[created.id] = std::move(repository);
-  changes_->record->AddPath(created.path);
-  return created.id;
-}
-
 absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  return Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  return active_->Write([&]() -> absl::StatusOr<RepositoryId> {
     absl::StatusOr<RepositoryId> existing = OpenRepository(path);
     if (!absl::IsNotFound(existing.status())) return existing;
     return CreateRepository(path, options);
@@ -264,59 +214,53 @@ absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath&
 }
 
 absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  return active_->ManageRepository(id, [&](StagedRepository* repository) -> absl::Status {
     if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*active_, id));
     if (Undeletion(repository) != nullptr) {
       return absl::FailedPreconditionError(
           "operation is not supported on a repository undeleted in the same transaction");
     }
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, Members(id));
-    if (!members.empty()) return StillBorrowed(*state_, *changes_, members);
-    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
-    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
-                             state_->Describe(id, changes_->snapshot_lsn));
-    DeclareAllKeysRead(changes_.get(), *repository, id);
-    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
+    if (!members.empty()) return StillBorrowed(*active_, members);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*active_, *repository));
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before, active_->committed().Describe(id, active_->snapshot_lsn()));
+    DeclareAllKeysRead(&active_->changes(), *repository, id);
+    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*active_, *repository));
     // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
     DropMoves(repository);
     repository->is_removed = true;
-    changes_->paths[path] = std::nullopt;
+    active_->changes().paths[path] = std::nullopt;
     repository->operations.push_back(wal::RemoveRepository{id, std::move(before.path), std::move(facts), false});
     return absl::OkStatus();
   });
 }
 
 absl::Status Transaction::MoveRepository(const RepositoryId& id, const RepositoryPath& to) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  return active_->ManageRepository(id, [&](StagedRepository* repository) -> absl::Status {
     if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*active_, id));
     REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(to));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*active_, *repository));
     if (from == to.text()) {
-      changes_->reads.repository_paths.push_back(from);
+      active_->reads().repository_paths.push_back(from);
       return absl::OkStatus();
     }
     // The path that it leaves is free for it and for everybody.
-    const std::optional<PathRow> left = changes_->paths.count(from) > 0 ? changes_->paths[from] : PathRow{id};
-    changes_->paths[from] = std::nullopt;
-    if (absl::Status free = CheckPathIsFree(*state_, changes_.get(), to); !free.ok()) {
-      changes_->paths[from] = left;
+    const std::optional<PathRow> left = active_->changes().paths.count(from) > 0 ? active_->changes().paths[from] : PathRow{id};
+    active_->changes().paths[from] = std::nullopt;
+    if (absl::Status free = CheckPathIsFree(*active_, to); !free.ok()) {
+      active_->changes().paths[from] = left;
       return free;
     }
     if (wal::SetPath* const back = Undeletion(repository)) {
       back->path = to.text();
-      StagePath(to, id, changes_.get());
+      StagePath(to, id, &active_->changes());
       return absl::OkStatus();
     }
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
-                             state_->Describe(id, changes_->snapshot_lsn));
-    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
-    StagePath(to, id, changes_.get());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before, active_->committed().Describe(id, active_->snapshot_lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*active_, *repository));
+    StagePath(to, id, &active_->changes());
     // Only the last move counts.
     DropMoves(repository);
     if (before.path != to.text()) {
@@ -327,17 +271,16 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
 }
 
 absl::Status CheckNotMovedAway(Transaction& transaction, const RepositoryPath& path) {
-  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
-  CommittedState& committed = *TransactionManager::StateOf(transaction);
-  const wal::Lsn at = transaction.snapshot_lsn();
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryId> id, ReadMoveRecord(committed, path.text(), at));
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  REPOTXN_RETURN_IF_ERROR(txn.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryId> id, ReadMoveRecord(txn.committed(), path.text(), txn.snapshot_lsn()));
   if (!id) return absl::OkStatus();
   const auto moved = [&](absl::string_view how) {
     return absl::StrCat("repository ", path.text(), " was moved", how, ", or create this path again with `repo create`");
   };
   const absl::Status refusal = absl::NotFoundError(moved(": use its new path"));
   // The answer is the same wherever it is now, so this read is not declared.
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, committed.RowOf(*id, at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, txn.RowOf(*id));
   if (!row || row->is_removed()) return absl::NotFoundError(moved(" and then deleted: use another path"));
   absl::Status named = storage::WithHostMessage(refusal, moved(absl::StrCat(" to ", row->path, ": use that path")));
   storage::SetPayloadText(named, kNewPathPayload, row->path);
@@ -350,26 +293,23 @@ std::optional<std::string> NewPathNamedBy(const absl::Status& status) {
 }
 
 absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const RepositoryPath& path) {
-  return Call([&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
-                             state_->RowOf(id, changes_->snapshot_lsn));
-    DeclareRepositoryRead(changes_.get(), id, row.has_value());
+  return active_->Write([&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, active_->RowOf(id));
+    DeclareRepositoryRead(&active_->changes(), id, row.has_value());
     if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
-    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+    REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*active_, id));
     REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
-    if (changes_->repositories.count(id) > 0) {
+    if (active_->changes().repositories.count(id) > 0) {
       return absl::FailedPreconditionError("repository was already used in the same transaction");
     }
-    REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+    REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*active_, path));
     wal::RowFacts facts;
     facts.partition = row->partition;
     facts.format = row->format;
     facts.removed_at_ns = row->removed_at_ns;
-    REPOTXN_ASSIGN_OR_RETURN(facts.alternates,
-                             state_->AlternatesOf(id, changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(facts.alternates, active_->committed().AlternatesOf(id, active_->snapshot_lsn()));
     for (const RepositoryId& pool : facts.alternates) {
-      if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
+      if (absl::Status there = active_->Touch(pool).status(); !there.ok()) {
         return absl::IsNotFound(there) ? absl::FailedPreconditionError(absl::StrCat(
                                              "it borrows objects from repository ", pool.ToHex(),
                                              ", which no longer exists: undelete that one first"))
@@ -377,19 +317,19 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
       }
     }
     // Its pools may have been linked further while it was deleted.
-    NetworkStaging network(this, state_, validator_, stager_, applier_->history(), changes_.get());
+    NetworkStaging network(*active_);
     if (facts.alternates.size() == 1) REPOTXN_RETURN_IF_ERROR(network.MakeRoomBelow(facts.alternates.front()));
-    REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*active_).CheckLimits(id, facts.alternates));
     // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
-    std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
+    std::shared_ptr<RepositoryState> live = active_->committed().OpenState(id, *row);
     locks::DeclaredReads root;
     root.files.push_back({id, ""});
-    REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(root, changes_->snapshot_lsn));
-    StagedRepository& repository = changes_->repositories[id];
+    REPOTXN_RETURN_IF_ERROR(active_->pipeline().CheckReadsSince(root, active_->snapshot_lsn()));
+    StagedRepository& repository = active_->changes().repositories[id];
     repository.id = id;
     repository.live = std::move(live);
     repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
-    StagePath(path, id, changes_.get());
+    StagePath(path, id, &active_->changes());
     network.Keep();
     return absl::OkStatus();
   });

@@ -16,14 +16,12 @@ absl::StatusOr<std::map<std::string, PathAttributes>> ReadTreeAttributes(
   for (const std::string& path : paths) input.append(path).push_back('\0');
   std::string output;
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(transaction, id));
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  const auto ask = [&](const ActiveCall& call) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  const auto ask = [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto scratch,
-                             ObjectScratch::Make(parts, id, /*reads_history=*/false));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string own, ReadContentOrEmpty(*parts.state, parts.changes,
-                                                                       id, "info/attributes"));
-    storage::FileSystem& fs = *parts.state->file_system();
+                             ObjectScratch::Make(txn, id, /*reads_history=*/false));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string own, ReadContentOrEmpty(txn, id, "info/attributes"));
+    storage::FileSystem& fs = txn.fs();
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, scratch.directory() / "info"));
     REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, scratch.directory() / "info/attributes", own));
     // Git 2.39 takes attributes from an index, but not from a tree.
@@ -33,11 +31,11 @@ absl::StatusOr<std::map<std::string, PathAttributes>> ReadTreeAttributes(
     if (config.Bool("core.ignorecase", false).value_or(false))
       command.settings.emplace_back("core.ignoreCase=true");
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                             StreamGit(parts, command, objects::TextSource(input),
-                                       kOwnCommandTimeout, StringSink(&output, kOutputBytesMax)));
+                             StreamGit(txn, command, objects::TextSource(input), kOwnCommandTimeout,
+                                       StringSink(&output, kOutputBytesMax)));
     return CheckGitSucceeded(command, result);
   };
-  REPOTXN_RETURN_IF_ERROR(parts.Call(id, ask));
+  REPOTXN_RETURN_IF_ERROR(txn.Read(ask, &id));
   const std::vector<std::string> fields = absl::StrSplit(output, '\0');
   std::map<std::string, PathAttributes> found;
   for (size_t at = 0; at + 2 < fields.size(); at += 3)

@@ -32,17 +32,9 @@ namespace {
 // The work on objects for one call of UnlinkAlternate(). Only the last step stages anything.
 class Unlink {
  public:
-  Unlink(CommittedState* committed, TransactionValidator* validator, ObjectStager* stager,
-         const HistoryTable* history, StagedChanges* changes, MemberCopier* copier,
-         StagedRepository* member, const RepositoryId& pool)
-      : committed_(*committed),
-        validator_(*validator),
-        stager_(*stager),
-        history_(*history),
-        changes_(changes),
-        copier_(*copier),
-        member_(*member),
-        pool_(pool) {}
+  Unlink(ActiveTransaction& txn, MemberCopier* copier, StagedRepository* member,
+         const RepositoryId& pool)
+      : txn_(txn), copier_(*copier), member_(*member), pool_(pool) {}
 
   absl::Status Run() {
     // The links of a repository change at most once, so no earlier unlink has left anything.
@@ -60,10 +52,9 @@ class Unlink {
 
  private:
   absl::StatusOr<std::unique_ptr<objects::ObjectSet>> ListChainOf(const RepositoryId& pool) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(pool));
-    REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain));
-    return objects::ObjectSet::Open(fs_, directories, member_.format(),
-                                    RemovedAtSnapshot(committed_, *changes_));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn_).Chain(pool));
+    REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn_, chain));
+    return objects::ObjectSet::Open(fs_, directories, member_.format(), RemovedAtSnapshot(txn_));
   }
 
   // Finds the objects from which the copy starts, besides those that the member's committed
@@ -71,19 +62,19 @@ class Unlink {
   absl::Status CollectRoots() {
     // A ref or a pack that is committed after the snapshot may name more.
     for (const RepositoryId& user : copier_.users()) {
-      if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &changes_->reads);
+      if (!REPOTXN_PLANT("check.unlink_concurrent_uses")) AddReadsOfUses(user, &txn_.reads());
     }
     REPOTXN_ASSIGN_OR_RETURN(found_, copier_.Lookups(*lost_));
     REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> staged, copier_.StagedUses(*lost_));
-    REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(member_.live.get(), changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(request_.tips, AllTips(member_.live.get(), txn_.snapshot_lsn()));
     absl::c_copy(staged, std::back_inserter(request_.tips));
     REPOTXN_RETURN_IF_ERROR(AddParentsThatTheWalkMisses());
     std::map<RepositoryId, WatchedUser> unused;
     const BorrowerScan scan{.keepers = copier_.borrowers(),
                             .skips_staged_removals = true,
                             .stops_at_shallow_commits = true};
-    return CollectNeedsOfBorrowers(committed_, validator_, stager_, changes_, copier_.borrowers(),
-                                   *lost_, scan, &unused, &request_.tips);
+    return CollectNeedsOfBorrowers(txn_, copier_.borrowers(), *lost_, scan, &unused,
+                                   &request_.tips);
   }
 
   // The walk passes a shallow commit whose parents a borrower needs, but only if it meets the
@@ -92,7 +83,7 @@ class Unlink {
     const CopyBoundary& boundary = copier_.boundary();
     std::set<ObjectId> parents;
     REPOTXN_RETURN_IF_ERROR(AddThoseIn(*lost_, boundary.roots, &parents));
-    REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed_, changes_).Pools(member_.id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(txn_).Pools(member_.id));
     for (const RepositoryId& other : pools) {
       if (other == pool_ || boundary.crossings.empty()) continue;
       REPOTXN_ASSIGN_OR_RETURN(const auto theirs, ListChainOf(other));
@@ -108,25 +99,25 @@ class Unlink {
   absl::Status PrepareCopy() {
     REPOTXN_ASSIGN_OR_RETURN(kept_, copier_.KeptChain(pool_));
     REPOTXN_DCHECK(kept_.front() == member_.id);
-    REPOTXN_ASSIGN_OR_RETURN(request_.kept, LastingDirectories(*changes_, kept_));
+    REPOTXN_ASSIGN_OR_RETURN(request_.kept, LastingDirectories(txn_, kept_));
     request_.objects = member_.live->directory() / "objects";
     REPOTXN_ASSIGN_OR_RETURN(copy_, copier_.MakeDirectory());
     request_.snapshot = copy_->directory();
     // The copy keeps the stored deltas. Without a record, only a full repack searches it.
-    const auto lent = DeltasOfChain(committed_, pool_, changes_->snapshot_lsn);
+    const auto lent = DeltasOfChain(txn_.committed(), pool_, txn_.snapshot_lsn());
     if (lent.ok() && NeedSearchWhenCopied(*lent)) origin_ = PackOrigin::kJoined;
     return absl::OkStatus();
   }
 
   absl::StatusOr<bool> MayLeaveCopies() {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed_, *changes_, pool_));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(txn_, pool_));
     // A transaction rewrites the packs of a repository only once.
     if (!is_network || member_.removes_packs()) return false;
     // A walk of a cut history does not meet all that is in use. The member also holds the parents
     // of the commits that another of its pools lists, whether or not it reaches them.
-    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(member_.id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn_).Chain(member_.id));
     for (const RepositoryId& id : chain) {
-      const auto cut = ReadContentOrEmpty(committed_, changes_, id, "shallow");
+      const auto cut = ReadContentOrEmpty(txn_, id, "shallow");
       if (!absl::IsDataLoss(cut.status())) REPOTXN_RETURN_IF_ERROR(cut.status());
       if (!cut.ok() || !cut->empty()) return false;
     }
@@ -138,7 +129,7 @@ class Unlink {
     REPOTXN_ASSIGN_OR_RETURN(const bool may_leave, MayLeaveCopies());
     if (!may_leave) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(auto packs,
-                             ListPacksAt(committed_, *member_.live, changes_->snapshot_lsn));
+                             ListPacksAt(txn_.committed(), *member_.live, txn_.snapshot_lsn()));
     // A pack that the transaction adds again stays.
     for (const StagedObjects* staging : member_.stagings()) std::erase(packs, staging->pack_name());
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> remembered,
@@ -148,8 +139,8 @@ class Unlink {
       REPOTXN_ASSIGN_OR_RETURN(lost_, ListChainOf(pool_));
     }
     // The pool of a network borrows from nobody, so `lost_` has just its objects.
-    const auto options = PackingOptions(committed_, member_.format(), changes_->limit);
-    REPOTXN_ASSIGN_OR_RETURN(left_, validator_.RunLongStep(changes_, [&] {
+    const auto options = PackingOptions(txn_.committed(), member_.format(), txn_.limit());
+    REPOTXN_ASSIGN_OR_RETURN(left_, txn_.RunLongStep([&] {
       return objects::FindUnusedCopies(fs_, request_, packs, *lost_, remembered, options);
     }));
     // The packs that are left behind count as the pool's, so whatever is needed of them is copied.
@@ -176,7 +167,7 @@ class Unlink {
   absl::Status Copy() {
     const objects::ObjectPackingOptions options = OptionsWithoutLeftPacks();
     const auto copy = [&] { return objects::PackBorrowedObjects(fs_, request_, options); };
-    REPOTXN_ASSIGN_OR_RETURN(packed_, validator_.RunLongStep(changes_, copy));
+    REPOTXN_ASSIGN_OR_RETURN(packed_, txn_.RunLongStep(copy));
     REPOTXN_DCHECK(packed_.pack_name.empty() == (packed_.objects == 0));
     return absl::OkStatus();
   }
@@ -189,7 +180,7 @@ class Unlink {
     kept.push_back(copy_->directory() / "objects");
     const objects::ObjectPackingOptions options = OptionsWithoutLeftPacks();
     const auto set_aside = [&] { return copier_.PackReached(*spares, found_, kept, options); };
-    REPOTXN_ASSIGN_OR_RETURN(const auto packed, validator_.RunLongStep(changes_, set_aside));
+    REPOTXN_ASSIGN_OR_RETURN(const auto packed, txn_.RunLongStep(set_aside));
     if (!packed.pack_name.empty()) spares_ = std::move(spares);
     return absl::OkStatus();
   }
@@ -200,9 +191,9 @@ class Unlink {
     std::erase(removed, packed_.pack_name);
     REPOTXN_DCHECK(removed.empty() || !member_.removes_packs());
     absl::Cleanup undo = [this, before = member_.operations] { member_.operations = before; };
-    REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed_, changes_, removed, &member_));
+    REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(txn_, removed, &member_));
     const auto seal = [this] { return StagePacked(packed_, copy_, origin_, &member_); };
-    REPOTXN_RETURN_IF_ERROR(validator_.RunLongStep(changes_, seal));
+    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep(seal));
     std::move(undo).Cancel();
     if (packed_.pack_name.empty()) copy_ = nullptr;
     REPOTXN_DCHECK(copy_ == nullptr || member_.more_objects.back() == copy_);
@@ -210,15 +201,12 @@ class Unlink {
     return absl::OkStatus();
   }
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  ObjectStager& stager_;
-  const HistoryTable& history_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   MemberCopier& copier_;
   StagedRepository& member_;
   const RepositoryId pool_;
-  storage::FileSystem& fs_ = *committed_.file_system();
+  const HistoryTable& history_ = *txn_.applier().history();
+  storage::FileSystem& fs_ = txn_.fs();
 
   // The objects of the pool's chain. Other members add to it at any time, so all steps must go by
   // this one listing. An object that came later would count as the pool's, although nobody has
@@ -235,13 +223,10 @@ class Unlink {
 
 }  // namespace
 
-absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, const HistoryTable& history,
-                                  StagedChanges* changes, StagedRepository* member,
+absl::Status StageBorrowedObjects(ActiveTransaction& txn, StagedRepository* member,
                                   const RepositoryId& pool) {
-  REPOTXN_ASSIGN_OR_RETURN(MemberCopier copier,
-                           MemberCopier::Open(&committed, &validator, &stager, changes, member));
-  return Unlink(&committed, &validator, &stager, &history, changes, &copier, member, pool).Run();
+  REPOTXN_ASSIGN_OR_RETURN(MemberCopier copier, MemberCopier::Open(txn, member));
+  return Unlink(txn, &copier, member, pool).Run();
 }
 
 }  // namespace repotxn::txn

@@ -3,11 +3,7 @@
 #define REPOTXN_TXN_UNLINK_OBJECTS_H_
 
 #include "absl/status/status.h"
-#include "txn/history/history_table.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -15,10 +11,8 @@ namespace repotxn::txn {
 // state, and would lose without the link to `pool`. Runs Git. Stages nothing on error.
 //
 // If `pool` is that of a network, this also removes the member's copies of its objects, unless they
-// are in use or `history` leads to them.
-absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, const HistoryTable& history,
-                                  StagedChanges* changes, StagedRepository* member,
+// are in use or the ref history leads to them.
+absl::Status StageBorrowedObjects(ActiveTransaction& txn, StagedRepository* member,
                                   const RepositoryId& pool);
 
 }  // namespace repotxn::txn

@@ -9,8 +9,8 @@
 #include "objects/git_child.h"
 #include "objects/read/pending_objects.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/calls/object_calls.h"
+#include "txn/staging/transaction_internal.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -37,39 +37,36 @@ absl::StatusOr<objects::IndexedPack> JoinWrittenPacks(storage::FileSystem& fs, O
 }  // namespace
 
 bool IsCreatedBy(Transaction& transaction, const RepositoryId& id) {
-  const StagedRepository* const repository = TransactionManager::ChangesOf(transaction)->Find(id);
+  const StagedRepository* const repository = ActiveTransaction::Of(transaction).Find(id);
   return repository != nullptr && repository->live == nullptr;
 }
 
 absl::StatusOr<WrittenObjects> IndexWrittenObjects(Transaction& transaction, const RepositoryId& id,
                                                    const IndexPackOptions& options) {
-  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
-  return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<WrittenObjects> {
-    StagedChanges* const changes = parts.changes;
-    const StagedRepository& repository = changes->repositories.at(id);
+  ActiveTransaction& txn = ActiveTransaction::Of(transaction);
+  return WithView(txn, id, [&](ObjectView& view) -> absl::StatusOr<WrittenObjects> {
+    const StagedRepository& repository = txn.changes().repositories.at(id);
     StagingOptions place{
-        .waits_with_directory = true, .limit = changes->limit, .holds_small_pack = true};
-    const bool needs_more_than_live = absl::c_any_of(changes->repositories, [&](const auto& other) {
-      return other.second.alternates || (other.first != id && other.second.has_new_objects());
-    });
+        .waits_with_directory = true, .limit = txn.limit(), .holds_small_pack = true};
+    const bool needs_more_than_live =
+        absl::c_any_of(txn.changes().repositories, [&](const auto& other) {
+          return other.second.alternates || (other.first != id && other.second.has_new_objects());
+        });
     if (needs_more_than_live) {
-      REPOTXN_ASSIGN_OR_RETURN(place.borrowed,
-                               PackForGit(*parts.state, *parts.stager, changes, id));
+      REPOTXN_ASSIGN_OR_RETURN(place.borrowed, PackForGit(txn, id));
       // These directories go with the attempt, and hooks may use the copy for longer.
       for (const auto& pack : repository.written_packs)
         std::erase(place.borrowed, pack->directory() / "objects");
     }
-    REPOTXN_ASSIGN_OR_RETURN(place.shallow,
-                             ReadContentOrEmpty(*parts.state, changes, id, "shallow"));
+    REPOTXN_ASSIGN_OR_RETURN(place.shallow, ReadContentOrEmpty(txn, id, "shallow"));
     WrittenObjects written;
     for (const absl::string_view line : absl::StrSplit(*place.shallow, '\n')) {
       if (const auto oid = ObjectId::FromHex(line); oid.ok()) written.shallow.push_back(*oid);
     }
-    REPOTXN_ASSIGN_OR_RETURN(
-        written.staging, parts.stager->StageObjectsOf(changes->id, repository.live, view.format(),
-                                                      std::move(place)));
+    REPOTXN_ASSIGN_OR_RETURN(written.staging,
+                             txn.StageObjects(repository.live, view.format(), std::move(place)));
     REPOTXN_ASSIGN_OR_RETURN(objects::IndexedPack joined,
-                             JoinWrittenPacks(*parts.state->file_system(), view, repository));
+                             JoinWrittenPacks(txn.fs(), view, repository));
     REPOTXN_RETURN_IF_ERROR(
         written.staging->IndexPack(objects::TextSource(std::move(joined.pack)), options));
     return written;

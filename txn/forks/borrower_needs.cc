@@ -16,11 +16,7 @@
 #include "txn/forks/copy_boundary.h"
 #include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -28,24 +24,20 @@ namespace {
 // What a borrower needs of `own`, the objects of the repository: named by an object or a ref of its, and not its own.
 class NeedsOfBorrower {
  public:
-  NeedsOfBorrower(CommittedState* state, TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes,
-                  const objects::ObjectSet& own)
-      : state_(state), validator_(validator), stager_(stager), changes_(changes), own_(own) {}
+  NeedsOfBorrower(ActiveTransaction& txn, const objects::ObjectSet& own) : txn_(txn), own_(own) {}
 
   absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, const BorrowerScan& how, WatchedUser* watched,
                        std::vector<ObjectId>* needs) {
-    // Borrowers are held one at a time, because together they may exceed the disk.
-    const auto take = [&] { return state_->Hold({borrower->id()}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}}); };
-    REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, state_->gate() != nullptr ? validator_->RunLongStep(changes_, take) : take());
-    storage::FileSystem& fs = *state_->file_system();
+    REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, HoldBorrower(txn_, borrower->id()));
+    storage::FileSystem& fs = txn_.fs();
     const storage::StorePath objects = borrower->directory() / "objects";
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, ListPacks(*state_, borrower->id()));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, ListPacks(txn_.committed(), borrower->id()));
     watched->live = borrower;
     watched->packs.insert(packs.begin(), packs.end());
-    watched->refs_seen = changes_->snapshot_lsn;
-    objects::ObjectPackingOptions options = PackingOptions(*state_, borrower->format(), changes_->limit);
-    if (how.skips_staged_removals && changes_->Find(borrower->id()) != nullptr) {
-      options.is_condemned = OrStagedRemoval(std::move(options.is_condemned), *changes_);
+    watched->refs_seen = txn_.snapshot_lsn();
+    objects::ObjectPackingOptions options = PackingOptions(txn_.committed(), borrower->format(), txn_.limit());
+    if (how.skips_staged_removals && txn_.Find(borrower->id()) != nullptr) {
+      options.is_condemned = OrStagedRemoval(std::move(options.is_condemned), txn_.changes());
       std::erase_if(packs, [&](const std::string& name) {
         return options.is_condemned(layout::PackFile(borrower->id(), name, objects::PathKind::kPack));
       });
@@ -63,16 +55,16 @@ class NeedsOfBorrower {
       if (!is_theirs) needs->push_back(oid);
       return absl::OkStatus();
     };
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), txn_.snapshot_lsn()));
     for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
     if (theirs->count() == 0) return absl::OkStatus();
     CutParents behind;
     if (how.stops_at_shallow_commits) {
-      REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(*state_, changes_, borrower->id(), borrower->format()));
+      REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(txn_, borrower->id(), borrower->format()));
     }
     // While the borrower is still held, this may also hold its own borrowers, one at a time.
     const auto consider_parents = [&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(*state_, *validator_, changes_));
+      REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(txn_));
       for (const ObjectId& parent : parents) REPOTXN_RETURN_IF_ERROR(consider(parent));
       return absl::OkStatus();
     };
@@ -83,7 +75,7 @@ class NeedsOfBorrower {
       return status;
     };
     bool is_done = false;
-    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_, [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&]() -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(is_done, HasAllOfOurs(*theirs));
       if (is_done || objects::Reaches(theirs->count(), objects::Threshold::kHugeBorrowerObjects)) return absl::OkStatus();
       // Two Git processes for each small fork would cost more than the repack. They still take loose objects, and judge damage.
@@ -94,13 +86,13 @@ class NeedsOfBorrower {
     if (is_done) return consider_parents();
     recent.emplace();  // The last id may have been noted before its lookup failed.
     // Git reads there, in a directory of the transaction's own.
-    REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager_->StageObjectsOf(changes_->id, borrower, borrower->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto staged, txn_.StageObjects(borrower, borrower->format()));
     objects::LinkScan scan;
     REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(staged->directory()));
     scan.format = borrower->format();
     scan.lock_fd = options.lock_fd;
     scan.cancellation = options.cancellation;
-    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_, [&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); }));
+    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); }));
     return consider_parents();
   }
 
@@ -118,33 +110,29 @@ class NeedsOfBorrower {
     }
   }
 
-  CommittedState* const state_;
-  TransactionValidator* const validator_;
-  ObjectStager* const stager_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   const objects::ObjectSet& own_;
 };
 
 }  // namespace
 
-absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-                                     StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+absl::Status CollectNeedsOfBorrowers(ActiveTransaction& txn, const std::set<RepositoryId>& borrowers,
                                      const objects::ObjectSet& offered, const BorrowerScan& scan,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
   if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
   for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, txn.RowOf(borrower));
     if (!row) continue;  // purged, or created by this transaction
     std::vector<ObjectId> needs;
-    const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, offered)
-                                       .Collect(committed.OpenState(borrower, *row), scan, &(*watched)[borrower], &needs);
+    const absl::Status collected =
+        NeedsOfBorrower(txn, offered).Collect(txn.committed().OpenState(borrower, *row), scan, &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
-      changes->reads.files.push_back({borrower, ""});
-      REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+      txn.reads().files.push_back({borrower, ""});
+      REPOTXN_RETURN_IF_ERROR(txn.Validate());
     }
     REPOTXN_RETURN_IF_ERROR(collected);
-    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(committed, validator, changes, scan.keepers, borrower, &needs));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(txn, scan.keepers, borrower, &needs));
     tips->insert(tips->end(), needs.begin(), needs.end());
   }
   std::sort(tips->begin(), tips->end());

@@ -15,11 +15,8 @@
 #include "objects/read/object_set.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -35,8 +32,7 @@ struct BorrowerScan {
 
 // Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in `offered` and have not themselves.
 // `watched` gets what was looked at of each. The caller holds the repositories of `offered`.
-absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-                                     StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+absl::Status CollectNeedsOfBorrowers(ActiveTransaction& txn, const std::set<RepositoryId>& borrowers,
                                      const objects::ObjectSet& offered, const BorrowerScan& scan,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips);
 

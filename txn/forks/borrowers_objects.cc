@@ -9,25 +9,24 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
 
 // `user` and those of `borrowers` that it borrows from.
-absl::StatusOr<std::vector<RepositoryId>> ChainAmong(CommittedState& committed,
-                                                     const StagedChanges& changes,
+absl::StatusOr<std::vector<RepositoryId>> ChainAmong(const ActiveTransaction& txn,
                                                      const std::set<RepositoryId>& borrowers,
                                                      const RepositoryId& user) {
   std::vector<RepositoryId> chain = {user};
   for (size_t next = 0; next < chain.size(); ++next) {
-    const StagedRepository* const staged = changes.Find(chain[next]);
+    const StagedRepository* const staged = txn.Find(chain[next]);
     std::vector<RepositoryId> pools;
     if (staged != nullptr && staged->alternates) {
       pools = *staged->alternates;
     } else if (staged == nullptr || staged->live != nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(pools, committed.AlternatesOf(chain[next], changes.snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(pools,
+                               txn.committed().AlternatesOf(chain[next], txn.snapshot_lsn()));
     }
     for (const RepositoryId& pool : pools) {
       if (borrowers.contains(pool) && !absl::c_linear_search(chain, pool)) chain.push_back(pool);
@@ -36,26 +35,20 @@ absl::StatusOr<std::vector<RepositoryId>> ChainAmong(CommittedState& committed,
   return chain;
 }
 
-absl::Status DropObjectsOf(CommittedState& committed, TransactionValidator& validator,
-                           StagedChanges* changes, const RepositoryId& id, ObjectFormat format,
+absl::Status DropObjectsOf(ActiveTransaction& txn, const RepositoryId& id, ObjectFormat format,
                            std::vector<ObjectId>* objects) {
   std::vector directories = {layout::RepositoryDirectory(id) / "objects"};
   FileHold hold;
-  if (changes->Find(id) != nullptr) {
-    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {id}));
-    REPOTXN_ASSIGN_OR_RETURN(directories, LastingDirectories(*changes, {id}));
+  if (txn.Find(id) != nullptr) {
+    REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {id}));
+    REPOTXN_ASSIGN_OR_RETURN(directories, LastingDirectories(txn, {id}));
   } else {
-    // Borrowers are held one at a time, because together they may exceed the disk.
-    const auto take = [&] {
-      return committed.Hold({id}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes->limit}});
-    };
-    REPOTXN_ASSIGN_OR_RETURN(
-        hold, committed.gate() != nullptr ? validator.RunLongStep(changes, take) : take());
+    REPOTXN_ASSIGN_OR_RETURN(hold, HoldBorrower(txn, id));
   }
-  const auto is_removed = OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes);
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto own,
-      objects::ObjectSet::Open(*committed.file_system(), directories, format, is_removed));
+  const auto is_removed =
+      OrStagedRemoval(PackingOptions(txn.committed(), format).is_condemned, txn.changes());
+  REPOTXN_ASSIGN_OR_RETURN(const auto own,
+                           objects::ObjectSet::Open(txn.fs(), directories, format, is_removed));
   std::vector<ObjectId> others;
   for (const ObjectId& oid : *objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));
@@ -63,31 +56,37 @@ absl::Status DropObjectsOf(CommittedState& committed, TransactionValidator& vali
   }
   // A concurrent repack could leave these objects to the pool that is about to be lost.
   if (others.size() < objects->size())
-    changes->reads.directories.push_back({id, std::string(objects::kPackDirectory)});
+    txn.reads().directories.push_back({id, std::string(objects::kPackDirectory)});
   *objects = std::move(others);
   return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValidator& validator,
-                                    StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+absl::StatusOr<FileHold> HoldBorrower(ActiveTransaction& txn, const RepositoryId& id) {
+  const auto take = [&] {
+    return txn.committed().Hold({id}, {HoldOwner::kTransaction, {PackUse::kUpkeep, txn.limit()}});
+  };
+  return txn.committed().gate() != nullptr ? txn.RunLongStep(take) : take();
+}
+
+absl::Status DropObjectsOfBorrowers(ActiveTransaction& txn, const std::set<RepositoryId>& borrowers,
                                     const RepositoryId& user, std::vector<ObjectId>* objects) {
   if (objects->empty() || !borrowers.contains(user)) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainAmong(committed, *changes, borrowers, user));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainAmong(txn, borrowers, user));
   for (const RepositoryId& id : chain) {
     if (objects->empty()) break;
     // The user keeps these objects only while it borrows from `id`.
-    if (id != user) changes->reads.links_to_pools.push_back(id);
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, changes->snapshot_lsn));
-    const StagedRepository* const staged = changes->Find(id);
+    if (id != user) txn.reads().links_to_pools.push_back(id);
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, txn.RowOf(id));
+    const StagedRepository* const staged = txn.Find(id);
     if (!row && staged == nullptr) continue;
-    const absl::Status dropped = DropObjectsOf(committed, validator, changes, id,
-                                               row ? row->format : staged->format(), objects);
+    const absl::Status dropped =
+        DropObjectsOf(txn, id, row ? row->format : staged->format(), objects);
     if (!dropped.ok() && row && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
-      changes->reads.files.push_back({id, ""});
-      REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+      txn.reads().files.push_back({id, ""});
+      REPOTXN_RETURN_IF_ERROR(txn.Validate());
     }
     REPOTXN_RETURN_IF_ERROR(dropped);
   }

@@ -8,17 +8,18 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
+
+// Holds the packs of one borrower. Borrowers are held one at a time, because together they may
+// exceed the disk. With a bucket the snapshot may advance.
+absl::StatusOr<FileHold> HoldBorrower(ActiveTransaction& txn, const RepositoryId& id);
 
 // Removes from `objects` those that `user` has itself, or borrows from one of `borrowers`, as the
 // transaction leaves their packs and links. Does nothing unless `user` is among `borrowers`.
 // Declares the packs and links that it relies on as read. With a bucket the snapshot may advance.
-absl::Status DropObjectsOfBorrowers(CommittedState& committed, TransactionValidator& validator,
-                                    StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+absl::Status DropObjectsOfBorrowers(ActiveTransaction& txn, const std::set<RepositoryId>& borrowers,
                                     const RepositoryId& user, std::vector<ObjectId>* objects);
 
 }  // namespace repotxn::txn

@@ -14,9 +14,9 @@ namespace repotxn::txn {
 namespace {
 
 // A damaged file counts as empty, which can only make the copy larger.
-absl::StatusOr<Boundary> ReadIntactBoundary(CommittedState& committed, StagedChanges* changes,
-                                            const RepositoryId& id, ObjectFormat format) {
-  auto listed = ReadBoundary(committed, changes, id, format);
+absl::StatusOr<Boundary> ReadIntactBoundary(ActiveTransaction& txn, const RepositoryId& id,
+                                            ObjectFormat format) {
+  auto listed = ReadBoundary(txn, id, format);
   return absl::IsDataLoss(listed.status()) ? Boundary() : listed;
 }
 
@@ -42,12 +42,12 @@ absl::StatusOr<VisibleParents> LookBehind(objects::ObjectLookup& lookup, const O
 
 }  // namespace
 
-absl::StatusOr<CutParents> CutParents::Read(CommittedState& committed, StagedChanges* changes,
-                                            const RepositoryId& id, ObjectFormat format) {
+absl::StatusOr<CutParents> CutParents::Read(ActiveTransaction& txn, const RepositoryId& id,
+                                            ObjectFormat format) {
   CutParents read;
   read.id_ = id;
   read.format_ = format;
-  REPOTXN_ASSIGN_OR_RETURN(read.cuts_, ReadIntactBoundary(committed, changes, id, format));
+  REPOTXN_ASSIGN_OR_RETURN(read.cuts_, ReadIntactBoundary(txn, id, format));
   return read;
 }
 
@@ -64,52 +64,44 @@ void CutParents::HoldBack(const ObjectId& commit, absl::Span<const ObjectId> par
   if (!parents.empty()) parents_[commit].assign(parents.begin(), parents.end());
 }
 
-absl::StatusOr<std::set<ObjectId>> CutParents::Needed(CommittedState& committed,
-                                                      TransactionValidator& validator,
-                                                      StagedChanges* changes) const {
+absl::StatusOr<std::set<ObjectId>> CutParents::Needed(ActiveTransaction& txn) const {
   std::set<ObjectId> needed;
   if (cuts_.empty()) return needed;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto borrowers,
-      LinkGraph(committed, changes).Borrowers(id_, LinkGraph::Deleted::kInclude));
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowers,
+                           LinkGraph(txn).Borrowers(id_, LinkGraph::Deleted::kInclude));
   for (const RepositoryId& borrower : borrowers) {
     // This is read even if no parent is in sight. The pool may get one meanwhile, and the borrower
     // can then drop its line.
-    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadIntactBoundary(committed, changes, borrower, format_));
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed, ReadIntactBoundary(txn, borrower, format_));
     std::vector<ObjectId> wanted;
     for (const auto& [commit, parents] : parents_) {
       if (!listed.contains(commit)) absl::c_copy(parents, std::back_inserter(wanted));
     }
     // A borrower that was deepened has the parents itself.
-    REPOTXN_RETURN_IF_ERROR(
-        DropObjectsOfBorrowers(committed, validator, changes, borrowers, borrower, &wanted));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(txn, borrowers, borrower, &wanted));
     needed.insert(wanted.begin(), wanted.end());
   }
   return needed;
 }
 
-absl::StatusOr<CopyBoundary> FindCopyBoundary(CommittedState& committed,
-                                              TransactionValidator& validator,
-                                              StagedChanges* changes,
+absl::StatusOr<CopyBoundary> FindCopyBoundary(ActiveTransaction& txn,
                                               const StagedRepository& repository) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      CutParents behind, CutParents::Read(committed, changes, repository.id, repository.format()));
+  REPOTXN_ASSIGN_OR_RETURN(CutParents behind,
+                           CutParents::Read(txn, repository.id, repository.format()));
   CopyBoundary boundary{behind.cuts(), {}, {}};
   if (boundary.cuts.empty()) return boundary;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto members,
-      LinkGraph(committed, changes).Members(repository.id, LinkGraph::Deleted::kInclude));
+  REPOTXN_ASSIGN_OR_RETURN(const auto members,
+                           LinkGraph(txn).Members(repository.id, LinkGraph::Deleted::kInclude));
   if (members.empty()) return boundary;
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, repository));
   REPOTXN_DCHECK(lookup != nullptr);
   std::map<ObjectId, VisibleParents> all;
   for (const ObjectId& commit : boundary.cuts) {
-    REPOTXN_RETURN_IF_ERROR(changes->limit.Check());
+    REPOTXN_RETURN_IF_ERROR(txn.limit().Check());
     REPOTXN_ASSIGN_OR_RETURN(all[commit], LookBehind(*lookup, commit));
     behind.HoldBack(commit, all[commit].ids);
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto needed, behind.Needed(committed, validator, changes));
+  REPOTXN_ASSIGN_OR_RETURN(const auto needed, behind.Needed(txn));
   for (auto& [commit, parents] : all) {
     const auto is_unneeded = [&](const ObjectId& oid) { return !needed.contains(oid); };
     if (std::erase_if(parents.ids, is_unneeded) == 0 && parents.are_all && !parents.ids.empty()) {

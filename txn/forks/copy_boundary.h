@@ -13,10 +13,8 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "objects/object_type.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/shallow_rules.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -25,8 +23,8 @@ class CutParents {
  public:
   // It has no cuts.
   CutParents() = default;
-  static absl::StatusOr<CutParents> Read(CommittedState& committed, StagedChanges* changes,
-                                         const RepositoryId& id, ObjectFormat format);
+  static absl::StatusOr<CutParents> Read(ActiveTransaction& txn, const RepositoryId& id,
+                                         ObjectFormat format);
 
   const Boundary& cuts() const { return cuts_; }
   // Returns the `links` of an object that count in any case. The parents of a shallow commit are
@@ -36,9 +34,7 @@ class CutParents {
   void HoldBack(const ObjectId& commit, absl::Span<const ObjectId> parents);
   // Those that a borrower of the repository needs, because it neither lists their commit nor has
   // them itself. With a bucket the snapshot may advance.
-  absl::StatusOr<std::set<ObjectId>> Needed(CommittedState& committed,
-                                            TransactionValidator& validator,
-                                            StagedChanges* changes) const;
+  absl::StatusOr<std::set<ObjectId>> Needed(ActiveTransaction& txn) const;
 
  private:
   RepositoryId id_;
@@ -58,9 +54,7 @@ struct CopyBoundary {
 };
 
 // For the repository that receives the copy. With a bucket the snapshot may advance.
-absl::StatusOr<CopyBoundary> FindCopyBoundary(CommittedState& committed,
-                                              TransactionValidator& validator,
-                                              StagedChanges* changes,
+absl::StatusOr<CopyBoundary> FindCopyBoundary(ActiveTransaction& txn,
                                               const StagedRepository& repository);
 
 }  // namespace repotxn::txn

@@ -16,6 +16,7 @@
 #include "objects/object_type.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/forks/borrowers_objects.h"
 #include "txn/forks/object_listing.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
@@ -50,19 +51,19 @@ class ObjectsInReach {
     }
     return false;
   }
-  absl::StatusOr<std::set<std::string>> PackChecksums(CommittedState& committed) const {
+  absl::StatusOr<std::set<std::string>> PackChecksums() const {
     std::set<std::string> all;
     for (const ObjectListing* listing : chain_) {
-      REPOTXN_ASSIGN_OR_RETURN(auto checksums, listing->PackChecksums(committed, moment_));
+      REPOTXN_ASSIGN_OR_RETURN(auto checksums, listing->PackChecksums(moment_));
       all.merge(checksums);
     }
     return all;
   }
   // Whether it has every pack, loose object and cut of `other`, so that whatever was whole there is
   // whole here. An adopted pack may have any name, so this goes by checksums.
-  absl::StatusOr<bool> Covers(CommittedState& committed, const ObjectsInReach& other) const {
-    REPOTXN_ASSIGN_OR_RETURN(const auto ours, PackChecksums(committed));
-    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, other.PackChecksums(committed));
+  absl::StatusOr<bool> Covers(const ObjectsInReach& other) const {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ours, PackChecksums());
+    REPOTXN_ASSIGN_OR_RETURN(const auto theirs, other.PackChecksums());
     if (!absl::c_includes(ours, theirs) || !absl::c_includes(cuts_, other.cuts_)) return false;
     for (const ObjectListing* listing : other.chain_) {
       for (const ObjectId& oid : listing->loose()) {
@@ -93,18 +94,17 @@ class ObjectsInReach {
 // must not abort a transaction that has no conflict.
 class ChainListings {
  public:
-  ChainListings(CommittedState* committed, const StagedChanges* changes)
-      : committed_(*committed), changes_(*changes) {}
+  explicit ChainListings(const ActiveTransaction& txn) : txn_(txn) {}
 
   // `id` and all that it borrows from, nearest first.
   absl::StatusOr<std::vector<RepositoryId>> Chain(const RepositoryId& id, Moment moment) {
     std::vector<RepositoryId> chain = {id};
     for (size_t next = 0; next < chain.size(); ++next) {
-      const StagedRepository* const staged = changes_.Find(chain[next]);
-      REPOTXN_ASSIGN_OR_RETURN(const auto pools,
-                               moment == Moment::kAfter && staged != nullptr && staged->alternates
-                                   ? *staged->alternates
-                                   : committed_.AlternatesOf(chain[next], changes_.snapshot_lsn));
+      const StagedRepository* const staged = txn_.Find(chain[next]);
+      REPOTXN_ASSIGN_OR_RETURN(
+          const auto pools, moment == Moment::kAfter && staged != nullptr && staged->alternates
+                                ? *staged->alternates
+                                : txn_.committed().AlternatesOf(chain[next], txn_.snapshot_lsn()));
       for (const RepositoryId& pool : pools) {
         if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
       }
@@ -113,13 +113,13 @@ class ChainListings {
   }
 
   absl::StatusOr<Boundary> Cuts(const RepositoryId& id, Moment moment) {
-    const StagedRepository* const staged = changes_.Find(id);
+    const StagedRepository* const staged = txn_.Find(id);
     if (moment == Moment::kAfter && staged != nullptr) {
       if (std::optional<Boundary> cuts = StagedBoundary(*staged)) return *std::move(cuts);
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_.snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
     if (!row) return Boundary();
-    return CommittedCuts(*committed_.OpenState(id, *row), changes_.snapshot_lsn);
+    return CommittedCuts(*txn_.committed().OpenState(id, *row), txn_.snapshot_lsn());
   }
 
   // The caller holds the committed chain of `id`. The result lasts until a listing is forgotten.
@@ -130,10 +130,8 @@ class ChainListings {
       auto found = listings_.find(each);
       if (found == listings_.end()) {
         // This also holds the pools that the transaction has linked it to.
-        if (changes_.Find(each) != nullptr)
-          REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed_, changes_, {each}));
-        REPOTXN_ASSIGN_OR_RETURN(auto listing,
-                                 ObjectListing::Take(committed_, changes_, each, format));
+        if (txn_.Find(each) != nullptr) REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn_, {each}));
+        REPOTXN_ASSIGN_OR_RETURN(auto listing, ObjectListing::Take(txn_, each, format));
         found = listings_.emplace(each, std::move(listing)).first;
       }
       chain.push_back(&found->second);
@@ -144,13 +142,11 @@ class ChainListings {
 
   void ForgetAll() { listings_.clear(); }
   void ForgetUnheld() {
-    std::erase_if(listings_,
-                  [this](const auto& each) { return !changes_.life->Holds(each.first); });
+    std::erase_if(listings_, [this](const auto& each) { return !txn_.life().Holds(each.first); });
   }
 
  private:
-  CommittedState& committed_;
-  const StagedChanges& changes_;
+  const ActiveTransaction& txn_;
   std::map<RepositoryId, ObjectListing> listings_;
 };
 
@@ -158,16 +154,9 @@ class ChainListings {
 class LossSearch {
  public:
   // `live` is null for a repository that the transaction creates.
-  LossSearch(CommittedState* committed, TransactionValidator* validator, StagedChanges* changes,
-             ChainListings* listings, const RepositoryId& id, RepositoryState* live,
-             bool loses_a_pool)
-      : committed_(*committed),
-        validator_(*validator),
-        changes_(changes),
-        listings_(*listings),
-        id_(id),
-        live_(live),
-        loses_a_pool_(loses_a_pool) {
+  LossSearch(ActiveTransaction& txn, ChainListings* listings, const RepositoryId& id,
+             RepositoryState* live, bool loses_a_pool)
+      : txn_(txn), listings_(*listings), id_(id), live_(live), loses_a_pool_(loses_a_pool) {
     REPOTXN_DCHECK(live != nullptr || (staged_ != nullptr && !loses_a_pool));
   }
 
@@ -205,8 +194,8 @@ class LossSearch {
   }
 
   absl::Status SearchKeptRefs(const ObjectsInReach& after) {
-    auto all = live_->ListRefs("", changes_->snapshot_lsn);
-    const auto head = live_->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
+    auto all = live_->ListRefs("", txn_.snapshot_lsn());
+    const auto head = live_->ReadRef(refs::RefName::Head(), txn_.snapshot_lsn());
     if (absl::IsDataLoss(all.status())) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(all.status());
     if (!absl::IsDataLoss(head.status())) REPOTXN_RETURN_IF_ERROR(head.status());
@@ -234,10 +223,10 @@ class LossSearch {
       for (storage::StorePath& each : listing->Directories())
         directories.push_back(std::move(each));
     }
-    const auto lookup = LookupOver(committed_, directories, format_,
-                                   PackingOptions(committed_, format_).is_condemned);
+    const auto lookup = LookupOver(txn_.committed(), directories, format_,
+                                   PackingOptions(txn_.committed(), format_).is_condemned);
     for (const ObjectId& commit : unlisted) {
-      REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+      REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
       REPOTXN_ASSIGN_OR_RETURN(const bool is_visible, after.Has(commit));
       if (!is_visible) continue;
       const auto parents = lookup->CommitParents(commit);
@@ -252,12 +241,12 @@ class LossSearch {
 
   // The pool of a new network takes all that its founder could read.
   absl::StatusOr<std::set<std::string>> PacksTakenWhole(const ObjectsInReach& after) {
-    for (const auto& [id, founder] : changes_->repositories) {
+    for (const auto& [id, founder] : txn_.changes().repositories) {
       if (live_ != nullptr || !founder.joins_network || founder.alternates != std::vector{id_})
         continue;
       REPOTXN_ASSIGN_OR_RETURN(const auto before, listings_.Open(id, format_, Moment::kBefore));
-      REPOTXN_ASSIGN_OR_RETURN(const bool covers, after.Covers(committed_, before));
-      if (covers) return before.PackChecksums(committed_);
+      REPOTXN_ASSIGN_OR_RETURN(const bool covers, after.Covers(before));
+      if (covers) return before.PackChecksums();
     }
     return std::set<std::string>();
   }
@@ -274,7 +263,7 @@ class LossSearch {
         return is_new ? Try(after, link, broken) : absl::OkStatus();
       };
     };
-    return validator_.RunLongStep(changes_, [&]() -> absl::Status {
+    return txn_.RunLongStep([&]() -> absl::Status {
       if (loses_a_pool_) REPOTXN_RETURN_IF_ERROR(own.VisitKeptLinks(into(&kept_)));
       return own.VisitAddedLinks(whole, into(&added_));
     });
@@ -291,7 +280,7 @@ class LossSearch {
 
   // An added pack may have come from any repository of the transaction, with its damage.
   absl::StatusOr<bool> WasBrokenInAnySource(const objects::OuterLink& link) {
-    for (const auto& [id, source] : changes_->repositories) {
+    for (const auto& [id, source] : txn_.changes().repositories) {
       if (source.live == nullptr || source.format() != format_) continue;
       REPOTXN_ASSIGN_OR_RETURN(const bool was_broken, WasBrokenIn(id, link));
       if (was_broken) return true;
@@ -299,14 +288,12 @@ class LossSearch {
     return false;
   }
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   ChainListings& listings_;
   const RepositoryId id_;
   RepositoryState* const live_;
   const bool loses_a_pool_;
-  const StagedRepository* const staged_ = changes_->Find(id_);
+  const StagedRepository* const staged_ = txn_.Find(id_);
   const ObjectFormat format_ = live_ != nullptr ? live_->format() : staged_->format();
 
   // The links without a target: of what the repository had, and of the packs that it gets.
@@ -316,25 +303,22 @@ class LossSearch {
 
 class LinkProof {
  public:
-  LinkProof(CommittedState* committed, TransactionValidator* validator, StagedChanges* changes)
-      : committed_(*committed),
-        validator_(*validator),
-        changes_(changes),
-        listings_(committed, changes) {}
+  explicit LinkProof(ActiveTransaction& txn) : txn_(txn), listings_(txn) {}
 
   absl::Status Run() {
     // These are all whose chains get shorter. The calls have declared their packs, refs and links
     // as read.
     std::set<RepositoryId> losers;
-    for (const auto& [id, staged] : changes_->repositories) {
+    for (const auto& [id, staged] : txn_.changes().repositories) {
       if (!staged.has_operation<wal::UnlinkAlternate>() || KeepsEverything(staged).value_or(false))
         continue;
-      REPOTXN_ASSIGN_OR_RETURN(auto borrowers, committed_.BorrowersOf(id, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(auto borrowers,
+                               txn_.committed().BorrowersOf(id, txn_.snapshot_lsn()));
       losers.merge(borrowers);
       losers.insert(id);
     }
     for (const RepositoryId& id : losers) REPOTXN_RETURN_IF_ERROR(Prove(id, /*loses_a_pool=*/true));
-    for (const auto& [id, staged] : changes_->repositories) {
+    for (const auto& [id, staged] : txn_.changes().repositories) {
       if (!losers.contains(id) && MayNameMore(staged))
         REPOTXN_RETURN_IF_ERROR(Prove(id, /*loses_a_pool=*/false));
     }
@@ -351,7 +335,7 @@ class LinkProof {
                              listings_.Open(staged.id, staged.format(), Moment::kBefore));
     REPOTXN_ASSIGN_OR_RETURN(const auto after,
                              listings_.Open(staged.id, staged.format(), Moment::kAfter));
-    return after.Covers(committed_, before);
+    return after.Covers(before);
   }
 
   static bool MayNameMore(const StagedRepository& staged) {
@@ -361,46 +345,35 @@ class LinkProof {
            staged.files.contains("shallow");
   }
 
-  // Borrowers are held one at a time, because together they may exceed the disk.
-  absl::StatusOr<FileHold> HoldBorrower(const RepositoryId& id) {
-    const auto take = [&] {
-      return committed_.Hold({id}, {HoldOwner::kTransaction, {PackUse::kUpkeep, changes_->limit}});
-    };
-    return committed_.gate() != nullptr ? validator_.RunLongStep(changes_, take) : take();
-  }
-
   absl::Status Prove(const RepositoryId& id, bool loses_a_pool) {
-    REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+    REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
     const absl::StatusOr<std::optional<ObjectId>> lost = Search(id, loses_a_pool);
     listings_.ForgetUnheld();
     if (lost.ok() && !lost->has_value()) return absl::OkStatus();
     // The directories are not versioned, so after a conflict they may show anything.
-    REPOTXN_RETURN_IF_ERROR(validator_.Validate(*changes_));
+    REPOTXN_RETURN_IF_ERROR(txn_.Validate());
     REPOTXN_RETURN_IF_ERROR(lost.status());
     REPOTXN_PROBE("txn.proof_found_a_loss");
     const std::string oid = lost->value_or(ObjectId()).ToHex();
     const absl::Status refusal = absl::FailedPreconditionError(
         absl::StrCat("the transaction would leave a repository without object ", oid,
                      ", which one of its refs or objects names"));
-    return ConflictOr(committed_, validator_, changes_, id,
-                      objects::WithDetail(refusal, "oid", oid));
+    return ConflictOr(txn_, id, objects::WithDetail(refusal, "oid", oid));
   }
 
   absl::StatusOr<std::optional<ObjectId>> Search(const RepositoryId& id, bool loses_a_pool) {
     FileHold hold;
     std::shared_ptr<RepositoryState> live;
-    if (const StagedRepository* const staged = changes_->Find(id)) {
+    if (const StagedRepository* const staged = txn_.Find(id)) {
       live = staged->live;
     } else {
-      REPOTXN_ASSIGN_OR_RETURN(hold, HoldBorrower(id));
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(hold, HoldBorrower(txn_, id));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
       if (!row) return std::nullopt;
-      live = committed_.OpenState(id, *row);
+      live = txn_.committed().OpenState(id, *row);
     }
     const auto search = [&] {
-      return LossSearch(&committed_, &validator_, changes_, &listings_, id, live.get(),
-                        loses_a_pool)
-          .Run();
+      return LossSearch(txn_, &listings_, id, live.get(), loses_a_pool).Run();
     };
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> lost, search());
     if (!lost) return std::nullopt;
@@ -409,9 +382,7 @@ class LinkProof {
     return search();
   }
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   ChainListings listings_;
 };
 
@@ -426,15 +397,14 @@ absl::StatusOr<bool> DropsLinkOrLine(const StagedRepository& staged, wal::Lsn at
 
 }  // namespace
 
-absl::Status ProveNothingIsLost(CommittedState& committed, TransactionValidator& validator,
-                                StagedChanges* changes) {
+absl::Status ProveNothingIsLost(ActiveTransaction& txn) {
   if (REPOTXN_PLANT("txn.drop_without_proof")) return absl::OkStatus();
-  for (const auto& [id, staged] : changes->repositories) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool drops, DropsLinkOrLine(staged, changes->snapshot_lsn));
+  for (const auto& [id, staged] : txn.changes().repositories) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool drops, DropsLinkOrLine(staged, txn.snapshot_lsn()));
     if (!drops) continue;
     // This refusal says better what is wrong with a prune beside such a change.
-    REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(*changes));
-    return LinkProof(&committed, &validator, changes).Run();
+    REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(txn.changes()));
+    return LinkProof(txn).Run();
   }
   return absl::OkStatus();
 }

@@ -19,9 +19,7 @@
 #define REPOTXN_TXN_FORKS_LINK_PROOF_H_
 
 #include "absl/status/status.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -30,8 +28,7 @@ namespace repotxn::txn {
 //
 // Errors: kFailedPrecondition with the detail "oid" if an object would be lost, or kAborted if a
 // concurrent commit may be the cause; those of the transaction's limit, the disk and the bucket.
-absl::Status ProveNothingIsLost(CommittedState& committed, TransactionValidator& validator,
-                                StagedChanges* changes);
+absl::Status ProveNothingIsLost(ActiveTransaction& txn);
 
 }  // namespace repotxn::txn
 

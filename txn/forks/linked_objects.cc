@@ -30,20 +30,15 @@ namespace {
 
 class ObjectLinker {
  public:
-  ObjectLinker(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
-               StagedChanges* changes, const LinkedObjects& request, StagedRepository* to)
-      : committed_(committed),
-        validator_(validator),
-        stager_(stager),
-        fs_(*committed.file_system()),
-        changes_(changes),
+  ObjectLinker(ActiveTransaction& txn, const LinkedObjects& request, StagedRepository* to)
+      : fs_(txn.fs()),
+        txn_(txn),
         request_(request),
         to_(to),
-        is_removed_(request.with_staged ? RemovedInTransaction(committed, *changes)
-                                        : RemovedAtSnapshot(committed, *changes)) {}
+        is_removed_(request.with_staged ? RemovedInTransaction(txn) : RemovedAtSnapshot(txn)) {}
 
   absl::Status Run() {
-    REPOTXN_ASSIGN_OR_RETURN(excepted_, LastingDirectories(*changes_, request_.except));
+    REPOTXN_ASSIGN_OR_RETURN(excepted_, LastingDirectories(txn_, request_.except));
     if (request_.only != nullptr) unlinked_ = request_.only->needed;
     std::map<RepositoryId, std::vector<ObjectId>> loose;
     for (const RepositoryId& id : request_.from) {
@@ -52,7 +47,7 @@ class ObjectLinker {
       REPOTXN_ASSIGN_OR_RETURN(loose[id], objects::ListLooseObjects(fs_, own, to_->format()));
       std::vector directories = {own};
       if (request_.with_staged) {
-        REPOTXN_ASSIGN_OR_RETURN(directories, LastingDirectories(*changes_, {id}));
+        REPOTXN_ASSIGN_OR_RETURN(directories, LastingDirectories(txn_, {id}));
       }
       for (const storage::StorePath& directory : directories) {
         REPOTXN_RETURN_IF_ERROR(ChoosePacks(id, directory / "pack"));
@@ -77,7 +72,7 @@ class ObjectLinker {
   };
 
   absl::Status Step(absl::FunctionRef<absl::Status()> step) {
-    return request_.is_long_step ? validator_.RunLongStep(changes_, step) : step();
+    return request_.is_long_step ? txn_.RunLongStep(step) : step();
   }
 
   bool IsStaged(absl::string_view name) const {
@@ -174,8 +169,8 @@ class ObjectLinker {
 
   bool NeedsDownload(const RepositoryId& id) const {
     const storage::StorePath packs = layout::RepositoryDirectory(id) / objects::kPackDirectory;
-    return committed_.gate() != nullptr &&
-           absl::c_any_of(ListPacks(committed_, id).value_or(std::vector<std::string>()),
+    return txn_.committed().gate() != nullptr &&
+           absl::c_any_of(ListPacks(txn_.committed(), id).value_or(std::vector<std::string>()),
                           [&](const std::string& name) {
                             return !fs_.OpenForRead(packs / objects::PackFileName(
                                                                 name, objects::PathKind::kPack))
@@ -184,11 +179,11 @@ class ObjectLinker {
   }
 
   absl::Status ChooseCopiesOfSiblings() {
-    for (const RepositoryId& id : stager_.recent_copies().HoldersOf(request_.from.front())) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+    for (const RepositoryId& id : txn_.stager().recent_copies().HoldersOf(request_.from.front())) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
       // A sibling's trouble must not fail this repository.
       if (unlinked_.empty() || id == to_->id || !row || row->is_removed() || NeedsDownload(id) ||
-          !CheckDirectoriesAreWhole(committed_, *changes_, id).ok())
+          !CheckDirectoriesAreWhole(txn_, id).ok())
         continue;
       const absl::Status chosen =
           ChoosePacks(id, layout::RepositoryDirectory(id) / objects::kPackDirectory);
@@ -205,12 +200,12 @@ class ObjectLinker {
     if (unlinked_.empty()) return absl::OkStatus();
     std::vector<ObjectId> wanted(unlinked_.begin(), unlinked_.end());
     absl::c_sort(wanted);
-    const auto lookup = LookupOver(committed_, sources_, to_->format(), is_removed_);
+    const auto lookup = LookupOver(txn_.committed(), sources_, to_->format(), is_removed_);
     objects::PendingObjects few;
     for (const ObjectId& oid : wanted) {
       auto object = lookup->ReadAtMost(oid, kPlainCopyBytesMax);
       if (absl::IsOutOfRange(object.status()) || few.memory_bytes() > kPlainCopyBytesMax) {
-        stager_.recent_copies().Note(request_.from.front(), to_->id);
+        txn_.stager().recent_copies().Note(request_.from.front(), to_->id);
         return PackWithGit(request_.borrower, wanted);
       }
       REPOTXN_RETURN_IF_ERROR(object.status());
@@ -223,17 +218,17 @@ class ObjectLinker {
     REPOTXN_ASSIGN_OR_RETURN(const objects::IndexedPack pack, few.ToPack(to_->format()));
     // The commit may check the links of the pack, which end where the history is cut.
     REPOTXN_ASSIGN_OR_RETURN(const FileState shallow,
-                             request_.borrower->ReadFile("shallow", changes_->snapshot_lsn));
+                             request_.borrower->ReadFile("shallow", txn_.snapshot_lsn()));
     REPOTXN_ASSIGN_OR_RETURN(
-        auto staged, stager_.StageObjectsOf(changes_->id, nullptr, to_->format(),
-                                            {.shallow = shallow.content ? *shallow.content : ""}));
+        auto staged, txn_.StageObjects(nullptr, to_->format(),
+                                       {.shallow = shallow.content ? *shallow.content : ""}));
     REPOTXN_RETURN_IF_ERROR(
         staged->StageIndexedPack(pack.name, pack.pack, pack.index, pack.reverse_index));
     return StagePacked({pack.name, pack.objects}, std::move(staged), PackOrigin::kJoined, to_);
   }
 
   absl::Status ChoosePacks(const RepositoryId& id, const storage::StorePath& packs) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
     REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(packs));
     for (const std::string& name : names) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, ChecksumOf(packs, name));
@@ -244,7 +239,8 @@ class ObjectLinker {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_wanted, TakeIfWanted(id, packs, name));
       if (!is_wanted) continue;
       const auto origin =
-          row ? RecordedOrigin(committed_, *committed_.OpenState(id, *row), name) : std::nullopt;
+          row ? RecordedOrigin(txn_.committed(), *txn_.committed().OpenState(id, *row), name)
+              : std::nullopt;
       chosen_.try_emplace(link, ChosenPack{packs, name, origin.value_or(PackOrigin::kUnknown)});
     }
     return absl::OkStatus();
@@ -252,9 +248,8 @@ class ObjectLinker {
 
   // An earlier call's directory is left as it is, so that the caller can go back to it.
   absl::Status ReplaceDirectory() {
-    changes_->payload = stager_.PayloadOf(changes_->id);
-    REPOTXN_ASSIGN_OR_RETURN(auto fresh,
-                             stager_.StageObjectsOf(changes_->id, nullptr, to_->format()));
+    txn_.changes().payload = txn_.stager().PayloadOf(txn_.id());
+    REPOTXN_ASSIGN_OR_RETURN(auto fresh, txn_.StageObjects(nullptr, to_->format()));
     if (to_->pooled_packs != nullptr) {
       const storage::StorePath old = to_->pooled_packs->directory() / objects::kPackDirectory;
       REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_.List(old));
@@ -274,12 +269,12 @@ class ObjectLinker {
       wal::AddPack pack;
       pack.name = link;
       for (const objects::PathKind kind : objects::kPackFiles) {
-        REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+        REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
         const storage::StorePath file = source.directory / objects::PackFileName(source.name, kind);
         // The entry would give a damaged file a valid digest and carry it to every node.
         REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs_, source.directory, source.name, kind));
         REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
-                                 changes_->payload->AddLinked(file));
+                                 txn_.changes().payload->AddLinked(file));
         REPOTXN_RETURN_IF_ERROR(fs_.Link(file, target / objects::PackFileName(link, kind)));
       }
       StagePack(std::move(pack), source.origin, to_);
@@ -294,30 +289,27 @@ class ObjectLinker {
       if (!is_held) wanted.push_back(oid);
     }
     if (wanted.empty()) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
     if (!row) return LostToPurge("an alternate was purged concurrently", id);
-    return PackWithGit(committed_.OpenState(id, *row), wanted);
+    return PackWithGit(txn_.committed().OpenState(id, *row), wanted);
   }
 
   absl::Status PackWithGit(const std::shared_ptr<RepositoryState>& from,
                            const std::vector<ObjectId>& wanted) {
-    REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                             stager_.StageObjectsOf(changes_->id, from, to_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(auto staged, txn_.StageObjects(from, to_->format()));
     objects::PackedObjects packed;
     REPOTXN_RETURN_IF_ERROR(Step([&]() -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(
-          packed, objects::PackObjects(fs_, staged->directory(), wanted,
-                                       PackingOptions(committed_, to_->format(), changes_->limit)));
+          packed,
+          objects::PackObjects(fs_, staged->directory(), wanted,
+                               PackingOptions(txn_.committed(), to_->format(), txn_.limit())));
       return absl::OkStatus();
     }));
     return StagePacked(packed, std::move(staged), PackOrigin::kJoined, to_);
   }
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  ObjectStager& stager_;
   storage::FileSystem& fs_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   const LinkedObjects& request_;
   StagedRepository* const to_;
   const objects::ObjectLookup::CondemnedPredicate is_removed_;
@@ -329,12 +321,11 @@ class ObjectLinker {
 
 }  // namespace
 
-absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator& validator,
-                                ObjectStager& stager, StagedChanges* changes,
-                                const LinkedObjects& request, StagedRepository* to) {
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
-  return ObjectLinker(committed, validator, stager, changes, request, to).Run();
+absl::Status StageLinkedObjects(ActiveTransaction& txn, const LinkedObjects& request,
+                                StagedRepository* to) {
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.from));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.except));
+  return ObjectLinker(txn, request, to).Run();
 }
 
 }  // namespace repotxn::txn

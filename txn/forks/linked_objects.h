@@ -8,10 +8,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -41,9 +38,8 @@ struct LinkedObjects {
 
 // Stages the packs for `to`, and one more with the loose objects. Reads each pack once, and refuses
 // a damaged one with kDataLoss. After an error the caller must restore `*to`.
-absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator& validator,
-                                ObjectStager& stager, StagedChanges* changes,
-                                const LinkedObjects& request, StagedRepository* to);
+absl::Status StageLinkedObjects(ActiveTransaction& txn, const LinkedObjects& request,
+                                StagedRepository* to);
 
 }  // namespace repotxn::txn
 

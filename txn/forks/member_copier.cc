@@ -29,21 +29,17 @@ absl::Status AddThoseIn(const objects::ObjectSet& set, absl::Span<const ObjectId
   return absl::OkStatus();
 }
 
-absl::StatusOr<MemberCopier> MemberCopier::Open(CommittedState* committed,
-                                                TransactionValidator* validator,
-                                                ObjectStager* stager, StagedChanges* changes,
+absl::StatusOr<MemberCopier> MemberCopier::Open(ActiveTransaction& txn,
                                                 const StagedRepository* member) {
-  REPOTXN_DCHECK(member->live != nullptr && changes->Find(member->id) == member);
-  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager, changes));
-  MemberCopier copier(committed, validator, stager, changes, member);
-  REPOTXN_ASSIGN_OR_RETURN(
-      copier.borrowers_,
-      LinkGraph(*committed, changes).Borrowers(member->id, LinkGraph::Deleted::kInclude));
+  REPOTXN_DCHECK(member->live != nullptr && txn.Find(member->id) == member);
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(txn));
+  MemberCopier copier(txn, member);
+  REPOTXN_ASSIGN_OR_RETURN(copier.borrowers_,
+                           LinkGraph(txn).Borrowers(member->id, LinkGraph::Deleted::kInclude));
   REPOTXN_DCHECK(!copier.borrowers_.contains(member->id));
   copier.users_ = copier.borrowers_;
   copier.users_.insert(member->id);
-  REPOTXN_ASSIGN_OR_RETURN(copier.boundary_,
-                           FindCopyBoundary(*committed, *validator, changes, *member));
+  REPOTXN_ASSIGN_OR_RETURN(copier.boundary_, FindCopyBoundary(txn, *member));
   return copier;
 }
 
@@ -51,14 +47,13 @@ absl::Status MemberCopier::AddLinksOfPacks(const StagedRepository& user,
                                            const StagedObjects& staging,
                                            const objects::ObjectSet& offered,
                                            std::set<ObjectId>* named) {
-  REPOTXN_ASSIGN_OR_RETURN(CutParents behind,
-                           CutParents::Read(committed_, changes_, user.id, user.format()));
+  REPOTXN_ASSIGN_OR_RETURN(CutParents behind, CutParents::Read(txn_, user.id, user.format()));
   const auto add = [&](const ObjectId& oid, objects::ObjectType type,
                        absl::Span<const ObjectId> links) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+    REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
     return AddThoseIn(offered, behind.HoldBack(oid, type, links), named);
   };
-  storage::FileSystem& fs = *committed_.file_system();
+  storage::FileSystem& fs = txn_.fs();
   REPOTXN_RETURN_IF_ERROR(staging.WritePack());
   const storage::StorePath packs = staging.directory() / objects::kPackDirectory;
   // A directory of taken packs or spare objects has no pack of its own name.
@@ -71,7 +66,7 @@ absl::Status MemberCopier::AddLinksOfPacks(const StagedRepository& user,
     REPOTXN_RETURN_IF_ERROR(
         objects::VisitPackLinks(fs, packs, name, user.format(), objects::ShallowCommits(), add));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto parents, behind.Needed(committed_, validator_, changes_));
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, behind.Needed(txn_));
   return AddThoseIn(offered, std::vector(parents.begin(), parents.end()), named);
 }
 
@@ -95,12 +90,11 @@ absl::StatusOr<std::set<ObjectId>> MemberCopier::NamedBy(const StagedRepository&
 absl::StatusOr<std::set<ObjectId>> MemberCopier::StagedUses(const objects::ObjectSet& offered) {
   std::set<ObjectId> uses;
   for (const RepositoryId& user : users_) {
-    const StagedRepository* const staged = changes_->Find(user);
+    const StagedRepository* const staged = txn_.Find(user);
     if (staged == nullptr) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> named, NamedBy(*staged, offered));
     std::vector<ObjectId> needed(named.begin(), named.end());
-    REPOTXN_RETURN_IF_ERROR(
-        DropObjectsOfBorrowers(committed_, validator_, changes_, borrowers_, user, &needed));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(txn_, borrowers_, user, &needed));
     uses.insert(needed.begin(), needed.end());
   }
   return uses;
@@ -109,7 +103,7 @@ absl::StatusOr<std::set<ObjectId>> MemberCopier::StagedUses(const objects::Objec
 absl::StatusOr<std::set<ObjectId>> MemberCopier::Lookups(const objects::ObjectSet& offered) {
   std::set<ObjectId> found;
   for (const RepositoryId& user : users_) {
-    const StagedRepository* const staged = changes_->Find(user);
+    const StagedRepository* const staged = txn_.Find(user);
     if (staged == nullptr) continue;
     REPOTXN_RETURN_IF_ERROR(AddThoseIn(offered, staged->found_objects, &found));
     // What an earlier unlink has set aside must stay whole, and may rely on this link.
@@ -120,11 +114,8 @@ absl::StatusOr<std::set<ObjectId>> MemberCopier::Lookups(const objects::ObjectSe
 }
 
 absl::StatusOr<std::vector<RepositoryId>> MemberCopier::KeptChain(const RepositoryId& dropped) {
-  absl::Status failure;
-  const std::vector<RepositoryId> committed_chain =
-      committed_.ChainOf(member_.id, changes_->snapshot_lsn, &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
-  LinkGraph graph(committed_, changes_);
+  REPOTXN_ASSIGN_OR_RETURN(const auto committed_chain, txn_.ChainAtSnapshot(member_.id));
+  LinkGraph graph(txn_);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, graph.Pools(member_.id));
   std::vector<RepositoryId> kept = {member_.id};
   for (const RepositoryId& other : pools) {
@@ -142,21 +133,20 @@ absl::StatusOr<std::vector<RepositoryId>> MemberCopier::KeptChain(const Reposito
 absl::StatusOr<std::shared_ptr<StagedObjects>> MemberCopier::MakeDirectory() {
   std::string shallow;
   for (const ObjectId& cut : boundary_.cuts) absl::StrAppend(&shallow, cut.ToHex(), "\n");
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           stager_.StageObjectsOf(changes_->id, member_.live, member_.format(),
-                                                  {.shallow = std::move(shallow)}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(member_.id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, txn_.StageObjects(member_.live, member_.format(),
+                                                          {.shallow = std::move(shallow)}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn_).Chain(member_.id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn_, chain));
   const storage::StorePath own = staged->directory() / "objects";
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*committed_.file_system(), own / "info/alternates",
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(txn_.fs(), own / "info/alternates",
                                              objects::FormatAlternates(own, directories)));
   return staged;
 }
 
 objects::ObjectPackingOptions MemberCopier::Options() const {
-  auto options = PackingOptions(committed_, member_.format(), changes_->limit);
+  auto options = PackingOptions(txn_.committed(), member_.format(), txn_.limit());
   // A pack that an earlier call has given to the pool is no longer the member's own.
-  options.is_condemned = OrStagedRemoval(options.is_condemned, *changes_);
+  options.is_condemned = OrStagedRemoval(options.is_condemned, txn_.changes());
   return options;
 }
 
@@ -164,7 +154,7 @@ absl::StatusOr<objects::PackedObjects> MemberCopier::PackReached(
     const StagedObjects& into, const std::set<ObjectId>& tips, std::vector<storage::StorePath> kept,
     const objects::ObjectPackingOptions& options) const {
   REPOTXN_DCHECK(!into.has_pack());
-  storage::FileSystem& fs = *committed_.file_system();
+  storage::FileSystem& fs = txn_.fs();
   REPOTXN_ASSIGN_OR_RETURN(
       const auto stored, objects::ObjectSet::Open(fs, kept, options.format, options.is_condemned));
   // The empty directory stands in for the member's, whose own objects need no second reading.

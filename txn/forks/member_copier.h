@@ -15,10 +15,7 @@
 #include "objects/read/object_set.h"
 #include "objects/repack/object_packing.h"
 #include "txn/forks/copy_boundary.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -30,9 +27,7 @@ class MemberCopier {
  public:
   // Packs the objects that the transaction has written, since they may name borrowed ones. The
   // member must exist at the snapshot. With a bucket the snapshot may advance.
-  static absl::StatusOr<MemberCopier> Open(CommittedState* committed,
-                                           TransactionValidator* validator, ObjectStager* stager,
-                                           StagedChanges* changes, const StagedRepository* member);
+  static absl::StatusOr<MemberCopier> Open(ActiveTransaction& txn, const StagedRepository* member);
 
   // The borrowers at any distance, deleted ones included. They lose a pool when the member does.
   const std::set<RepositoryId>& borrowers() const { return borrowers_; }
@@ -62,13 +57,8 @@ class MemberCopier {
       std::vector<storage::StorePath> kept, const objects::ObjectPackingOptions& options) const;
 
  private:
-  MemberCopier(CommittedState* committed, TransactionValidator* validator, ObjectStager* stager,
-               StagedChanges* changes, const StagedRepository* member)
-      : committed_(*committed),
-        validator_(*validator),
-        stager_(*stager),
-        changes_(changes),
-        member_(*member) {}
+  MemberCopier(ActiveTransaction& txn, const StagedRepository* member)
+      : txn_(txn), member_(*member) {}
 
   absl::StatusOr<std::set<ObjectId>> NamedBy(const StagedRepository& user,
                                              const objects::ObjectSet& offered);
@@ -76,10 +66,7 @@ class MemberCopier {
   absl::Status AddLinksOfPacks(const StagedRepository& user, const StagedObjects& staging,
                                const objects::ObjectSet& offered, std::set<ObjectId>* named);
 
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  ObjectStager& stager_;
-  StagedChanges* changes_;
+  ActiveTransaction& txn_;
   const StagedRepository& member_;
   std::set<RepositoryId> borrowers_, users_;
   CopyBoundary boundary_;

@@ -19,7 +19,6 @@
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/long_step.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
@@ -50,40 +49,37 @@ absl::StatusOr<int> ChainLength(LinkGraph& graph, const RepositoryId& id) {
 
 }  // namespace
 
-absl::StatusOr<bool> IsPoolOfNetwork(CommittedState& committed, const StagedChanges& changes,
-                                     const RepositoryId& id) {
-  const StagedRepository* const staged = changes.Find(id);
+absl::StatusOr<bool> IsPoolOfNetwork(const ActiveTransaction& txn, const RepositoryId& id) {
+  const StagedRepository* const staged = txn.Find(id);
   if (staged != nullptr && staged->created) return locks::IsNetworkPool(id, staged->created->path);
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, changes.snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, txn.RowOf(id));
   return row && locks::IsNetworkPool(id, row->path);
 }
 
-absl::Status CheckIsNotNetworkPool(CommittedState& committed, const StagedChanges& changes,
-                                   const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_pool, IsPoolOfNetwork(committed, changes, id));
+absl::Status CheckIsNotNetworkPool(const ActiveTransaction& txn, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_pool, IsPoolOfNetwork(txn, id));
   if (!is_pool) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "the store manages the pool of a fork network: expected one of its members");
 }
 
-absl::Status LeavePacksToPool(CommittedState& committed, StagedChanges* changes,
-                              const std::vector<std::string>& packs, StagedRepository* member) {
+absl::Status LeavePacksToPool(ActiveTransaction& txn, const std::vector<std::string>& packs,
+                              StagedRepository* member) {
   if (packs.empty()) return absl::OkStatus();
   for (const std::string& name : packs) {
     member->operations.emplace_back(wal::RemovePack{member->id, name});
-    if (RecordedOrigin(committed, *member->live, name))
+    if (RecordedOrigin(txn.committed(), *member->live, name))
       member->operations.emplace_back(OriginRemoval(*member, name));
   }
-  REPOTXN_RETURN_IF_ERROR(
-      StageDropOfPackIndexes(committed, changes, member, {packs.begin(), packs.end()}));
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(txn, member, {packs.begin(), packs.end()}));
   // The pool may prune commits that the member's graph would go on naming.
-  return StageDropOfCommitGraph(committed, changes, member);
+  return StageDropOfCommitGraph(txn, member);
 }
 
 NetworkStaging::~NetworkStaging() {
   for (auto& [id, saved] : saved_) {
-    const auto found = changes_->repositories.find(id);
-    if (found == changes_->repositories.end()) continue;
+    const auto found = txn_.changes().repositories.find(id);
+    if (found == txn_.changes().repositories.end()) continue;
     StagedRepository& repository = found->second;
     repository.alternates = std::move(saved.alternates);
     repository.pooled_packs = std::move(saved.pooled_packs);
@@ -94,17 +90,17 @@ NetworkStaging::~NetworkStaging() {
     repository.has_unproved_links = saved.has_unproved_links;
     repository.joins_network = saved.joins_network;
   }
-  if (founded_) changes_->repositories.erase(*founded_);
+  if (founded_) txn_.changes().repositories.erase(*founded_);
 }
 
 void NetworkStaging::Keep() {
-  if (founded_) changes_->paths[locks::PathOfNetworkPool(*founded_)] = PathRow{founded_};
+  if (founded_) txn_.changes().paths[locks::PathOfNetworkPool(*founded_)] = PathRow{founded_};
   founded_.reset();
   saved_.clear();
 }
 
 absl::StatusOr<StagedRepository*> NetworkStaging::Change(const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const staged, Touch(committed_, changes_, id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const staged, txn_.Touch(id));
   saved_.try_emplace(
       id, Saved{staged->alternates, staged->pooled_packs, staged->operations, staged->packs.size(),
                 staged->more_objects.size(), staged->needed_objects.size(),
@@ -115,80 +111,76 @@ absl::StatusOr<StagedRepository*> NetworkStaging::Change(const RepositoryId& id)
 absl::StatusOr<std::optional<RepositoryId>> NetworkStaging::FindPool(
     const std::vector<RepositoryId>& ids) {
   for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_pool, IsPoolOfNetwork(committed_, *changes_, id));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_pool, IsPoolOfNetwork(txn_, id));
     if (is_pool) return id;
   }
   return std::nullopt;
 }
 
 absl::StatusOr<std::optional<RepositoryId>> NetworkStaging::PoolOf(const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed_, changes_).Pools(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(txn_).Pools(id));
   return FindPool(pools);
 }
 
 // Each repository stands before all that it borrows from.
 absl::StatusOr<std::vector<RepositoryId>> NetworkStaging::CommittedChain(const RepositoryId& id) {
-  absl::Status failure;
-  std::vector<RepositoryId> chain = committed_.ChainOf(id, changes_->snapshot_lsn, &failure);
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, txn_.ChainAtSnapshot(id));
   std::map<RepositoryId, size_t> reach;
   for (const RepositoryId& each : chain) {
-    changes_->reads.files.push_back({each, "objects/info/alternates"});
-    reach[each] = committed_.ChainOf(each, changes_->snapshot_lsn, &failure).size();
+    txn_.reads().files.push_back({each, "objects/info/alternates"});
+    REPOTXN_ASSIGN_OR_RETURN(const auto own, txn_.ChainAtSnapshot(each));
+    reach[each] = own.size();
   }
-  REPOTXN_RETURN_IF_ERROR(failure);
   absl::c_stable_sort(chain, [&](const auto& a, const auto& b) { return reach[a] > reach[b]; });
   return chain;
 }
 
 absl::Status NetworkStaging::Link(const RepositoryId& user, const LinkedObjects& request,
                                   StagedRepository* to) {
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(committed_, *changes_, user));
-  REPOTXN_RETURN_IF_ERROR(CheckUsable(committed_, *changes_->Find(user)->live,
-                                      RepositoryUse::kReadObjects, changes_->snapshot_lsn));
-  return ConflictOr(committed_, validator_, changes_, user,
-                    StageLinkedObjects(committed_, validator_, stager_, changes_, request, to));
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn_, user));
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(txn_.committed(), *txn_.Find(user)->live,
+                                      RepositoryUse::kReadObjects, txn_.snapshot_lsn()));
+  return ConflictOr(txn_, user, StageLinkedObjects(txn_, request, to));
 }
 
 absl::Status NetworkStaging::LinkUsed(const RepositoryId& user, const std::set<RepositoryId>& users,
                                       LinkedObjects request, StagedRepository* to) {
   if (request.from.empty() || REPOTXN_PLANT("check.join_whole_packs"))
     return Link(user, request, to);
-  REPOTXN_RETURN_IF_ERROR(
-      CheckDirectoriesAreWhole(committed_, *changes_, user, /*has_borrowers=*/true));
-  request.borrower = changes_->Find(user)->live;
-  REPOTXN_RETURN_IF_ERROR(CheckUsable(committed_, *request.borrower, RepositoryUse::kReadObjects,
-                                      changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn_, user, /*has_borrowers=*/true));
+  request.borrower = txn_.Find(user)->live;
+  REPOTXN_RETURN_IF_ERROR(CheckUsable(txn_.committed(), *request.borrower,
+                                      RepositoryUse::kReadObjects, txn_.snapshot_lsn()));
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, CommittedChain(user));
   std::set<RepositoryId> borrowers = users;
   for (const RepositoryId& id : chain) borrowers.erase(id);
   // A new fork does not inherit its source's ref history.
-  const HistoryTable* const history = to->is_fork ? nullptr : &history_;
-  const auto boundary = FindCopyBoundary(committed_, validator_, changes_, *changes_->Find(user));
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, boundary.status()));
-  const auto used = FindUsedObjects(committed_, validator_, stager_, history, changes_, users,
-                                    borrowers, *boundary, request, to->format());
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed_, validator_, changes_, user, used.status()));
+  const HistoryTable* const history = to->is_fork ? nullptr : txn_.applier().history();
+  const auto boundary = FindCopyBoundary(txn_, *txn_.Find(user));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(txn_, user, boundary.status()));
+  const auto used =
+      FindUsedObjects(txn_, history, users, borrowers, *boundary, request, to->format());
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(txn_, user, used.status()));
   request.only = &*used;
   return Link(user, request, to);
 }
 
-absl::StatusOr<RepositoryId> NetworkStaging::Join(const RepositoryId& id, PoolCreator create_pool) {
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const member, Touch(committed_, changes_, id));
-  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(committed_, *changes_, id));
+absl::StatusOr<RepositoryId> NetworkStaging::Join(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const member, txn_.Touch(id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(txn_, id));
   REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, PoolOf(id));
   if (pool) return *pool;
   if (member->live == nullptr) return CreatedInSameTransaction();
   if (member->alternates)
     return absl::FailedPreconditionError("alternates were changed by the same transaction");
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed_, changes_).Chain(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn_).Chain(id));
   REPOTXN_ASSIGN_OR_RETURN(pool, FindPool(chain));
-  if (!pool) return Found(id, create_pool);
+  if (!pool) return Found(id);
   REPOTXN_RETURN_IF_ERROR(Relink(id, *pool));
   return *pool;
 }
 
-absl::StatusOr<RepositoryId> NetworkStaging::Found(const RepositoryId& founder,
-                                                   PoolCreator create_pool) {
+absl::StatusOr<RepositoryId> NetworkStaging::Found(const RepositoryId& founder) {
   REPOTXN_DCHECK(!founded_);
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, CommittedChain(founder));
   REPOTXN_RETURN_IF_ERROR(chain.size() > 1 ? FreezeUses(founder) : ShortenChainsTo(founder));
@@ -196,29 +188,30 @@ absl::StatusOr<RepositoryId> NetworkStaging::Found(const RepositoryId& founder,
   // The pool takes the committed objects, which are complete only under the committed file.
   if (member->files.contains("shallow"))
     return absl::FailedPreconditionError("shallow was changed by the same transaction");
-  const auto id = storage::NewId<RepositoryId>(*committed_.root().random());
+  const auto id = storage::NewId<RepositoryId>(*txn_.committed().root().random());
   REPOTXN_ASSIGN_OR_RETURN(const auto path, RepositoryPath::Parse(locks::PathOfNetworkPool(id)));
-  REPOTXN_RETURN_IF_ERROR(create_pool(id, path));
+  REPOTXN_RETURN_IF_ERROR(
+      CreateIn(txn_, path, {.format = member->format()}, member->live->partition(), id).status());
   founded_ = id;
   REPOTXN_ASSIGN_OR_RETURN(const auto moved, MovablePacks(*member));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, founder, moved));
+  REPOTXN_RETURN_IF_ERROR(txn_.GuardPacks(founder, moved));
   REPOTXN_RETURN_IF_ERROR(
-      Link(founder, {.from = chain, .is_long_step = true}, &changes_->repositories.at(id)));
-  REPOTXN_RETURN_IF_ERROR(CopyShallow(transaction_, founder, id));
+      Link(founder, {.from = chain, .is_long_step = true}, &txn_.changes().repositories.at(id)));
+  REPOTXN_RETURN_IF_ERROR(CopyShallow(txn_.handle(), founder, id));
   // The switch refuses every change but those of housekeeping, in earlier releases too.
-  REPOTXN_RETURN_IF_ERROR(SetReadOnly(transaction_, id, true));
+  REPOTXN_RETURN_IF_ERROR(SetReadOnly(txn_.handle(), id, true));
   REPOTXN_RETURN_IF_ERROR(ReplaceLinks(member, id));
-  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed_, changes_, moved, member));
+  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(txn_, moved, member));
   return id;
 }
 
 absl::Status NetworkStaging::FreezeUses(const RepositoryId& id) {
-  LinkGraph graph(committed_, changes_);
+  LinkGraph graph(txn_);
   REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users,
                            graph.Borrowers(id, LinkGraph::Deleted::kInclude));
   users.insert(id);
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, graph.Chain(id));
-  const auto is_changed = [this](const auto& each) { return HasStagedUses(changes_->Find(each)); };
+  const auto is_changed = [this](const auto& each) { return HasStagedUses(txn_.Find(each)); };
   if (absl::c_any_of(users, is_changed) || absl::c_any_of(chain, is_changed)) {
     return absl::FailedPreconditionError(
         "a fork cannot join a network in a transaction that has changed it or a related "
@@ -226,7 +219,7 @@ absl::Status NetworkStaging::FreezeUses(const RepositoryId& id) {
   }
   // A later push may name an object that an alternate gets after its packs were listed.
   if (REPOTXN_PLANT("check.join_concurrent_uses")) return absl::OkStatus();
-  for (const RepositoryId& user : users) AddReadsOfUses(user, &changes_->reads);
+  for (const RepositoryId& user : users) AddReadsOfUses(user, &txn_.reads());
   return absl::OkStatus();
 }
 
@@ -239,8 +232,8 @@ absl::Status NetworkStaging::Relink(const RepositoryId& member, const Repository
     return id == member || absl::c_linear_search(request.except, id);
   });
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const staged, Change(member));
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto users, LinkGraph(committed_, changes_).Borrowers(member, LinkGraph::Deleted::kInclude));
+  REPOTXN_ASSIGN_OR_RETURN(auto users,
+                           LinkGraph(txn_).Borrowers(member, LinkGraph::Deleted::kInclude));
   users.insert(member);
   REPOTXN_RETURN_IF_ERROR(LinkUsed(member, users, request, staged));
   staged->has_unproved_links = true;
@@ -248,14 +241,14 @@ absl::Status NetworkStaging::Relink(const RepositoryId& member, const Repository
 }
 
 absl::Status NetworkStaging::ReplaceLinks(StagedRepository* member, const RepositoryId& target) {
-  LinkGraph graph(committed_, changes_);
-  REPOTXN_RETURN_IF_ERROR(Touch(committed_, changes_, target).status());
+  LinkGraph graph(txn_);
+  REPOTXN_RETURN_IF_ERROR(txn_.Touch(target).status());
   REPOTXN_ASSIGN_OR_RETURN(const auto former, graph.Pools(member->id));
   const std::vector<RepositoryId> alternates = {target};
   REPOTXN_RETURN_IF_ERROR(graph.CheckLimits(member->id, alternates));
   member->alternates = alternates;
   member->joins_network = true;
-  REPOTXN_RETURN_IF_ERROR(CheckShallowLink(committed_, changes_, member, target));
+  REPOTXN_RETURN_IF_ERROR(CheckShallowLink(txn_, member, target));
   // Every operation names the final list, so that the file never lacks a pool in between.
   for (const RepositoryId& pool : former) {
     if (pool != target)
@@ -266,7 +259,7 @@ absl::Status NetworkStaging::ReplaceLinks(StagedRepository* member, const Reposi
 }
 
 absl::Status NetworkStaging::ShortenChainsTo(const RepositoryId& root) {
-  LinkGraph graph(committed_, changes_);
+  LinkGraph graph(txn_);
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowers,
                            graph.Borrowers(root, LinkGraph::Deleted::kExclude));
   for (const RepositoryId& borrower : borrowers) {
@@ -277,7 +270,7 @@ absl::Status NetworkStaging::ShortenChainsTo(const RepositoryId& root) {
 }
 
 absl::Status NetworkStaging::MakeRoomBelow(const RepositoryId& source) {
-  LinkGraph graph(committed_, changes_);
+  LinkGraph graph(txn_);
   REPOTXN_ASSIGN_OR_RETURN(const auto all, graph.Chain(source));
   REPOTXN_ASSIGN_OR_RETURN(const int length, ChainLength(graph, source));
   REPOTXN_ASSIGN_OR_RETURN(const auto pool, FindPool(all));
@@ -292,16 +285,15 @@ absl::Status NetworkStaging::MakeRoomBelow(const RepositoryId& source) {
 }
 
 absl::StatusOr<bool> NetworkStaging::IsShallow(const RepositoryId& id) {
-  if (const StagedRepository* staged = changes_->Find(id); staged && staged->files.count("shallow"))
+  if (const StagedRepository* staged = txn_.Find(id); staged && staged->files.count("shallow"))
     return true;
-  REPOTXN_ASSIGN_OR_RETURN(const auto lines,
-                           ReadContentOrEmpty(committed_, changes_, id, "shallow"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lines, ReadContentOrEmpty(txn_, id, "shallow"));
   return !lines.empty();
 }
 
 absl::StatusOr<bool> NetworkStaging::FeedsPool(const RepositoryId& member,
                                                const RepositoryId& pool) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_sharing, IsSharing(transaction_, member));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_sharing, IsSharing(txn_.handle(), member));
   if (!is_sharing && !REPOTXN_PLANT("check.only_sharing_feeds")) return false;
   // The packs of a member with other alternates, or with a cut history, are incomplete in the pool.
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, CommittedChain(member));
@@ -319,7 +311,7 @@ absl::Status NetworkStaging::HandOn(const RepositoryId& source, const Repository
   LinkedObjects request{.from = {}, .except = {pool}};
   LinkedObjects of_former = request;
   REPOTXN_ASSIGN_OR_RETURN(const auto before, CommittedChain(source));
-  REPOTXN_ASSIGN_OR_RETURN(const auto after, LinkGraph(committed_, changes_).Chain(source));
+  REPOTXN_ASSIGN_OR_RETURN(const auto after, LinkGraph(txn_).Chain(source));
   for (const RepositoryId& id : before) {
     if (id != pool) (absl::c_linear_search(after, id) ? request : of_former).from.push_back(id);
   }
@@ -344,16 +336,14 @@ absl::StatusOr<std::vector<std::string>> NetworkStaging::MovablePacks(
       member.has_operation<wal::ReplaceDerived>()) {
     return none;
   }
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(committed_, *changes_, member.id));
-  const auto entries =
-      committed_.file_system()->List(member.live->directory() / objects::kPackDirectory);
-  REPOTXN_RETURN_IF_ERROR(
-      ConflictOr(committed_, validator_, changes_, member.id, entries.status()));
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn_, member.id));
+  const auto entries = txn_.fs().List(member.live->directory() / objects::kPackDirectory);
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(txn_, member.id, entries.status()));
   for (const storage::DirectoryEntry& entry : *entries) {
     const objects::PathKind kind = objects::ClassifyInPacks(entry.name).kind;
     if (kind == objects::PathKind::kKeep || kind == objects::PathKind::kMultiPackChain) return none;
   }
-  return ListPacksAt(committed_, *member.live, changes_->snapshot_lsn);
+  return ListPacksAt(txn_.committed(), *member.live, txn_.snapshot_lsn());
 }
 
 absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
@@ -365,11 +355,11 @@ absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const auto packs, MovablePacks(*member));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const pool, Change(*pool_id));
   if (packs.empty() || pool->removes_packs()) return 0;
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed_, stager_.pack_jobs(), changes_, id, packs));
+  REPOTXN_RETURN_IF_ERROR(txn_.GuardPacks(id, packs));
   // Packs that the pool seems to have are added all the same, since a prune may be removing them.
   REPOTXN_RETURN_IF_ERROR(Link(id, {.from = {id}, .is_long_step = true}, pool));
   pool->has_unproved_links = true;
-  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(committed_, changes_, packs, member));
+  REPOTXN_RETURN_IF_ERROR(LeavePacksToPool(txn_, packs, member));
   return std::ssize(packs);
 }
 

@@ -16,40 +16,25 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "txn/forks/linked_objects.h"
-#include "txn/history/history_table.h"
-#include "txn/staging/staged_changes.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
 // Whether the repository is the pool of a network, as the transaction sees it. Declares no read:
 // that never changes.
-absl::StatusOr<bool> IsPoolOfNetwork(CommittedState& committed, const StagedChanges& changes,
-                                     const RepositoryId& id);
+absl::StatusOr<bool> IsPoolOfNetwork(const ActiveTransaction& txn, const RepositoryId& id);
 // kFailedPrecondition if it is one.
-absl::Status CheckIsNotNetworkPool(CommittedState& committed, const StagedChanges& changes,
-                                   const RepositoryId& id);
+absl::Status CheckIsNotNetworkPool(const ActiveTransaction& txn, const RepositoryId& id);
 
 // Stages the removal of `packs` from `member`, with their records and the indexes that name them.
-absl::Status LeavePacksToPool(CommittedState& committed, StagedChanges* changes,
-                              const std::vector<std::string>& packs, StagedRepository* member);
+absl::Status LeavePacksToPool(ActiveTransaction& txn, const std::vector<std::string>& packs,
+                              StagedRepository* member);
 
 class NetworkStaging {
  public:
-  // Stages a repository with this id and path like `founder`, without taking the path.
-  using PoolCreator = absl::FunctionRef<absl::Status(const RepositoryId&, const RepositoryPath&)>;
-
-  NetworkStaging(Transaction* transaction, CommittedState* committed,
-                 TransactionValidator* validator, ObjectStager* stager, const HistoryTable* history,
-                 StagedChanges* changes)
-      : transaction_(*transaction),
-        committed_(*committed),
-        validator_(*validator),
-        stager_(*stager),
-        history_(*history),
-        changes_(changes) {}
+  explicit NetworkStaging(ActiveTransaction& txn) : txn_(txn) {}
   ~NetworkStaging();
   NetworkStaging(const NetworkStaging&) = delete;
   NetworkStaging& operator=(const NetworkStaging&) = delete;
@@ -57,7 +42,7 @@ class NetworkStaging {
   // The pool that `id` borrows from directly. A declared read.
   absl::StatusOr<std::optional<RepositoryId>> PoolOf(const RepositoryId& id);
   // See Transaction::JoinNetwork(). The snapshot may advance.
-  absl::StatusOr<RepositoryId> Join(const RepositoryId& id, PoolCreator create_pool);
+  absl::StatusOr<RepositoryId> Join(const RepositoryId& id);
   // Lets `fork`, once it is linked to `pool`, see all committed objects of `source`.
   absl::Status HandOn(const RepositoryId& source, const RepositoryId& pool,
                       const RepositoryId& fork);
@@ -87,7 +72,7 @@ class NetworkStaging {
   // forked, so `to` gets only what `users` reach.
   absl::Status LinkUsed(const RepositoryId& user, const std::set<RepositoryId>& users,
                         LinkedObjects request, StagedRepository* to);
-  absl::StatusOr<RepositoryId> Found(const RepositoryId& founder, PoolCreator create_pool);
+  absl::StatusOr<RepositoryId> Found(const RepositoryId& founder);
   // Declares that `id` and its borrowers may use no more of its alternates than at the snapshot.
   absl::Status FreezeUses(const RepositoryId& id);
   // Makes `target` the only alternate of `member`, and gives it what it uses of the others.
@@ -100,12 +85,7 @@ class NetworkStaging {
   // All packs of the snapshot, guarded against removal, or none if any of them has to stay.
   absl::StatusOr<std::vector<std::string>> MovablePacks(const StagedRepository& member);
 
-  Transaction& transaction_;
-  CommittedState& committed_;
-  TransactionValidator& validator_;
-  ObjectStager& stager_;
-  const HistoryTable& history_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   std::map<RepositoryId, Saved> saved_;
   std::optional<RepositoryId> founded_;
 };

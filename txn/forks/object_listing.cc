@@ -16,31 +16,25 @@
 
 namespace repotxn::txn {
 
-ObjectListing::ObjectListing(storage::FileSystem* fs, const StagedChanges* changes,
-                             const RepositoryId& id, ObjectFormat format)
-    : fs_(fs),
-      changes_(changes),
-      id_(id),
-      format_(format),
-      objects_(layout::RepositoryDirectory(id) / "objects") {}
+ObjectListing::ObjectListing(const ActiveTransaction& txn, const RepositoryId& id,
+                             ObjectFormat format)
+    : txn_(txn), id_(id), format_(format), objects_(layout::RepositoryDirectory(id) / "objects") {}
 
-absl::StatusOr<ObjectListing> ObjectListing::Take(CommittedState& committed,
-                                                  const StagedChanges& changes,
+absl::StatusOr<ObjectListing> ObjectListing::Take(const ActiveTransaction& txn,
                                                   const RepositoryId& id, ObjectFormat format) {
-  ObjectListing listing(committed.file_system(), &changes, id, format);
-  const StagedRepository* const staged = changes.Find(id);
-  if (staged == nullptr || !staged->created)
-    REPOTXN_RETURN_IF_ERROR(listing.ListCommitted(committed, staged));
+  ObjectListing listing(txn, id, format);
+  const StagedRepository* const staged = txn.Find(id);
+  if (staged == nullptr || !staged->created) REPOTXN_RETURN_IF_ERROR(listing.ListCommitted(staged));
   // No call sees the objects of a directory that is being adopted.
   if (staged != nullptr && !(staged->created && staged->created->is_adopted()))
     REPOTXN_RETURN_IF_ERROR(listing.ListStaged(*staged));
   return listing;
 }
 
-absl::Status ObjectListing::ListCommitted(const CommittedState& committed,
-                                          const StagedRepository* staged) {
+absl::Status ObjectListing::ListCommitted(const StagedRepository* staged) {
   // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
-  REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, objects_, format_));
+  REPOTXN_ASSIGN_OR_RETURN(const auto loose,
+                           objects::ListLooseObjects(txn_.fs(), objects_, format_));
   loose_.insert(loose.begin(), loose.end());
   std::set<std::string> removed;
   if (staged != nullptr) {
@@ -48,7 +42,7 @@ absl::Status ObjectListing::ListCommitted(const CommittedState& committed,
       if (const auto* pack = std::get_if<wal::RemovePack>(&operation)) removed.insert(pack->name);
     }
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacks(committed, id_));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacks(txn_.committed(), id_));
   for (const std::string& name : names) {
     REPOTXN_RETURN_IF_ERROR(
         AddPack(objects_, name, removed.contains(name) ? Fate::kRemoved : Fate::kKept));
@@ -81,7 +75,8 @@ absl::Status ObjectListing::ListStaged(const StagedRepository& staged) {
 absl::Status ObjectListing::AddPack(const storage::StorePath& objects, const std::string& name,
                                     Fate fate) {
   auto index = objects::PackIndex::Open(
-      *fs_, objects / "pack" / objects::PackFileName(name, objects::PathKind::kPackIndex), format_);
+      txn_.fs(), objects / "pack" / objects::PackFileName(name, objects::PathKind::kPackIndex),
+      format_);
   const bool is_committed = fate == Fate::kKept || fate == Fate::kRemoved;
   if (is_committed && objects::IsUnreadable(index.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(index.status());
@@ -102,12 +97,12 @@ absl::StatusOr<bool> ObjectListing::Has(const ObjectId& oid, Moment moment) cons
   return false;
 }
 
-absl::StatusOr<std::set<std::string>> ObjectListing::PackChecksums(CommittedState& committed,
-                                                                   Moment moment) const {
+absl::StatusOr<std::set<std::string>> ObjectListing::PackChecksums(Moment moment) const {
   std::optional<std::vector<std::string>> old;
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id_, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id_));
   if (row && moment == Moment::kBefore) {
-    auto listed = ListPacksAt(committed, *committed.OpenState(id_, *row), changes_->snapshot_lsn);
+    auto listed =
+        ListPacksAt(txn_.committed(), *txn_.committed().OpenState(id_, *row), txn_.snapshot_lsn());
     // After a merge, a newer pack may have objects of the snapshot.
     if (!absl::IsAborted(listed.status())) REPOTXN_RETURN_IF_ERROR(listed.status());
     if (listed.ok()) old = *std::move(listed);
@@ -129,8 +124,8 @@ std::vector<storage::StorePath> ObjectListing::Directories() const {
 
 absl::Status ObjectListing::VisitKeptLinks(objects::OuterLinkVisitor visit) const {
   for (const ObjectId& oid : loose_) {
-    REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
-    REPOTXN_RETURN_IF_ERROR(objects::VisitLooseLinks(*fs_, objects_, oid, visit));
+    REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
+    REPOTXN_RETURN_IF_ERROR(objects::VisitLooseLinks(txn_.fs(), objects_, oid, visit));
   }
   return VisitPacks(Fate::kKept, {}, visit);
 }
@@ -145,12 +140,13 @@ absl::Status ObjectListing::VisitPacks(Fate fate, const std::set<std::string>& e
   for (const Pack& pack : packs_) {
     if (pack.fate != fate || except.contains(pack.checksum)) continue;
     REPOTXN_PROBE("txn.proof_read_a_pack");
-    const auto opened = objects::Pack::OpenForPass(*fs_, pack.objects / "pack", pack.name, format_);
+    const auto opened =
+        objects::Pack::OpenForPass(txn_.fs(), pack.objects / "pack", pack.name, format_);
     if (fate == Fate::kKept && objects::IsUnreadable(opened.status())) continue;
     REPOTXN_RETURN_IF_ERROR(opened.status());
     // Even an added pack can have old damage, since a taken one is only compared with its checksum.
     REPOTXN_RETURN_IF_ERROR(
-        objects::VisitOuterLinks(**opened, objects::OnUnreadable::kSkip, changes_->limit, visit));
+        objects::VisitOuterLinks(**opened, objects::OnUnreadable::kSkip, txn_.limit(), visit));
   }
   return absl::OkStatus();
 }

@@ -16,8 +16,7 @@
 #include "absl/status/statusor.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/outer_links.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -26,14 +25,13 @@ class ObjectListing {
   enum class Moment : bool { kBefore, kAfter };
 
   // All packs of the transaction must be sealed. Errors: those of the file system.
-  static absl::StatusOr<ObjectListing> Take(CommittedState& committed, const StagedChanges& changes,
-                                            const RepositoryId& id, ObjectFormat format);
+  static absl::StatusOr<ObjectListing> Take(const ActiveTransaction& txn, const RepositoryId& id,
+                                            ObjectFormat format);
 
   absl::StatusOr<bool> Has(const ObjectId& oid, Moment moment) const;
   // The checksums of the packs. Those before leave out what was pushed after the snapshot, if that
   // can be told.
-  absl::StatusOr<std::set<std::string>> PackChecksums(CommittedState& committed,
-                                                      Moment moment) const;
+  absl::StatusOr<std::set<std::string>> PackChecksums(Moment moment) const;
   const absl::flat_hash_set<ObjectId>& loose() const { return loose_; }
   // The object directories that hold any of them.
   std::vector<storage::StorePath> Directories() const;
@@ -60,16 +58,14 @@ class ObjectListing {
     }
   };
 
-  ObjectListing(storage::FileSystem* fs, const StagedChanges* changes, const RepositoryId& id,
-                ObjectFormat format);
-  absl::Status ListCommitted(const CommittedState& committed, const StagedRepository* staged);
+  ObjectListing(const ActiveTransaction& txn, const RepositoryId& id, ObjectFormat format);
+  absl::Status ListCommitted(const StagedRepository* staged);
   absl::Status ListStaged(const StagedRepository& staged);
   absl::Status AddPack(const storage::StorePath& objects, const std::string& name, Fate fate);
   absl::Status VisitPacks(Fate fate, const std::set<std::string>& except,
                           objects::OuterLinkVisitor visit) const;
 
-  storage::FileSystem* fs_;
-  const StagedChanges* changes_;
+  const ActiveTransaction& txn_;
   RepositoryId id_;
   ObjectFormat format_;
   storage::StorePath objects_;

@@ -22,17 +22,14 @@ absl::StatusOr<std::unique_ptr<objects::ObjectSet>> OpenSpares(storage::FileSyst
                                   member.format());
 }
 
-absl::Status StageUsedSparesOf(CommittedState& committed, TransactionValidator& validator,
-                               ObjectStager& stager, StagedChanges* changes,
-                               StagedRepository* member) {
-  REPOTXN_ASSIGN_OR_RETURN(MemberCopier copier,
-                           MemberCopier::Open(&committed, &validator, &stager, changes, member));
-  REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(*committed.file_system(), *member));
+absl::Status StageUsedSparesOf(ActiveTransaction& txn, StagedRepository* member) {
+  REPOTXN_ASSIGN_OR_RETURN(MemberCopier copier, MemberCopier::Open(txn, member));
+  REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(txn.fs(), *member));
   REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> used, copier.StagedUses(*spares));
   if (used.empty()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member->id}));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {member->id}));
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, copier.KeptChain(RepositoryId()));
-  REPOTXN_ASSIGN_OR_RETURN(auto kept, LastingDirectories(*changes, chain));
+  REPOTXN_ASSIGN_OR_RETURN(auto kept, LastingDirectories(txn, chain));
   REPOTXN_ASSIGN_OR_RETURN(auto staged, copier.MakeDirectory());
   REPOTXN_ASSIGN_OR_RETURN(const auto packed,
                            copier.PackReached(*staged, used, std::move(kept), copier.Options()));
@@ -41,27 +38,22 @@ absl::Status StageUsedSparesOf(CommittedState& committed, TransactionValidator& 
 
 }  // namespace
 
-absl::Status StageUsedSpares(CommittedState& committed, TransactionValidator& validator,
-                             ObjectStager& stager, StagedChanges* changes) {
-  for (auto& [id, member] : changes->repositories) {
+absl::Status StageUsedSpares(ActiveTransaction& txn) {
+  for (auto& [id, member] : txn.changes().repositories) {
     if (member.unlink.spares == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(
-        ConflictOr(committed, validator, changes, id,
-                   StageUsedSparesOf(committed, validator, stager, changes, &member)));
+    REPOTXN_RETURN_IF_ERROR(ConflictOr(txn, id, StageUsedSparesOf(txn, &member)));
   }
   return absl::OkStatus();
 }
 
-absl::Status SettleSpares(CommittedState& committed, TransactionValidator& validator,
-                          ObjectStager& stager, StagedChanges* changes) {
-  REPOTXN_RETURN_IF_ERROR(StageUsedSpares(committed, validator, stager, changes));
-  for (auto& [id, member] : changes->repositories) {
+absl::Status SettleSpares(ActiveTransaction& txn) {
+  REPOTXN_RETURN_IF_ERROR(StageUsedSpares(txn));
+  for (auto& [id, member] : txn.changes().repositories) {
     if (member.unlink.spares == nullptr) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(*committed.file_system(), member));
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto borrowers,
-        LinkGraph(committed, changes).Borrowers(id, LinkGraph::Deleted::kInclude));
-    for (auto& [user, staged] : changes->repositories) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto spares, OpenSpares(txn.fs(), member));
+    REPOTXN_ASSIGN_OR_RETURN(const auto borrowers,
+                             LinkGraph(txn).Borrowers(id, LinkGraph::Deleted::kInclude));
+    for (auto& [user, staged] : txn.changes().repositories) {
       if (user != id && !borrowers.contains(user)) continue;
       std::set<ObjectId> dropped;
       REPOTXN_RETURN_IF_ERROR(AddThoseIn(*spares, staged.found_objects, &dropped));

@@ -22,12 +22,11 @@ namespace {
 
 // The walk stops at what the kept repositories have, but they lack the parents of their shallow
 // commits. Nobody needs those of `cuts`.
-absl::Status AddParentsOfCuts(CommittedState& committed, StagedChanges* changes,
-                              const std::vector<RepositoryId>& kept, const Boundary& cuts,
-                              objects::ObjectLookup& lookup, std::vector<ObjectId>* roots) {
+absl::Status AddParentsOfCuts(ActiveTransaction& txn, const std::vector<RepositoryId>& kept,
+                              const Boundary& cuts, objects::ObjectLookup& lookup,
+                              std::vector<ObjectId>* roots) {
   for (const RepositoryId& id : kept) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string lines,
-                             ReadContentOrEmpty(committed, changes, id, "shallow"));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string lines, ReadContentOrEmpty(txn, id, "shallow"));
     for (const absl::string_view line : absl::StrSplit(lines, '\n', absl::SkipEmpty())) {
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId cut, ObjectId::FromHex(line));
       if (cuts.contains(cut)) continue;
@@ -108,16 +107,14 @@ class UseWalk {
 
 }  // namespace
 
-absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
-                                            TransactionValidator& validator, ObjectStager& stager,
-                                            const HistoryTable* history, StagedChanges* changes,
+absl::StatusOr<UsedObjects> FindUsedObjects(ActiveTransaction& txn, const HistoryTable* history,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
                                             const CopyBoundary& boundary,
                                             const LinkedObjects& request, ObjectFormat format) {
-  storage::FileSystem& fs = *committed.file_system();
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.from));
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, request.except));
+  storage::FileSystem& fs = txn.fs();
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.from));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.except));
   std::vector<storage::StorePath> sources;
   sources.reserve(request.from.size());
   for (const RepositoryId& id : request.from)
@@ -130,33 +127,29 @@ absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
         HistoryRoots(*history, {user}, history->ObjectsKeptSince(absl::InfiniteDuration()), {}));
     // Forks mostly remember the same objects.
     std::erase_if(roots, [&](const ObjectId& oid) { return remembered.contains(oid); });
-    REPOTXN_RETURN_IF_ERROR(
-        DropObjectsOfBorrowers(committed, validator, changes, borrowers, user, &roots));
+    REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(txn, borrowers, user, &roots));
     remembered.insert(roots.begin(), roots.end());
   }
   std::vector<ObjectId> open(remembered.begin(), remembered.end());
   open.insert(open.end(), boundary.roots.begin(), boundary.roots.end());
   std::map<RepositoryId, WatchedUser> unused;
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto offered,
-      objects::ObjectSet::Open(fs, sources, format, RemovedAtSnapshot(committed, *changes)));
+  REPOTXN_ASSIGN_OR_RETURN(auto offered,
+                           objects::ObjectSet::Open(fs, sources, format, RemovedAtSnapshot(txn)));
   const BorrowerScan scan{.keepers = borrowers, .stops_at_shallow_commits = true};
-  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
-                                                  *offered, scan, &unused, &open));
+  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(txn, users, *offered, scan, &unused, &open));
 
   // The snapshot may have advanced, and the walk must find each object where the listing has it.
-  const auto is_removed = RemovedAtSnapshot(committed, *changes);
-  REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(*changes, request.except));
+  const auto is_removed = RemovedAtSnapshot(txn);
+  REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(txn, request.except));
   REPOTXN_ASSIGN_OR_RETURN(const auto kept,
                            objects::ObjectSet::Open(fs, directories, format, is_removed));
   REPOTXN_ASSIGN_OR_RETURN(offered, objects::ObjectSet::Open(fs, sources, format, is_removed));
   directories.insert(directories.end(), sources.begin(), sources.end());
-  const auto lookup = LookupOver(committed, directories, format, is_removed);
-  REPOTXN_RETURN_IF_ERROR(
-      AddParentsOfCuts(committed, changes, request.except, boundary.cuts, *lookup, &open));
+  const auto lookup = LookupOver(txn.committed(), directories, format, is_removed);
+  REPOTXN_RETURN_IF_ERROR(AddParentsOfCuts(txn, request.except, boundary.cuts, *lookup, &open));
 
-  UseWalk walk(*offered, *kept, boundary.cuts, *lookup, format, changes->limit);
-  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] { return walk.Run(open); }));
+  UseWalk walk(*offered, *kept, boundary.cuts, *lookup, format, txn.limit());
+  REPOTXN_RETURN_IF_ERROR(txn.RunLongStep([&] { return walk.Run(open); }));
   return walk.Take();
 }
 

@@ -17,9 +17,7 @@ namespace repotxn::txn {
 // objects or ref history of `users` lead to. Those of them that are `borrowers` do not lead to what
 // they have among themselves. A null `history` adds nothing. The walk ends at `boundary`.
 // The snapshot may advance. kDataLoss: one is damaged.
-absl::StatusOr<UsedObjects> FindUsedObjects(CommittedState& committed,
-                                            TransactionValidator& validator, ObjectStager& stager,
-                                            const HistoryTable* history, StagedChanges* changes,
+absl::StatusOr<UsedObjects> FindUsedObjects(ActiveTransaction& txn, const HistoryTable* history,
                                             const std::set<RepositoryId>& users,
                                             const std::set<RepositoryId>& borrowers,
                                             const CopyBoundary& boundary,

@@ -8,8 +8,6 @@
 #include "objects/format/multi_pack_index.h"
 #include "objects/repack/graph_sealer.h"
 #include "storage/status_macros.h"
-#include "txn/staging/object_stager.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -45,8 +43,9 @@ absl::StatusOr<bool> NamesOneOf(storage::FileSystem& fs, const RepositoryState& 
 }
 
 // `there` are the derived files of the repository.
-absl::Status StageGraphWithout(storage::FileSystem& fs, ObjectStager& stager, const StagingOptions& staging, StagedChanges* changes,
-                               StagedRepository* repository, const std::vector<ObjectId>& removed, const std::vector<std::string>& there) {
+absl::Status StageGraphWithout(ActiveTransaction& txn, storage::FileSystem& fs, const StagingOptions& staging,
+                               StagedRepository* repository, const std::vector<ObjectId>& removed,
+                               const std::vector<std::string>& there) {
   const RepositoryState& live = *repository->live;
   REPOTXN_ASSIGN_OR_RETURN(const auto graph, objects::CommitGraph::Open(&fs, live.directory(), live.format()));
   objects::CommitGraphReader reader(graph);
@@ -66,7 +65,7 @@ absl::Status StageGraphWithout(storage::FileSystem& fs, ObjectStager& stager, co
       REPOTXN_ASSIGN_OR_RETURN(const bool is_sealed, objects::IsSealedLayer(*file, live.directory(), live.format()));
       if (!is_sealed) return absl::DataLossError("commit-graph is damaged");
     }
-    REPOTXN_ASSIGN_OR_RETURN(scratch, stager.StageObjectsOf(changes->id, repository->live, live.format(), staging));
+    REPOTXN_ASSIGN_OR_RETURN(scratch, txn.StageObjects(repository->live, live.format(), staging));
     REPOTXN_ASSIGN_OR_RETURN(objects::SealedGraph sealed,
                              objects::SealGraph(fs, {live.format(), live.directory(), live.directory(), scratch->directory(), &commits}));
     files = std::move(sealed.files);
@@ -79,7 +78,7 @@ absl::Status StageGraphWithout(storage::FileSystem& fs, ObjectStager& stager, co
   for (const std::string& path : there) {
     if (!IsOfPackIndex(path) && std::ranges::count(files, path) == 0) written.changes.push_back({path, storage::StorePath(), true});
   }
-  return StageDerivedFiles(stager, changes, repository, written);
+  return StageDerivedFiles(txn, repository, written);
 }
 
 }  // namespace
@@ -97,12 +96,12 @@ void DeclareDerivedRead(StagedChanges* changes, const RepositoryId& id, absl::st
   }
 }
 
-absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDropOfPackIndexes(ActiveTransaction& txn, StagedRepository* repository,
                                     const std::set<std::string>& removed_packs) {
-  storage::FileSystem& fs = *committed.file_system();
+  storage::FileSystem& fs = txn.fs();
   const RepositoryState& live = *repository->live;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, live.directory()));
-  DeclareDerivedRead(changes, repository->id, objects::kMultiPackIndex, there);
+  DeclareDerivedRead(&txn.changes(), repository->id, objects::kMultiPackIndex, there);
   // This call takes back what an unlink has staged of the index, so it decides for the unlink's packs too.
   std::set<std::string> gone = removed_packs;
   gone.insert(repository->unlink.left_packs.begin(), repository->unlink.left_packs.end());
@@ -115,11 +114,10 @@ absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* ch
   return absl::OkStatus();
 }
 
-absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* changes, StagedRepository* repository) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::vector<std::string> there,
-      objects::ListDerivedFiles(*committed.file_system(), repository->live->directory()));
-  DeclareDerivedRead(changes, repository->id, objects::kCommitGraph, there);
+absl::Status StageDropOfCommitGraph(ActiveTransaction& txn, StagedRepository* repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there,
+                           objects::ListDerivedFiles(txn.fs(), repository->live->directory()));
+  DeclareDerivedRead(&txn.changes(), repository->id, objects::kCommitGraph, there);
   UnstageIndex(repository, /*of_packs=*/false);
   for (const std::string& path : there) {
     if (!IsOfPackIndex(path)) StageRemoval(repository, path);
@@ -127,34 +125,33 @@ absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* ch
   return absl::OkStatus();
 }
 
-absl::Status StagePruneOfCommitGraph(CommittedState& committed, ObjectStager& stager, const StagingOptions& staging,
-                                     StagedChanges* changes, StagedRepository* repository, const std::vector<ObjectId>& removed) {
-  storage::FileSystem& fs = *committed.file_system();
+absl::Status StagePruneOfCommitGraph(ActiveTransaction& txn, const StagingOptions& staging, StagedRepository* repository,
+                                     const std::vector<ObjectId>& removed) {
+  storage::FileSystem& fs = txn.fs();
   // The committed graph is not the one that this transaction would leave.
   if (!std::ranges::any_of(repository->operations, [](const wal::Operation& operation) {
         const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
         return derived != nullptr && !IsOfPackIndex(derived->path);
       })) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, repository->live->directory()));
-    DeclareDerivedRead(changes, repository->id, objects::kCommitGraph, there);
-    if (StageGraphWithout(fs, stager, staging, changes, repository, removed, there).ok()) return absl::OkStatus();
+    DeclareDerivedRead(&txn.changes(), repository->id, objects::kCommitGraph, there);
+    if (StageGraphWithout(txn, fs, staging, repository, removed, there).ok()) return absl::OkStatus();
   }
   // A prune must also work with a full disk, or with a graph that cannot be trusted.
-  return StageDropOfCommitGraph(committed, changes, repository);
+  return StageDropOfCommitGraph(txn, repository);
 }
 
-absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,
-                               const objects::DerivedFiles& written) {
+absl::Status StageDerivedFiles(ActiveTransaction& txn, StagedRepository* repository, const objects::DerivedFiles& written) {
   for (const objects::DerivedChange& change : written.changes) {
     if (change.is_removal) {
       StageRemoval(repository, change.path);
       continue;
     }
-    if (changes->payload == nullptr) changes->payload = stager.PayloadOf(changes->id);
+    if (txn.changes().payload == nullptr) txn.changes().payload = txn.stager().PayloadOf(txn.id());
     wal::ReplaceDerived put;
     put.id = repository->id;
     put.path = change.path;
-    REPOTXN_ASSIGN_OR_RETURN(put.content.payload, changes->payload->AddLinked(change.source));
+    REPOTXN_ASSIGN_OR_RETURN(put.content.payload, txn.changes().payload->AddLinked(change.source));
     repository->operations.push_back(std::move(put));
   }
   return absl::OkStatus();

@@ -16,27 +16,24 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "objects/repack/derived_files.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
 // Removes the multi-pack-index of `repository`, with its bitmap, when it names one of `removed_packs` ("pack-<hex>") or cannot
 // be read. Requires a live repository.
-absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDropOfPackIndexes(ActiveTransaction& txn, StagedRepository* repository,
                                     const std::set<std::string>& removed_packs);
 
 // Removes the commit-graph of `repository`, in whatever form. Requires a live repository.
-absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* changes, StagedRepository* repository);
+absl::Status StageDropOfCommitGraph(ActiveTransaction& txn, StagedRepository* repository);
 
 // Takes the commits among `removed` out of the commit-graph, or else removes the graph. `staging` is for a scratch directory.
-absl::Status StagePruneOfCommitGraph(CommittedState& committed, ObjectStager& stager, const StagingOptions& staging,
-                                     StagedChanges* changes, StagedRepository* repository, const std::vector<ObjectId>& removed);
+absl::Status StagePruneOfCommitGraph(ActiveTransaction& txn, const StagingOptions& staging, StagedRepository* repository,
+                                     const std::vector<ObjectId>& removed);
 
 // Stages what was written: new files become payload.
-absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,
-                               const objects::DerivedFiles& written);
+absl::Status StageDerivedFiles(ActiveTransaction& txn, StagedRepository* repository, const objects::DerivedFiles& written);
 
 // Declares all files of one kind as read, those that are not there included: `index` is objects::kMultiPackIndex, or
 // objects::kCommitGraph for all of its forms.

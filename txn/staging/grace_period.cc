@@ -11,11 +11,8 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
-#include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -27,20 +24,17 @@ absl::Status SkipDamagedTip(const StagedRepository& repository, const absl::Stat
   return absl::OkStatus();
 }
 
-absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
-                          const StagedChanges& changes, StagedRepository* repository,
+absl::Status StageRenewal(const ActiveTransaction& txn, StagedRepository* repository,
                           const std::vector<ObjectId>& tips) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto staged, stager.StageObjectsOf(changes.id, repository->live, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, txn.StageObjects(repository->live, repository->format()));
   const auto packed =
-      objects::PackObjects(*committed.file_system(), staged->directory(), tips,
-                           PackingOptions(committed, repository->format(), changes.limit));
+      objects::PackObjects(txn.fs(), staged->directory(), tips,
+                           PackingOptions(txn.committed(), repository->format(), txn.limit()));
   if (absl::IsDataLoss(packed.status()) && tips.size() > 1) {
     // One damaged tip must not cost the others their grace period.
     const auto middle = tips.begin() + std::ssize(tips) / 2;
-    REPOTXN_RETURN_IF_ERROR(
-        StageRenewal(committed, stager, changes, repository, {tips.begin(), middle}));
-    return StageRenewal(committed, stager, changes, repository, {middle, tips.end()});
+    REPOTXN_RETURN_IF_ERROR(StageRenewal(txn, repository, {tips.begin(), middle}));
+    return StageRenewal(txn, repository, {middle, tips.end()});
   }
   if (!packed.ok()) return SkipDamagedTip(*repository, packed.status());
   return StagePacked(*packed, std::move(staged), PackOrigin::kSmall, repository);
@@ -60,15 +54,13 @@ bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) 
   return !failure.ok();
 }
 
-absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
-                         const StagedChanges& changes, StagedRepository* repository) {
-  if (!MaySeeCruft(committed, repository->live.get(), changes.snapshot_lsn))
+absl::Status RenewTipsOf(const ActiveTransaction& txn, StagedRepository* repository) {
+  if (!MaySeeCruft(txn.committed(), repository->live.get(), txn.snapshot_lsn()))
     return absl::OkStatus();
   auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());
-  REPOTXN_RETURN_IF_ERROR(
-      HoldPacksOf(committed, changes, {repository->id}, PackReader::kThisProcess));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {repository->id}, PackReader::kThisProcess));
   const auto lookup = repository->live->Objects();
   if (!lookup.ok()) return SkipDamagedTip(*repository, lookup.status());
   std::vector<ObjectId> cruft;
@@ -79,23 +71,23 @@ absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
     if (is_cruft.value_or(false)) cruft.push_back(tip);
   }
   if (cruft.empty()) return absl::OkStatus();
-  if (DiskSpace* const space = stager.space(); space->is_full()) space->PrepareToFree();
-  return StageRenewal(committed, stager, changes, repository, cruft);
+  if (DiskSpace* const space = txn.stager().space(); space->is_full()) space->PrepareToFree();
+  return StageRenewal(txn, repository, cruft);
 }
 
 }  // namespace
 
-absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
-                              ObjectStager& stager, StagedChanges* changes) {
-  if (committed.root().options().unreachable_grace == absl::ZeroDuration()) return absl::OkStatus();
+absl::Status RenewDroppedTips(ActiveTransaction& txn) {
+  if (txn.committed().root().options().unreachable_grace == absl::ZeroDuration())
+    return absl::OkStatus();
   // A staged unlink has copied all that the refs of the snapshot reach, so the new pack names
   // nothing that the unlink gives up.
-  for (auto& [id, repository] : changes->repositories) {
+  for (auto& [id, repository] : txn.changes().repositories) {
     if (repository.dropped_tips.empty() || !repository.refs.has_changes()) continue;
-    const absl::Status cause = RenewTipsOf(committed, stager, *changes, &repository);
+    const absl::Status cause = RenewTipsOf(txn, &repository);
     if (cause.ok()) continue;
     // The cause may be a stale snapshot, which is a conflict.
-    REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+    REPOTXN_RETURN_IF_ERROR(txn.Validate());
     absl::Status refusal(cause.code(),
                          absl::StrCat("cannot restart the grace period of an old ref value in "
                                       "repository ",
@@ -105,13 +97,11 @@ absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& v
   return absl::OkStatus();
 }
 
-absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
-                                                      StagedChanges* changes,
+absl::StatusOr<absl::Duration> LongestConfiguredGrace(ActiveTransaction& txn,
                                                       const std::set<RepositoryId>& ids) {
   absl::Duration longest = absl::ZeroDuration();
   for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string config,
-                             ReadContentOrEmpty(committed, changes, id, "config"));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string config, ReadContentOrEmpty(txn, id, "config"));
     longest = std::max(longest, objects::ConfiguredGrace(config));
   }
   return longest;

@@ -10,10 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "txn/staging/object_stager.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -22,12 +19,10 @@ namespace repotxn::txn {
 // that their grace period starts again on every node. Does nothing if the store has no grace
 // period. Damaged tips are logged and skipped, so that their refs can be repaired. After any other
 // failure the transaction must not commit.
-absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
-                              ObjectStager& stager, StagedChanges* changes);
+absl::Status RenewDroppedTips(ActiveTransaction& txn);
 
 // The longest grace period that the configuration of one of `ids` asks for. Declares its reads.
-absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
-                                                      StagedChanges* changes,
+absl::StatusOr<absl::Duration> LongestConfiguredGrace(ActiveTransaction& txn,
                                                       const std::set<RepositoryId>& ids);
 // The same for one repository at a snapshot in use, without declaring a read.
 absl::StatusOr<absl::Duration> ConfiguredGraceAt(RepositoryState& repository, wal::Lsn at);

@@ -5,8 +5,6 @@
 #include "objects/read/alternates.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -19,17 +17,17 @@ struct LinkGraph::Walk {
 };
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& id) {
-  const StagedRepository* const staged = changes_->Find(id);
+  const StagedRepository* const staged = txn_.Find(id);
   if (staged != nullptr) {
     if (staged->alternates) return *staged->alternates;
     if (staged->created) return std::vector<RepositoryId>();
   }
-  if (changes_->alternates_read.insert(id).second)
-    changes_->reads.files.push_back({id, "objects/info/alternates"});
+  if (txn_.changes().alternates_read.insert(id).second)
+    txn_.reads().files.push_back({id, "objects/info/alternates"});
   // An open repository remembers that it has no pool, which spares each read of an object a row.
   if (staged != nullptr && staged->live != nullptr)
-    return state_->AlternatesOf(staged->live.get(), changes_->snapshot_lsn);
-  return state_->AlternatesOf(id, changes_->snapshot_lsn);
+    return txn_.committed().AlternatesOf(staged->live.get(), txn_.snapshot_lsn());
+  return txn_.committed().AlternatesOf(id, txn_.snapshot_lsn());
 }
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& id) {
@@ -45,17 +43,17 @@ absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& i
 
 absl::StatusOr<std::set<RepositoryId>> LinkGraph::Members(const RepositoryId& pool,
                                                           Deleted deleted) {
-  changes_->reads.links_to_pools.push_back(pool);
+  txn_.reads().links_to_pools.push_back(pool);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links,
-                           state_->LinksTo(pool, changes_->snapshot_lsn));
+                           txn_.committed().LinksTo(pool, txn_.snapshot_lsn()));
   std::set<RepositoryId> members;
   for (const LinkRow& link : links) {
     // A deleted repository is among the staged ones only if this transaction undeletes it.
     if (deleted == Deleted::kInclude || !link.member_is_removed ||
-        changes_->Find(link.member) != nullptr)
+        txn_.Find(link.member) != nullptr)
       members.insert(link.member);
   }
-  for (const auto& [id, staged] : changes_->repositories) {
+  for (const auto& [id, staged] : txn_.changes().repositories) {
     if ((staged.is_removed && deleted == Deleted::kExclude) ||
         (staged.alternates && !absl::c_linear_search(*staged.alternates, pool))) {
       members.erase(id);

@@ -11,19 +11,16 @@
 
 #include "absl/status/statusor.h"
 #include "storage/id128.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
-
-struct StagedChanges;
 
 class LinkGraph {
  public:
   enum class Deleted : bool { kExclude, kInclude };
 
-  // `changes` must outlive it.
-  LinkGraph(CommittedState& committed, StagedChanges* changes)
-      : state_(&committed), changes_(changes) {}
+  // `txn` must outlive it.
+  explicit LinkGraph(ActiveTransaction& txn) : txn_(txn) {}
 
   // What `id` borrows from directly, in the order of its alternates file.
   absl::StatusOr<std::vector<RepositoryId>> Pools(const RepositoryId& id);
@@ -43,8 +40,7 @@ class LinkGraph {
   struct Walk;
   absl::Status Descend(const RepositoryId& id, Walk* walk);
 
-  CommittedState* const state_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
 };
 
 }  // namespace repotxn::txn

@@ -13,18 +13,10 @@
 #define REPOTXN_TXN_LONG_STEP_H_
 
 #include <functional>
-#include <string>
-#include <type_traits>
 #include <utility>
-#include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "storage/base/sync.h"
-#include "storage/status_macros.h"
-#include "txn/commit/pack_jobs.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
 #include "txn/state/snapshot_registry.h"
 
 namespace repotxn::txn {
@@ -62,12 +54,6 @@ class MovableSnapshot {
   absl::Status conflict_ ABSL_GUARDED_BY(mutex_);
   bool is_finished_ ABSL_GUARDED_BY(mutex_) = false;
 };
-
-// Declares that the following steps rewrite `packs` of a repository. Their removal is staged only
-// afterwards, so until then the packs, and the links and shallow files of the chain, are validated
-// in its place. A transaction that is no job also claims them until it ends.
-absl::Status GuardPacks(CommittedState& committed, PackJobs* jobs, StagedChanges* changes,
-                        const RepositoryId& id, const std::vector<std::string>& packs);
 
 }  // namespace repotxn::txn
 

@@ -12,7 +12,6 @@
 #include "storage/status_macros.h"
 #include "txn/staging/delta_records.h"
 #include "txn/staging/move_records.h"
-#include "txn/state/store_root.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/format/note_fields.h"
 
@@ -100,15 +99,16 @@ bool ChangesNothing(const StagedChanges& changes) {
   return true;
 }
 
-absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedChanges& changes,
-                                            TransactionPayload* payload) {
+absl::StatusOr<wal::Manifest> BuildManifest(const ActiveTransaction& txn, TransactionPayload* payload) {
   static_assert(wal::kNoteFields == 9, "Emit the new field.");
+  const StoreRoot& root = txn.committed().root();
+  const StagedChanges& changes = txn.changes();
   // The manifest gets a copy of every value, which is not worth making for one that will be refused.
   int64_t key_bytes = 0;
   for (const auto& [key, value] : changes.keys) key_bytes += std::ssize(key.second) + (value ? std::ssize(*value) : 0);
   REPOTXN_RETURN_IF_ERROR(wal::CheckManifestLimits(key_bytes, std::ssize(changes.keys)));
   wal::Manifest manifest;
-  manifest.transaction_id = changes.id;
+  manifest.transaction_id = txn.id();
   manifest.request_id = changes.request_id;
   manifest.created_at = changes.created_at ? *changes.created_at : root.clock()->Now();
   manifest.note.actor = changes.actor;

@@ -3,8 +3,7 @@
 #define REPOTXN_TXN_STAGING_MANIFEST_BUILDER_H_
 
 #include "absl/status/statusor.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/store_root.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -12,7 +11,7 @@ bool ChangesNothing(const StagedChanges& changes);
 
 // Large file contents go to `payload`. If that is null, all contents are left out, which is enough
 // to derive locks.
-absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedChanges& changes,
+absl::StatusOr<wal::Manifest> BuildManifest(const ActiveTransaction& txn,
                                             TransactionPayload* payload);
 
 }  // namespace repotxn::txn

@@ -6,7 +6,6 @@
 
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
-#include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
@@ -19,9 +18,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/shallow_rules.h"
-#include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
@@ -121,12 +118,12 @@ absl::Status CheckRepackIsAlone(const StagedChanges& changes) {
 
 absl::Status ObjectLooks::Take() {
   if (rounds_ == 0) REPOTXN_RETURN_IF_ERROR(TakeFirst());
-  ObjectRemoval* const removal = changes_->removal.get();
+  ObjectRemoval* const removal = txn_.changes().removal.get();
   if (rounds_++ == 0 && removal == nullptr && !must_prove_) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+  REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
   if (commit_->are_looks_outdated()) {
     REPOTXN_PROBE("txn.looks_outdated");
-    if (!REPOTXN_PLANT("txn.look_again_at_once")) pipeline_->AwaitWinner(commit_->looks_outdated_by, changes_->limit);
+    if (!REPOTXN_PLANT("txn.look_again_at_once")) txn_.pipeline().AwaitWinner(commit_->looks_outdated_by, txn_.limit());
   }
   if (rounds_ > kRoundsMax) {
     const absl::Status outrun =
@@ -134,11 +131,11 @@ absl::Status ObjectLooks::Take() {
     if (removal != nullptr) return LostToUse(outrun, *removal, locks::LockKey::BorrowedObjects(removal->id), commit_->looks_outdated_by);
     const auto last_removal = [](const PendingCommit::ObjectUse& use) { return use.repository->objects_removed(); };
     REPOTXN_DCHECK(!commit_->object_uses.empty());
-    return LostToPrune(outrun, *state_, changes_, std::ranges::max_element(commit_->object_uses, {}, last_removal)->removals.id);
+    return LostToPrune(txn_, outrun, std::ranges::max_element(commit_->object_uses, {}, last_removal)->removals.id);
   }
   if (removal != nullptr && rounds_ > kRoundsBeforeTurn && !turn_.is_held()) TakeTurn(*removal);
   // Later files stay and later writes are remembered; those before are looked at.
-  snapshot_ = ScopedSnapshot(state_->registry());
+  snapshot_ = ScopedSnapshot(txn_.committed().registry());
   const wal::Lsn at = snapshot_->lsn();
   if (rounds_ > 1 || must_prove_) {
     REPOTXN_RETURN_IF_ERROR(ProveUses(at));
@@ -150,19 +147,18 @@ absl::Status ObjectLooks::Take() {
 }
 
 absl::Status ObjectLooks::TakeFirst() {
-  commit_->objects_checked = changes_->first_snapshot_lsn;
-  REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(*changes_));
-  const bool unlinks = std::any_of(changes_->repositories.begin(), changes_->repositories.end(), [](const auto& entry) {
-    return entry.second.template has_operation<wal::UnlinkAlternate>();
-  });
+  commit_->objects_checked = txn_.first_snapshot_lsn();
+  REPOTXN_RETURN_IF_ERROR(CheckRepackIsAlone(txn_.changes()));
+  const bool unlinks = std::any_of(txn_.changes().repositories.begin(), txn_.changes().repositories.end(),
+                                   [](const auto& entry) { return entry.second.template has_operation<wal::UnlinkAlternate>(); });
   absl::InlinedVector<RepositoryId, 2> used;
-  for (const auto& [id, repository] : changes_->repositories) {
+  for (const auto& [id, repository] : txn_.changes().repositories) {
     const std::vector<StagedObjects*> stagings = repository.stagings();
     const bool has_tips = repository.refs.has_new_objects();
     if (!UsesObjects(repository, stagings, has_tips)) continue;
     if (stagings.empty() && has_tips && repository.live != nullptr && !repository.alternates) {
       // Setting a ref has locked the alternates file already, so the read needs no declaration.
-      REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(repository.live.get(), changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(const auto pools, txn_.committed().AlternatesOf(repository.live.get(), txn_.snapshot_lsn()));
       if (pools.empty()) {
         used.push_back(id);
         continue;
@@ -177,21 +173,22 @@ absl::Status ObjectLooks::TakeFirst() {
       const std::vector<RepositoryId>& from = staging->links_from();
       if (!std::includes(chain.begin(), chain.end(), from.begin(), from.end())) must_prove_ = true;
       // The chain may also have gained a link while the pack was indexed, and lost it again.
-      if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != state_->unlinks())) must_prove_ = true;
+      if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != txn_.committed().unlinks()))
+        must_prove_ = true;
     }
   }
   if (used.size() > 1) std::sort(used.begin(), used.end());
   used.erase(std::unique(used.begin(), used.end()), used.end());
   for (const RepositoryId& id : used) {
     std::shared_ptr<RepositoryState> live;
-    const auto staged = changes_->repositories.find(id);
-    if (staged != changes_->repositories.end()) live = staged->second.live;
+    const auto staged = txn_.changes().repositories.find(id);
+    if (staged != txn_.changes().repositories.end()) live = staged->second.live;
     if (live == nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id));
       if (!row) continue;  // created by this transaction
-      live = state_->OpenState(id, *row);
+      live = txn_.committed().OpenState(id, *row);
     }
-    Partition* const partition = TakePartition(*pipeline_->partitions(), live->partition(), commit_);
+    Partition* const partition = TakePartition(*txn_.pipeline().partitions(), live->partition(), commit_);
     commit_->object_uses.push_back({partition, locks::LockKey::Objects(id), std::move(live)});
   }
   return absl::OkStatus();
@@ -199,14 +196,14 @@ absl::Status ObjectLooks::TakeFirst() {
 
 // The repository and all that it borrows from after the transaction; sorted.
 absl::StatusOr<std::vector<RepositoryId>> ObjectLooks::ChainOf(const StagedRepository& repository) {
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, LinkGraph(*state_, changes_).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, LinkGraph(txn_).Chain(repository.id));
   std::sort(chain.begin(), chain.end());
   return chain;
 }
 
 absl::Status ObjectLooks::ProveUses(wal::Lsn at) {
   if (REPOTXN_PLANT("txn.trust_stale_looks")) return absl::OkStatus();
-  for (auto& [id, repository] : changes_->repositories) {
+  for (auto& [id, repository] : txn_.changes().repositories) {
     REPOTXN_RETURN_IF_ERROR(ProveUsesOf(&repository));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(repository));
     for (StagedObjects* staging : repository.stagings()) staging->NoteLinksChecked(at, chain);
@@ -218,28 +215,28 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   const std::vector<StagedObjects*> stagings = repository->stagings();
   const std::vector<ObjectId> tips = repository->refs.NewObjects();
   if (!UsesObjects(*repository, stagings, !tips.empty())) return absl::OkStatus();
-  const auto lost = [&](absl::Status aborted) { return LostToPrune(std::move(aborted), *state_, changes_, repository->id); };
+  const auto lost = [&](absl::Status aborted) { return LostToPrune(txn_, std::move(aborted), repository->id); };
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return lost(absl::AbortedError("borrowed objects were removed concurrently"));
   if (repository->has_unproved_links) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(*repository));
     for (const PendingCommit::ObjectUse& use : commit_->object_uses) {
-      if (use.repository->objects_removed() > changes_->first_snapshot_lsn &&
+      if (use.repository->objects_removed() > txn_.first_snapshot_lsn() &&
           std::binary_search(chain.begin(), chain.end(), use.repository->id())) {
         return lost(absl::AbortedError("objects of the fork network were removed concurrently"));
       }
     }
   }
   REPOTXN_PROBE("txn.objects_proved_again");
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(txn_, *repository));
   const auto exists = [&](const ObjectId& oid) {
     return objects != nullptr ? objects->Exists(oid) : absl::StatusOr<bool>(false);
   };
-  storage::FileSystem& fs = *state_->file_system();
+  storage::FileSystem& fs = txn_.fs();
   // An unlink copies nothing behind these commits, even if they were listed only after a pack was indexed.
   const Boundary cuts = StagedBoundary(*repository).value_or(Boundary());
   for (StagedObjects* staging : stagings) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects, changes_->limit, cuts));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects, txn_.limit(), cuts));
     if (!missing) continue;
     // What this transaction has packed itself it packs anew.
     if (staging != repository->objects.get()) return lost(Gone(*missing));
@@ -253,15 +250,15 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   needed.insert(needed.end(), repository->found_objects.begin(), repository->found_objects.end());
   for (const ObjectId& oid : needed) {
     // A transaction that prunes sets no ref, so it has only looked at such an object.
-    if (changes_->removal != nullptr && changes_->removal->objects.contains(oid)) continue;
+    if (txn_.changes().removal != nullptr && txn_.changes().removal->objects.contains(oid)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, exists(oid));
     if (!is_there) return lost(Gone(oid));
   }
   if (repository->given_up_objects.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(*state_, *changes_, repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(txn_, repository->id));
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowed,
                            objects::ObjectSet::Open(fs, pools, repository->format(),
-                                                    PackingOptions(*state_, repository->format()).is_condemned));
+                                                    PackingOptions(txn_.committed(), repository->format()).is_condemned));
   for (const ObjectId& oid : repository->given_up_objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, borrowed->Holds(oid));
     if (!is_there) return lost(Gone(oid));
@@ -273,15 +270,15 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
   if (REPOTXN_PLANT("txn.remove_without_looking")) return absl::OkStatus();
   // The last round may hold up every push of a large network, so it costs little for what has not changed.
   std::set<RepositoryId> new_ids;
-  if (removal->borrowers_seen == wal::Lsn::Zero() || state_->rows()->repositories_changed() > removal->borrowers_seen) {
-    REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, state_->BorrowersOf(removal->id, at));
+  if (removal->borrowers_seen == wal::Lsn::Zero() || txn_.committed().rows()->repositories_changed() > removal->borrowers_seen) {
+    REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, txn_.committed().BorrowersOf(removal->id, at));
     ids.insert(removal->id);
     std::erase_if(removal->watched, [&ids](const auto& entry) { return !ids.contains(entry.first); });
     for (const RepositoryId& id : ids) {
       WatchedUser& watched = removal->watched[id];
       if (watched.live != nullptr) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
-      if (row) watched.live = state_->OpenState(id, *row);
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.committed().RowOf(id, at));
+      if (row) watched.live = txn_.committed().OpenState(id, *row);
       new_ids.insert(id);
     }
     removal->borrowers_seen = at;
@@ -304,19 +301,20 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
 }
 
 absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, ObjectRemoval* removal, wal::Lsn at) {
-  storage::FileSystem* const fs = state_->file_system();
+  storage::FileSystem* const fs = &txn_.fs();
   WatchedUser& watched = removal->watched.at(id);
   // Pushes wait for the turn, so a borrower with evicted packs aborts the prune instead.
   const PackUse use = turn_.is_held() ? PackUse::kIfCached : PackUse::kUpkeep;
-  const absl::StatusOr<FileHold> hold = state_->HoldOnly({id}, {HoldOwner::kTransaction, {use, changes_->limit}});
+  const absl::StatusOr<FileHold> hold = txn_.committed().HoldOnly({id}, {HoldOwner::kTransaction, {use, txn_.limit()}});
   if (turn_.is_held() && IsEvicted(hold.status())) {
     return LostToUse(absl::AbortedError("a repository with evicted packs was linked or changed concurrently"), *removal,
                      locks::LockKey::Subtree(id, ""));
   }
   REPOTXN_RETURN_IF_ERROR(hold.status());
   // In a flood the directory never stands still. Any change to its own packs after `at` brings another round.
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed,
-                           id == removal->id ? ListPacksFrom(*state_, *watched.live, at) : ListPacks(*state_, id));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, id == removal->id
+                                                                      ? ListPacksFrom(txn_.committed(), *watched.live, at)
+                                                                      : ListPacks(txn_.committed(), id));
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);
   // A borrower that has packed anew may have given up what it had of its own. A merge keeps every object.
@@ -335,11 +333,11 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
     const absl::Status used =
         objects::WithDetail(absl::AbortedError("an object that would be removed is referenced again"), "oid", oid.ToHex());
     // A ref that has left the object again matters only to the ref history.
-    const wal::Lsn since = changes_->first_snapshot_lsn;
+    const wal::Lsn since = txn_.first_snapshot_lsn();
     if (const auto ref = is_in_history ? watched.live->FindRefSetTo(oid, since) : watched.live->FindRefKeptAt(oid, since, at)) {
       return LostToUse(used, *removal, locks::LockKey::Ref(id, ref->first), ref->second);
     }
-    if (!in_pack.empty() && !watched.live->HadPackAt(in_pack, changes_->first_snapshot_lsn).value_or(false)) {
+    if (!in_pack.empty() && !watched.live->HadPackAt(in_pack, txn_.first_snapshot_lsn()).value_or(false)) {
       return LostToUse(used, *removal, locks::LockKey::Entry(id, objects::PackFilePath(in_pack, objects::PathKind::kPack)));
     }
     // The use is an old one. Either the repository has begun to borrow, or it has given up its own copy.
@@ -390,23 +388,24 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
 absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   locks::DeclaredReads reads;
   // One that has been purged since it was looked at uses nothing, and has no partition to watch.
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(removal.id, at));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.committed().RowOf(removal.id, at));
   if (row) {
     AddReadsOfUses(removal.id, &reads);
     reads.files.push_back({removal.id, std::string(locks::kUsesByBorrowers)});
   }
   PendingCommit watch;
   watch.snapshot_lsn = at;
-  REPOTXN_RETURN_IF_ERROR(pipeline_->SplitFootprint(wal::Manifest(), reads, &watch));
+  REPOTXN_RETURN_IF_ERROR(txn_.pipeline().SplitFootprint(wal::Manifest(), reads, &watch));
   commit_->watched = std::move(watch.parts);
   commit_->watched_since = at;
-  for (const PendingCommit::Part& part : commit_->watched) TakePartition(*pipeline_->partitions(), part.partition->id, commit_);
+  for (const PendingCommit::Part& part : commit_->watched)
+    TakePartition(*txn_.pipeline().partitions(), part.partition->id, commit_);
   return absl::OkStatus();
 }
 
 void ObjectLooks::TakeTurn(const ObjectRemoval& removal) {
-  if (!state_->root().options().intent_queue) return;
-  turn_ = intents_->LineUp({{locks::LockKey::Root(removal.id), false}}, changes_->limit, kTurnPatience);
+  if (!txn_.committed().root().options().intent_queue) return;
+  turn_ = intents_->LineUp({{locks::LockKey::Root(removal.id), false}}, txn_.limit(), kTurnPatience);
 }
 
 }  // namespace repotxn::txn

@@ -33,10 +33,8 @@
 #include "absl/status/status.h"
 #include "locks/intent_queue.h"
 #include "storage/object_id.h"
-#include "txn/commit/commit_pipeline.h"
 #include "txn/commit/committer.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -76,9 +74,8 @@ inline bool ReadsDroppedObjects(const StagedChanges& changes, const StagedReposi
 class ObjectLooks {
  public:
   // `commit` is filled with what the critical section asks. Both must outlive the calls of Take().
-  ObjectLooks(CommittedState* state, CommitPipeline* pipeline, locks::IntentQueue* intents, StagedChanges* changes,
-              PendingCommit* commit)
-      : state_(state), pipeline_(pipeline), intents_(intents), changes_(changes), commit_(commit) {}
+  ObjectLooks(ActiveTransaction& txn, locks::IntentQueue* intents, PendingCommit* commit)
+      : txn_(txn), intents_(intents), commit_(commit) {}
   ObjectLooks(const ObjectLooks&) = delete;
   ObjectLooks& operator=(const ObjectLooks&) = delete;
 
@@ -97,10 +94,8 @@ class ObjectLooks {
   absl::Status Watch(const ObjectRemoval& removal, wal::Lsn at);
   void TakeTurn(const ObjectRemoval& removal);
 
-  CommittedState* const state_;
-  CommitPipeline* const pipeline_;
+  ActiveTransaction& txn_;
   locks::IntentQueue* const intents_;
-  StagedChanges* const changes_;
   PendingCommit* const commit_;
   int rounds_ = 0;
   bool must_prove_ = false;  // whatever was removed

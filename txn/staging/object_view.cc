@@ -19,20 +19,20 @@ namespace repotxn::txn {
 
 ObjectView::~ObjectView() {
   if (kept_ != nullptr && current_)
-    *kept_ = {changes_->snapshot_lsn, std::move(chain_), current_->pack()};
+    *kept_ = {txn_.snapshot_lsn(), std::move(chain_), current_->pack()};
 }
 
 absl::Status ObjectView::Open(KeptView* kept) {
   // A write could change the chain, or take the pack away.
-  if (changes_->access == Access::kReadOnly) kept_ = kept;
+  if (txn_.is_read_only()) kept_ = kept;
   std::shared_ptr<const objects::Pack> pack;
-  if (kept_ != nullptr && kept_->snapshot == changes_->snapshot_lsn && !kept_->chain.empty()) {
+  if (kept_ != nullptr && kept_->snapshot == txn_.snapshot_lsn() && !kept_->chain.empty()) {
     chain_.swap(kept_->chain);
     pack = kept_->pack.lock();
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(*state_, changes_).Chain(repository_->id));
+    REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(txn_).Chain(repository_->id));
   }
-  REPOTXN_ASSIGN_OR_RETURN(auto lookup, ObjectsOf(*state_, changes_, *repository_));
+  REPOTXN_ASSIGN_OR_RETURN(auto lookup, ObjectsOf(txn_, *repository_));
   if (lookup == nullptr) lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
   current_.emplace(std::move(lookup), std::move(pack));
   return absl::OkStatus();
@@ -40,15 +40,15 @@ absl::Status ObjectView::Open(KeptView* kept) {
 
 absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
   if (at_snapshot_ != nullptr) return at_snapshot_.get();
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain_));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn_, chain_));
   at_snapshot_ = std::make_unique<objects::CachedReader>(
-      LookupOver(*state_, directories, format(), RemovedInTransaction(*state_, *changes_)));
+      LookupOver(txn_.committed(), directories, format(), RemovedInTransaction(txn_)));
   return at_snapshot_.get();
 }
 
 template <typename T, typename Query>
 absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
-  REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+  REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
   if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
   absl::StatusOr<T> found = query(*current_);
   if (absl::IsNotFound(found.status()) && !REPOTXN_PLANT("check.prune_under_reader")) {
@@ -56,8 +56,8 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
     found = query(*older);
   }
   if (!absl::IsNotFound(found.status())) return found;
-  REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(*state_, *changes_, chain_));
-  REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*state_, changes_, *repository_, oid));
+  REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(txn_, chain_));
+  REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(txn_, *repository_, oid));
   return objects::WithDetail(
       absl::NotFoundError(absl::StrCat("object ", oid.ToHex(), " does not exist")), "oid",
       oid.ToHex());
@@ -80,7 +80,7 @@ absl::StatusOr<objects::ObjectContent> ObjectView::Read(const ObjectId& oid) {
 
 absl::StatusOr<objects::ObjectInfo> ObjectView::Require(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, Info(oid));
-  if (changes_->access == Access::kReadOnly || oid == objects::EmptyTree(format())) return info;
+  if (txn_.is_read_only() || oid == objects::EmptyTree(format())) return info;
   std::vector<ObjectId>& found = repository_->found_objects;
   if (found.empty() || found.back() != oid) found.push_back(oid);
   return info;
@@ -93,25 +93,24 @@ absl::StatusOr<ObjectId> ObjectView::RequirePeeled(const ObjectId& oid, objects:
 
 bool ObjectView::HasPruneSinceBegin() const {
   return absl::c_any_of(chain_, [this](const RepositoryId& id) {
-    const auto live = state_->repositories()->Find(id);
-    return live != nullptr && live->objects_removed() > changes_->first_snapshot_lsn;
+    const auto live = txn_.committed().repositories()->Find(id);
+    return live != nullptr && live->objects_removed() > txn_.first_snapshot_lsn();
   });
 }
 
 absl::Status ObjectView::ReadShallow() {
   if (shallow_) return absl::OkStatus();
   // Looking for the file takes as long as a short walk. A writer has to declare the read anyway.
-  const wal::Lsn snapshot = changes_->snapshot_lsn;
-  const auto live = changes_->access == Access::kReadOnly
-                        ? state_->repositories()->Find(repository_->id)
-                        : nullptr;
+  const wal::Lsn snapshot = txn_.snapshot_lsn();
+  const auto live =
+      txn_.is_read_only() ? txn_.committed().repositories()->Find(repository_->id) : nullptr;
   const wal::Lsn without(live != nullptr ? live->without_shallow_at().load() : 0);
   if (without > wal::Lsn::Zero() && live->changed_lsn() <= std::min(without, snapshot)) {
     shallow_.emplace();
     return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string text,
-                           ReadContentOrEmpty(*state_, changes_, repository_->id, "shallow"));
+                           ReadContentOrEmpty(txn_, repository_->id, "shallow"));
   if (live != nullptr && text.empty()) live->without_shallow_at().store(snapshot.value());
   shallow_.emplace();
   for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {

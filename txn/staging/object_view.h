@@ -16,8 +16,7 @@
 #include "objects/read/object_graph.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -31,8 +30,8 @@ struct KeptView {
 
 class ObjectView final : public objects::ObjectSource {
  public:
-  ObjectView(CommittedState* state, StagedChanges* changes, StagedRepository* repository)
-      : state_(state), changes_(changes), repository_(repository) {}
+  ObjectView(ActiveTransaction& txn, StagedRepository* repository)
+      : txn_(txn), repository_(repository) {}
   ~ObjectView() override;
   ObjectView(const ObjectView&) = delete;
   ObjectView& operator=(const ObjectView&) = delete;
@@ -54,7 +53,7 @@ class ObjectView final : public objects::ObjectSource {
   }
   absl::StatusOr<bool> IsShallow(const ObjectId& commit) override;
   absl::StatusOr<std::shared_ptr<objects::CommitGraph>> Graph() override;
-  absl::Status CheckLimits() override { return changes_->limit.Check(); }
+  absl::Status CheckLimits() override { return txn_.limit().Check(); }
 
  private:
   template <typename T, typename Query>
@@ -62,8 +61,7 @@ class ObjectView final : public objects::ObjectSource {
   absl::StatusOr<objects::CachedReader*> AtSnapshot();
   absl::Status ReadShallow();
 
-  CommittedState* const state_;
-  StagedChanges* const changes_;
+  ActiveTransaction& txn_;
   StagedRepository* const repository_;
   KeptView* kept_ = nullptr;
   std::vector<RepositoryId> chain_;

@@ -17,20 +17,19 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
 
 // The union over `pools` and all that they borrow from.
-absl::StatusOr<Boundary> ReadBorrowedBoundary(CommittedState& committed, StagedChanges* changes,
+absl::StatusOr<Boundary> ReadBorrowedBoundary(ActiveTransaction& txn,
                                               const std::vector<RepositoryId>& pools,
                                               ObjectFormat format) {
   Boundary all;
   for (const RepositoryId& pool : pools) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(pool));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(pool));
     for (const RepositoryId& id : chain) {
-      REPOTXN_ASSIGN_OR_RETURN(Boundary commits, ReadBoundary(committed, changes, id, format));
+      REPOTXN_ASSIGN_OR_RETURN(Boundary commits, ReadBoundary(txn, id, format));
       all.merge(commits);
     }
   }
@@ -54,14 +53,14 @@ void KeepParents(const std::map<ObjectId, std::vector<ObjectId>>& commits,
 }
 
 // Examines the `commits` that are not in `except`.
-absl::StatusOr<IncompleteCommits> FindIncomplete(CommittedState& committed, StagedChanges* changes,
+absl::StatusOr<IncompleteCommits> FindIncomplete(ActiveTransaction& txn,
                                                  const StagedRepository* repository,
                                                  Boundary commits, const Boundary& except) {
   std::erase_if(commits, [&except](const ObjectId& oid) { return except.contains(oid); });
   IncompleteCommits found;
   if (commits.empty()) return found;
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(committed, changes).Chain(repository->id).status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(txn).Chain(repository->id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, *repository));
   for (const ObjectId& commit : commits) {
     const auto parents =
         lookup != nullptr ? lookup->CommitParents(commit) : absl::NotFoundError("");
@@ -87,12 +86,11 @@ absl::Status RequireNoneCut(const Boundary& cut, absl::string_view whose) {
 }
 
 // Sorted. Skips the `commits` that the repository cannot see.
-absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(CommittedState& committed,
-                                                        StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(ActiveTransaction& txn,
                                                         const StagedRepository& repository,
                                                         const Boundary& commits) {
   if (commits.empty()) return std::vector<ObjectId>();
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, repository));
   if (lookup == nullptr) return std::vector<ObjectId>();
   std::set<ObjectId> all;
   for (const ObjectId& commit : commits) {
@@ -106,24 +104,21 @@ absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(CommittedState& committe
 }
 
 // Checks the `commits` that `pool` lists and that are not in `own`, the member's list.
-absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* changes,
-                                const StagedRepository& member, const RepositoryId& pool,
-                                const Boundary& commits, const Boundary& own) {
-  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed,
-                           ReadBoundary(committed, changes, pool, member.format()));
+absl::Status RequireParentsHeld(ActiveTransaction& txn, const StagedRepository& member,
+                                const RepositoryId& pool, const Boundary& commits,
+                                const Boundary& own) {
+  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed, ReadBoundary(txn, pool, member.format()));
   std::erase_if(exposed,
                 [&](const ObjectId& oid) { return !commits.contains(oid) || own.contains(oid); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto parents,
-                           ParentsOfBoundary(committed, changes, member, exposed));
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfBoundary(txn, member, exposed));
   if (parents.empty()) return absl::OkStatus();
   // A concurrent repack may give the parents up.
-  AddReadsOfUses(member.id, &changes->reads);
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {member.id, pool}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, {member.id, pool}));
+  AddReadsOfUses(member.id, &txn.reads());
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {member.id, pool}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn, {member.id, pool}));
   REPOTXN_ASSIGN_OR_RETURN(
       const auto held,
-      objects::ObjectSet::Open(*committed.file_system(), directories, member.format(),
-                               RemovedInTransaction(committed, *changes)));
+      objects::ObjectSet::Open(txn.fs(), directories, member.format(), RemovedInTransaction(txn)));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
     if (is_held) continue;
@@ -136,24 +131,23 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
 }
 
 // Checks the commits that are in `before` and not in `after`.
-absl::StatusOr<IncompleteCommits> CheckUnlisted(CommittedState& committed, StagedChanges* changes,
+absl::StatusOr<IncompleteCommits> CheckUnlisted(ActiveTransaction& txn,
                                                 const StagedRepository* repository,
                                                 const Boundary& before, const Boundary& after) {
   if (std::includes(after.begin(), after.end(), before.begin(), before.end()))
     return IncompleteCommits();
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits unlisted,
-                           FindIncomplete(committed, changes, repository, before, after));
+                           FindIncomplete(txn, repository, before, after));
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.lacking_parents, "the repository"));
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed, changes).Pools(repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(txn).Pools(repository->id));
   for (const RepositoryId& pool : pools)
-    REPOTXN_RETURN_IF_ERROR(
-        RequireParentsHeld(committed, changes, *repository, pool, before, after));
+    REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(txn, *repository, pool, before, after));
   if (unlisted.absent.empty()) return unlisted;
   // An absent commit may still arrive without parents: by a concurrent push, or in a pool that
   // lists it.
-  AddReadsOfUses(repository->id, &changes->reads);
+  AddReadsOfUses(repository->id, &txn.reads());
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
-                           ReadBorrowedBoundary(committed, changes, pools, repository->format()));
+                           ReadBorrowedBoundary(txn, pools, repository->format()));
   std::erase_if(unlisted.absent,
                 [&borrowed](const ObjectId& oid) { return !borrowed.contains(oid); });
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.absent, "the repository"));
@@ -161,23 +155,21 @@ absl::StatusOr<IncompleteCommits> CheckUnlisted(CommittedState& committed, Stage
 }
 
 // Checks the commits that are in `after` and not in `before`.
-absl::StatusOr<IncompleteCommits> CheckListed(CommittedState& committed, StagedChanges* changes,
+absl::StatusOr<IncompleteCommits> CheckListed(ActiveTransaction& txn,
                                               const StagedRepository* repository,
                                               const Boundary& before, const Boundary& after) {
-  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits added,
-                           FindIncomplete(committed, changes, repository, after, before));
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits added, FindIncomplete(txn, repository, after, before));
   if (!added.not_commits.empty()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "shallow lists object ", added.not_commits.begin()->ToHex(), ": expected a commit"));
   }
   added.lacking_parents.merge(added.absent);
   if (added.lacking_parents.empty()) return added;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto borrowers,
-      LinkGraph(committed, changes).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowers,
+                           LinkGraph(txn).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadBoundary(committed, changes, borrower, repository->format()));
+                             ReadBoundary(txn, borrower, repository->format()));
     Boundary cut = added.lacking_parents;
     std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
@@ -195,10 +187,9 @@ Boundary ParseBoundary(absl::string_view content, ObjectFormat format) {
   return commits;
 }
 
-absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
-                                      const RepositoryId& id, ObjectFormat format) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           ReadContentOrEmpty(committed, changes, id, "shallow"));
+absl::StatusOr<Boundary> ReadBoundary(ActiveTransaction& txn, const RepositoryId& id,
+                                      ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadContentOrEmpty(txn, id, "shallow"));
   return ParseBoundary(content, format);
 }
 
@@ -214,16 +205,15 @@ std::optional<Boundary> StagedBoundary(const StagedRepository& repository) {
   return content != nullptr ? ParseBoundary(*content, repository.format()) : Boundary();
 }
 
-absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
-                                StagedRepository* repository, absl::string_view content) {
+absl::Status CheckShallowChange(ActiveTransaction& txn, StagedRepository* repository,
+                                absl::string_view content) {
   const ObjectFormat format = repository->format();
   const Boundary after = ParseBoundary(content, format);
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
-                           ReadBoundary(committed, changes, repository->id, format));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before, ReadBoundary(txn, repository->id, format));
   REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits unlisted,
-                           CheckUnlisted(committed, changes, repository, before, after));
+                           CheckUnlisted(txn, repository, before, after));
   REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits listed,
-                           CheckListed(committed, changes, repository, before, after));
+                           CheckListed(txn, repository, before, after));
   KeepParents(unlisted.whole, repository);
   // A borrower may rely on these parents, so no rival may prune them. But they are only lookups,
   // because an unlink of this transaction finds out by itself whether one does.
@@ -232,95 +222,83 @@ absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* change
   return absl::OkStatus();
 }
 
-absl::Status CheckShallowFork(CommittedState& committed, StagedChanges* changes,
-                              const StagedRepository& source, StagedRepository* fork) {
+absl::Status CheckShallowFork(ActiveTransaction& txn, const StagedRepository& source,
+                              StagedRepository* fork) {
   REPOTXN_DCHECK(source.live != nullptr && fork->alternates);
   const std::optional<Boundary> copied = StagedBoundary(source);
   if (!copied) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
-                           ReadCommittedBoundary(*source.live, changes->snapshot_lsn));
+                           ReadCommittedBoundary(*source.live, txn.snapshot_lsn()));
   REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits unlisted,
-                           CheckUnlisted(committed, changes, fork, before, *copied));
+                           CheckUnlisted(txn, fork, before, *copied));
   KeepParents(unlisted.whole, fork);
   return absl::OkStatus();
 }
 
-absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
-                              StagedRepository* member, const RepositoryId& pool) {
+absl::Status CheckShallowLink(ActiveTransaction& txn, StagedRepository* member,
+                              const RepositoryId& pool) {
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
-                           ReadBorrowedBoundary(committed, changes, {pool}, member->format()));
+                           ReadBorrowedBoundary(txn, {pool}, member->format()));
   if (borrowed.empty()) return absl::OkStatus();
   // The member's borrowers need no check: they already account for what the member lists.
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
-                           ReadBoundary(committed, changes, member->id, member->format()));
-  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found,
-                           FindIncomplete(committed, changes, member, borrowed, own));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(txn, member->id, member->format()));
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found, FindIncomplete(txn, member, borrowed, own));
   found.lacking_parents.merge(found.absent);
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the borrower"));
-  REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(committed, changes, *member, pool, borrowed, own));
+  REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(txn, *member, pool, borrowed, own));
   KeepParents(found.whole, member);
   return absl::OkStatus();
 }
 
-absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
-                              StagedRepository* repository) {
+absl::Status CheckShallowPack(ActiveTransaction& txn, StagedRepository* repository) {
   const StagedObjects& pack = *repository->objects;
   // Without a directory it was indexed in this process, which accepts no missing parent.
   if (!pack.is_directory_made()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(
-      const objects::ShallowCommits assumed,
-      objects::ReadShallow(*committed.file_system(), pack.directory(), pack.format()));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits assumed,
+                           objects::ReadShallow(txn.fs(), pack.directory(), pack.format()));
   if (assumed.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
-                           ReadBoundary(committed, changes, repository->id, pack.format()));
-  REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits found,
-                           FindIncomplete(committed, changes, repository,
-                                          Boundary(assumed.begin(), assumed.end()), own));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(txn, repository->id, pack.format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const IncompleteCommits found,
+      FindIncomplete(txn, repository, Boundary(assumed.begin(), assumed.end()), own));
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the repository"));
   KeepParents(found.whole, repository);
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,
-                                                              StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(ActiveTransaction& txn,
                                                               const StagedRepository& repository) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const Boundary listed,
-      ReadBorrowedBoundary(committed, changes, {repository.id}, repository.format()));
-  return ParentsOfBoundary(committed, changes, repository, listed);
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                           ReadBorrowedBoundary(txn, {repository.id}, repository.format()));
+  return ParentsOfBoundary(txn, repository, listed);
 }
 
 absl::StatusOr<std::vector<ObjectId>> ParentsOfUnlistedCommits(
-    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
+    ActiveTransaction& txn, const StagedRepository& repository,
     const std::set<RepositoryId>& borrowers) {
   const ObjectFormat format = repository.format();
-  REPOTXN_ASSIGN_OR_RETURN(Boundary unlisted,
-                           ReadBorrowedBoundary(committed, changes, {repository.id}, format));
-  REPOTXN_ASSIGN_OR_RETURN(Boundary listed_by_all,
-                           ReadBoundary(committed, changes, repository.id, format));
+  REPOTXN_ASSIGN_OR_RETURN(Boundary unlisted, ReadBorrowedBoundary(txn, {repository.id}, format));
+  REPOTXN_ASSIGN_OR_RETURN(Boundary listed_by_all, ReadBoundary(txn, repository.id, format));
   // A borrower that comes meanwhile may list none of them, and names nothing that would show it.
-  changes->reads.links_to_pools.push_back(repository.id);
+  txn.reads().links_to_pools.push_back(repository.id);
   for (const RepositoryId& borrower : borrowers) {
-    changes->reads.links_to_pools.push_back(borrower);
-    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                             ReadBoundary(committed, changes, borrower, format));
+    txn.reads().links_to_pools.push_back(borrower);
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed, ReadBoundary(txn, borrower, format));
     std::erase_if(listed_by_all, [&](const ObjectId& oid) { return !listed.contains(oid); });
   }
   std::erase_if(unlisted, [&](const ObjectId& oid) { return listed_by_all.contains(oid); });
-  return ParentsOfBoundary(committed, changes, repository, unlisted);
+  return ParentsOfBoundary(txn, repository, unlisted);
 }
 
-absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(CommittedState& committed,
-                                                                    StagedChanges* changes,
+absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(ActiveTransaction& txn,
                                                                     const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const repository, Touch(committed, changes, id));
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
-                           ReadBoundary(committed, changes, id, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const repository, txn.Touch(id));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(txn, id, repository->format()));
   if (own.empty()) return std::nullopt;
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed, changes).Pools(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(txn).Pools(id));
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
-                           ReadBorrowedBoundary(committed, changes, pools, repository->format()));
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
+                           ReadBorrowedBoundary(txn, pools, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, *repository));
   if (lookup == nullptr) return std::nullopt;
   std::string content;
   bool has_stale = false;

@@ -18,8 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -29,46 +28,43 @@ using Boundary = std::set<ObjectId>;
 // Skips malformed lines, so that a damaged file can be replaced.
 Boundary ParseBoundary(absl::string_view content, ObjectFormat format);
 // The file of `id` as the transaction sees it. A declared read.
-absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
-                                      const RepositoryId& id, ObjectFormat format);
+absl::StatusOr<Boundary> ReadBoundary(ActiveTransaction& txn, const RepositoryId& id,
+                                      ObjectFormat format);
 // The file at `at`, a snapshot in use. Declares no read.
 absl::StatusOr<Boundary> ReadCommittedBoundary(RepositoryState& repository, wal::Lsn at);
 // No value if the transaction leaves the file as it is.
 std::optional<Boundary> StagedBoundary(const StagedRepository& repository);
 
 // Before `shallow` gets `content`. A removal is empty content.
-absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
-                                StagedRepository* repository, absl::string_view content);
+absl::Status CheckShallowChange(ActiveTransaction& txn, StagedRepository* repository,
+                                absl::string_view content);
 
 // Once the link from `member` to `pool` is in `member->alternates`.
-absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
-                              StagedRepository* member, const RepositoryId& pool);
+absl::Status CheckShallowLink(ActiveTransaction& txn, StagedRepository* member,
+                              const RepositoryId& pool);
 
 // Once `fork` is linked to the pool of a network. It has the staged file of `source`, but only the
 // committed objects.
-absl::Status CheckShallowFork(CommittedState& committed, StagedChanges* changes,
-                              const StagedRepository& source, StagedRepository* fork);
+absl::Status CheckShallowFork(ActiveTransaction& txn, const StagedRepository& source,
+                              StagedRepository* fork);
 
 // Once `repository->objects` is set. The pack may have been indexed under an older `shallow` file.
-absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
-                              StagedRepository* repository);
+absl::Status CheckShallowPack(ActiveTransaction& txn, StagedRepository* repository);
 
 // The parents of the commits that `repository` or one of its pools lists, sorted. A repack must not
 // give them up.
-absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,
-                                                              StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(ActiveTransaction& txn,
                                                               const StagedRepository& repository);
 
 // Those of them that must not be pruned: the repository or one of its `borrowers` does not list
 // their child. Git's walk in the repository may not reach them. Sorted.
 absl::StatusOr<std::vector<ObjectId>> ParentsOfUnlistedCommits(
-    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
+    ActiveTransaction& txn, const StagedRepository& repository,
     const std::set<RepositoryId>& borrowers);
 
 // The repository's `shallow` file without the commits that are gone and that no pool lists. No
 // value if there are none.
-absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(CommittedState& committed,
-                                                                    StagedChanges* changes,
+absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(ActiveTransaction& txn,
                                                                     const RepositoryId& id);
 
 }  // namespace repotxn::txn

@@ -1,4 +1,4 @@
-// What a transaction has staged so far: private to txn/.
+// What a transaction has read and staged so far: private to txn/.
 #ifndef REPOTXN_TXN_STAGED_CHANGES_H_
 #define REPOTXN_TXN_STAGED_CHANGES_H_
 
@@ -14,27 +14,17 @@
 #include "absl/container/btree_set.h"
 #include "absl/container/inlined_vector.h"
 #include "locks/derivation.h"
-#include "locks/intent_queue.h"
 #include "refs/ref_staging.h"
 #include "refs/ref_update.h"
-#include "storage/wait_limit.h"
-#include "txn/commit/conflict_log.h"
 #include "txn/format/entry_effects.h"
-#include "txn/staging/recorded_steps.h"
 #include "txn/staging/staged_objects.h"
-#include "txn/staging/write_directories.h"
-#include "txn/state/pack_gate.h"
 #include "txn/state/repository_state.h"
-#include "txn/state/transaction_life.h"
-#include "txn/state/transaction_record.h"
 #include "txn/transaction.h"
 #include "wal/operation.h"
 
 namespace repotxn::txn {
 
 class EmptyKeyRanges;
-class PackJob;
-class RequestFreshness;
 struct ObjectRemoval;
 
 // What the unlink of a repository leaves for the later calls of its transaction.
@@ -117,73 +107,12 @@ struct StagedRepository {
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }
 };
 
-// What the attempts of one Store::Run() share.
-struct RunMemo {
-  RecordedSteps steps;
-  // The repositories whose packs are held. A replay, which may have a turn, thus downloads nothing again.
-  std::map<RepositoryId, PackHold> pack_holds = {};
-  // The last conflict, in case the deadline leaves no time for the retry.
-  std::optional<ConflictLog::Entry> unexplained = {};
-  // Of the current attempt alone. It is here because most transactions never need it.
-  std::shared_ptr<EmptyKeyRanges> empty_keys = {};
-  // See txn/commit/pack_jobs.h. They outlast an attempt, so that no merge begins before the next one.
-  std::vector<std::shared_ptr<const void>> pack_claims = {};
-};
-
 struct StagedChanges {
   StagedChanges();
   ~StagedChanges();
 
   // Null if the transaction has not touched it.
   const StagedRepository* Find(const RepositoryId& repository) const;
-  bool is_in_step() const { return memo != nullptr && memo->steps.is_running(); }
-  // If the store has ended the attempt, the result of a running step may rest on that failure, so no retry may use it.
-  void NoteFailedCall() const {
-    if (is_in_step() && !has_ended && !life->CheckNotEnded().ok()) memo->steps.ForbidRetry();
-  }
-
-  TransactionId id;
-  std::unique_ptr<TransactionLife> life;
-  std::shared_ptr<TransactionRecord> record;
-  mutable std::shared_ptr<RunMemo> memo;  // null until it is needed
-  // Null if no answer needs a confirmation: outside a cluster, and in a read-only transaction.
-  std::shared_ptr<RequestFreshness> freshness;
-  wal::Lsn snapshot_lsn;
-  // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
-  wal::Lsn first_snapshot_lsn;
-  uint64_t deferred_generation = 0;  // of DeferredWork, at begin
-  // Of txn/staging/long_step.h: what it validates besides the footprint, and the first snapshot that it moved away from.
-  std::vector<locks::DeclaredReads::OfRepository> long_step_guards;  // files
-  wal::Lsn advanced_from = wal::Lsn::Max();
-  storage::WaitLimit limit;
-  std::string request_id;
-  std::optional<CommitResult> result;  // of Commit(), which the body of Run may call itself
-  // Filled by a commit that lost, or was put off: the lines to stand in.
-  std::vector<locks::IntentQueue::Claim> lines_to_stand_in;
-  int nested_calls = 0;
-  Access access = Access::kReadWrite;
-  bool is_attempt = false;  // of Run: the id stays live between attempts
-  bool has_retry = false;   // Another attempt follows a conflict.
-  bool has_ended = false;   // by its owner
-  // Commits of keys for which others stand in line are put off: unless this is one whose turn it is.
-  bool has_turn = true;
-  bool was_put_off = false;
-  // Set by a commit whose caller left before the outcome was known: the commit itself lets the id go.
-  bool is_detached = false;
-  // Set for an entry that only fences its request id.
-  bool fences_request = false;
-  // The host chose the id, so it may have used it on another node too.
-  bool is_id_given = false;
-  // See EndWithNextStream().
-  bool ends_with_stream = false;
-
-  // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
-  bool is_incremental = false;
-  // Set during a flood of pushes: a routine merge does as little as keeps the packs few, and Git takes one core.
-  bool is_in_flood = false;
-  // An incremental repack still rewrites every pack that holds an unreachable object.
-  bool collects_all_garbage = false;
-  PackUse pack_use = PackUse::kClient;
 
   // Set when objects are removed (txn/staging/object_looks.h).
   std::unique_ptr<ObjectRemoval> removal;
@@ -194,7 +123,7 @@ struct StagedChanges {
   locks::DeclaredReads reads;
   absl::btree_set<RepositoryId> alternates_read;  // among `reads` already
   // Counts the reads of a single ref, file or key that its own changes have answered. Those are not among `reads`.
-  mutable int64_t reads_of_staged = 0;
+  int64_t reads_of_staged = 0;
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;
@@ -208,13 +137,13 @@ struct StagedChanges {
   std::optional<absl::Time> created_at;
   // Key space: partition and key; nullopt: deleted.
   std::map<std::pair<wal::PartitionId, std::string>, std::optional<std::string>> keys;
+  // Where `keys` hide all that the snapshot has. Null until a scan needs it.
+  std::shared_ptr<EmptyKeyRanges> empty_keys;
+  // The entry records the request id as committed, or else only fences it.
+  std::string request_id;
+  bool fences_request = false;
   std::string actor, origin;
-  absl::Status previous_conflict;
   std::vector<std::string> push_options;
-  // Gone when the transaction ends.
-  std::vector<std::unique_ptr<WriteDirectories>> write_snapshots;
-  // Set by housekeeping for a transaction that only merges, repacks or writes indexes. It outlives the transaction.
-  PackJob* job = nullptr;
 };
 
 }  // namespace repotxn::txn

@@ -93,10 +93,10 @@ absl::StatusOr<std::map<std::string, refs::RefState>> RefsBeforeLaterEntries(Rep
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<const refs::RefImage>> ShowRefsAndFiles(
-    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
-    const LinkedCopy& copy, const RefValues& staged_refs) {
-  storage::FileSystem& fs = *committed.file_system();
-  const wal::Lsn at = changes->snapshot_lsn;
+    ActiveTransaction& txn, const StagedRepository& repository, const LinkedCopy& copy,
+    const RefValues& staged_refs) {
+  storage::FileSystem& fs = txn.fs();
+  const wal::Lsn at = txn.snapshot_lsn();
   std::map<std::string, refs::RefState> states;
   RefFormat format = copy.refs->backend().format();
   if (copy.is_ahead) {
@@ -112,7 +112,7 @@ absl::StatusOr<std::shared_ptr<const refs::RefImage>> ShowRefsAndFiles(
 
   // Only a change of the format peels tags.
   const auto peel = [&](const ObjectId& oid) -> absl::StatusOr<ObjectId> {
-    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
+    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, repository));
     if (lookup == nullptr) return ObjectId();
     REPOTXN_ASSIGN_OR_RETURN(const auto peeled, lookup->Peel(oid));
     return peeled.tags > 0 ? peeled.oid : ObjectId();
@@ -135,11 +135,11 @@ bool HasStagedObjects(const StagedChanges& changes) {
   });
 }
 
-absl::Status ShowObjects(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
+absl::Status ShowObjects(ActiveTransaction& txn, const RepositoryId& id,
                          const storage::StorePath& directory) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
-  return objects::BorrowFrom(*committed.file_system(), directory, directories);
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn, chain));
+  return objects::BorrowFrom(txn.fs(), directory, directories);
 }
 
 }  // namespace repotxn::txn

@@ -12,8 +12,7 @@
 #include "refs/ref_image.h"
 #include "txn/capture.h"
 #include "txn/directory_state.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
@@ -26,8 +25,8 @@ struct LinkedCopy {
 
 // `staged_refs` are those of `repository`. Returns the refs that the copy has afterwards.
 absl::StatusOr<std::shared_ptr<const refs::RefImage>> ShowRefsAndFiles(
-    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
-    const LinkedCopy& copy, const RefValues& staged_refs);
+    ActiveTransaction& txn, const StagedRepository& repository, const LinkedCopy& copy,
+    const RefValues& staged_refs);
 
 // Whether objects or links are staged anywhere. If not, a copy needs only its live repository's
 // object directory.
@@ -35,7 +34,7 @@ bool HasStagedObjects(const StagedChanges& changes);
 
 // Makes `directory` borrow all that the transaction sees in repository `id`, except for pending
 // objects. Declares the links as read.
-absl::Status ShowObjects(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
+absl::Status ShowObjects(ActiveTransaction& txn, const RepositoryId& id,
                          const storage::StorePath& directory);
 
 }  // namespace repotxn::txn

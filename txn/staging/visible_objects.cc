@@ -19,8 +19,6 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
 #include "txn/state/usability.h"
 #include "txn/waiting/waiting_packs.h"
 
@@ -65,44 +63,42 @@ bool DiffersFromDisk(const StagedRepository* staged) {
 
 // The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
 // it can serve only a part of the chain in which no link or prune is staged.
-absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges* changes,
+absl::StatusOr<Lookup> CommittedObjects(ActiveTransaction& txn,
                                         const std::vector<RepositoryId>& chain,
                                         ObjectFormat format) {
-  const auto differs = [changes](const RepositoryId& id) {
-    return DiffersFromDisk(changes->Find(id));
-  };
+  const auto differs = [&txn](const RepositoryId& id) { return DiffersFromDisk(txn.Find(id)); };
   Lookup lookup;
   std::vector<RepositoryId> covered;
   for (const RepositoryId& id : chain) {
     if (differs(id)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part,
-                             LinkGraph(committed, changes).Chain(id));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part, LinkGraph(txn).Chain(id));
     if (absl::c_any_of(part, differs)) continue;
-    const StagedRepository* const staged = changes->Find(id);
-    REPOTXN_ASSIGN_OR_RETURN(const auto state, staged != nullptr
-                                                   ? staged->live
-                                                   : committed.StateOf(id, changes->snapshot_lsn));
+    const StagedRepository* const staged = txn.Find(id);
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto state,
+        staged != nullptr ? staged->live : txn.committed().StateOf(id, txn.snapshot_lsn()));
     REPOTXN_ASSIGN_OR_RETURN(lookup, state->Objects());
     covered = std::move(part);
     break;
   }
   for (const RepositoryId& id : chain) {
-    if (!IsOnDisk(*changes, id) || absl::c_linear_search(covered, id)) continue;
+    if (!IsOnDisk(txn.changes(), id) || absl::c_linear_search(covered, id)) continue;
     lookup = objects::ObjectLookup::WithQuarantine(
-        std::move(lookup), committed.file_system(), layout::RepositoryDirectory(id) / "objects",
+        std::move(lookup), &txn.fs(), layout::RepositoryDirectory(id) / "objects",
         {.format = format,
-         .open_packs = committed.repositories()->open_packs(),
-         .is_condemned = OrStagedRemoval(PackingOptions(committed, format).is_condemned, *changes),
+         .open_packs = txn.committed().repositories()->open_packs(),
+         .is_condemned =
+             OrStagedRemoval(PackingOptions(txn.committed(), format).is_condemned, txn.changes()),
          .leaves_packs_open = true,
          .check_replaced =
-             std::bind_front(&CondemnedFiles::CheckReplaced, &committed.condemned())});
+             std::bind_front(&CondemnedFiles::CheckReplaced, &txn.committed().condemned())});
   }
   return lookup;
 }
 
 using VisibleIds = absl::InlinedVector<RepositoryId, 4>;
 
-absl::StatusOr<VisibleIds> ListVisible(CommittedState& committed, const StagedChanges& changes,
+absl::StatusOr<VisibleIds> ListVisible(const ActiveTransaction& txn,
                                        absl::Span<const RepositoryId> ids) {
   VisibleIds visible;
   const auto add = [&visible](absl::Span<const RepositoryId> more) {
@@ -113,16 +109,16 @@ absl::StatusOr<VisibleIds> ListVisible(CommittedState& committed, const StagedCh
   add(ids);
   for (size_t next = 0; next < visible.size();) {
     const RepositoryId id = visible[next++];
-    const StagedRepository* const staged = changes.Find(id);
+    const StagedRepository* const staged = txn.Find(id);
     if (staged != nullptr && staged->alternates) add(*staged->alternates);
     // Lookups and Git follow the alternates files, which may be newer than the snapshot.
-    for (const wal::Lsn at : {changes.snapshot_lsn, committed.committed_lsn()}) {
+    for (const wal::Lsn at : {txn.snapshot_lsn(), txn.committed().committed_lsn()}) {
       REPOTXN_ASSIGN_OR_RETURN(const auto pools,
                                staged != nullptr && staged->live != nullptr
-                                   ? committed.AlternatesOf(staged->live.get(), at)
-                                   : committed.AlternatesOf(id, at));
+                                   ? txn.committed().AlternatesOf(staged->live.get(), at)
+                                   : txn.committed().AlternatesOf(id, at));
       add(pools);
-      if (committed.rows()->repositories_changed() <= at) break;
+      if (txn.committed().rows()->repositories_changed() <= at) break;
     }
   }
   return visible;
@@ -130,19 +126,17 @@ absl::StatusOr<VisibleIds> ListVisible(CommittedState& committed, const StagedCh
 
 }  // namespace
 
-absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& committed,
-                                                           const StagedChanges& changes,
+absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(const ActiveTransaction& txn,
                                                            absl::Span<const RepositoryId> ids) {
-  REPOTXN_ASSIGN_OR_RETURN(VisibleIds visible, ListVisible(committed, changes, ids));
+  REPOTXN_ASSIGN_OR_RETURN(VisibleIds visible, ListVisible(txn, ids));
   absl::c_sort(visible);
   return std::vector(visible.begin(), visible.end());
 }
 
-std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
-                                 const RepositoryId& id) {
-  const auto visible = WithVisiblePools(committed, changes, {id}).value_or(std::vector{id});
+std::set<RepositoryId> LendersOf(const ActiveTransaction& txn, const RepositoryId& id) {
+  const auto visible = WithVisiblePools(txn, {id}).value_or(std::vector{id});
   std::set<RepositoryId> lenders(visible.begin(), visible.end());
-  for (const StagedObjects* const staging : StagingDirectories(changes.Find(id))) {
+  for (const StagedObjects* const staging : StagingDirectories(txn.Find(id))) {
     const std::vector<RepositoryId>& from = staging->links_from();
     // A pack may have been staged for another repository.
     if (absl::c_linear_search(from, id)) lenders.insert(from.begin(), from.end());
@@ -150,36 +144,36 @@ std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges&
   return lenders;
 }
 
-absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
-                         absl::Span<const RepositoryId> ids, PackReader reader) {
-  REPOTXN_ASSIGN_OR_RETURN(const VisibleIds visible, ListVisible(committed, changes, ids));
-  committed.registry()->HoldForCall(changes.life.get(), visible, changes.snapshot_lsn);
+absl::Status HoldPacksOf(const ActiveTransaction& txn, absl::Span<const RepositoryId> ids,
+                         PackReader reader) {
+  REPOTXN_ASSIGN_OR_RETURN(const VisibleIds visible, ListVisible(txn, ids));
+  txn.committed().registry()->HoldForCall(&txn.life(), visible, txn.snapshot_lsn());
   if (reader == PackReader::kGit)
-    REPOTXN_RETURN_IF_ERROR(committed.root().waiting()->WriteOut(visible));
-  if (committed.gate() == nullptr) return absl::OkStatus();
-  if (changes.memo == nullptr) changes.memo = std::make_shared<RunMemo>();
-  std::map<RepositoryId, PackHold>& holds = changes.memo->pack_holds;
+    REPOTXN_RETURN_IF_ERROR(txn.committed().root().waiting()->WriteOut(visible));
+  if (txn.committed().gate() == nullptr) return absl::OkStatus();
+  std::map<RepositoryId, PackHold>& holds = txn.attempt().pack_holds;
   std::vector wanted(visible.begin(), visible.end());
   absl::c_sort(wanted);
   std::erase_if(wanted, [&holds](const RepositoryId& id) { return holds.contains(id); });
   if (wanted.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(
-      FileHold hold, committed.HoldOnly(wanted, {.owner = HoldOwner::kTransaction,
-                                                 .download = {changes.pack_use, changes.limit},
-                                                 .is_in_process = true}));
+      FileHold hold, txn.committed().HoldOnly(wanted, {.owner = HoldOwner::kTransaction,
+                                                       .download = {txn.pack_use(), txn.limit()},
+                                                       .is_in_process = true}));
   const PackHold shared = std::move(hold).Share();
   for (const RepositoryId& id : wanted) holds.emplace(id, shared);
   // A pool may have been linked and evicted just before the hold began.
-  return HoldPacksOf(committed, changes, ids, reader);
+  return HoldPacksOf(txn, ids, reader);
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
-    const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
+    const ActiveTransaction& txn, const std::vector<RepositoryId>& ids) {
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& id : ids) {
-    REPOTXN_DCHECK(!IsOnDisk(changes, id) || changes.life->Holds(id));
-    if (IsOnDisk(changes, id)) directories.push_back(layout::RepositoryDirectory(id) / "objects");
-    for (const StagedObjects* staging : StagingDirectories(changes.Find(id))) {
+    REPOTXN_DCHECK(!IsOnDisk(txn.changes(), id) || txn.life().Holds(id));
+    if (IsOnDisk(txn.changes(), id))
+      directories.push_back(layout::RepositoryDirectory(id) / "objects");
+    for (const StagedObjects* staging : StagingDirectories(txn.Find(id))) {
       REPOTXN_RETURN_IF_ERROR(staging->WritePack());
       directories.push_back(staging->directory() / "objects");
     }
@@ -188,9 +182,9 @@ absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
-    const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
-  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(changes, ids));
-  for (const auto& [id, repository] : changes.repositories) {
+    const ActiveTransaction& txn, const std::vector<RepositoryId>& ids) {
+  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(txn, ids));
+  for (const auto& [id, repository] : txn.changes().repositories) {
     if (repository.unlink.spares != nullptr)
       std::erase(directories, repository.unlink.spares->directory() / "objects");
   }
@@ -198,38 +192,32 @@ absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
-    CommittedState& committed, const StagedChanges& changes, const RepositoryId& id) {
-  absl::Status failure;
+    const ActiveTransaction& txn, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
   std::vector<storage::StorePath> directories;
-  for (const RepositoryId& each : committed.ChainOf(id, changes.snapshot_lsn, &failure)) {
-    REPOTXN_DCHECK(changes.life->Holds(each));
+  for (const RepositoryId& each : chain) {
+    REPOTXN_DCHECK(txn.life().Holds(each));
     if (each != id) directories.push_back(layout::RepositoryDirectory(each) / "objects");
   }
-  REPOTXN_RETURN_IF_ERROR(failure);
   return directories;
 }
 
-absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* changes,
-                                 const StagedRepository& repository) {
+absl::StatusOr<Lookup> ObjectsOf(ActiveTransaction& txn, const StagedRepository& repository) {
   if (repository.live != nullptr) {
-    REPOTXN_RETURN_IF_ERROR(CheckUsable(committed, *repository.live, RepositoryUse::kReadObjects,
-                                        changes->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(CheckUsable(txn.committed(), *repository.live,
+                                        RepositoryUse::kReadObjects, txn.snapshot_lsn()));
   }
-  REPOTXN_RETURN_IF_ERROR(
-      HoldPacksOf(committed, *changes, {repository.id}, PackReader::kThisProcess));
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {repository.id}, PackReader::kThisProcess));
   // An ordinary push: nothing is staged elsewhere on the chain.
-  if (changes->repositories.size() == 1 && !DiffersFromDisk(&repository)) {
+  if (txn.changes().repositories.size() == 1 && !DiffersFromDisk(&repository)) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
     return WithPendingObjects(WithStagedPacks(std::move(live), &repository), &repository);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
-                           LinkGraph(committed, changes).Chain(repository.id));
-  REPOTXN_ASSIGN_OR_RETURN(Lookup lookup,
-                           CommittedObjects(committed, changes, chain, repository.format()));
-  for (const RepositoryId& id : chain)
-    lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
-  for (const RepositoryId& id : chain)
-    lookup = WithPendingObjects(std::move(lookup), changes->Find(id));
+                           LinkGraph(txn).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(Lookup lookup, CommittedObjects(txn, chain, repository.format()));
+  for (const RepositoryId& id : chain) lookup = WithStagedPacks(std::move(lookup), txn.Find(id));
+  for (const RepositoryId& id : chain) lookup = WithPendingObjects(std::move(lookup), txn.Find(id));
   return lookup;
 }
 
@@ -275,10 +263,9 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
   return missing;
 }
 
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
-                                                            const StagedChanges& changes) {
-  return [condemned = &committed.condemned(), at = changes.snapshot_lsn,
-          life = changes.life.get()](const storage::StorePath& file) {
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const ActiveTransaction& txn) {
+  return [condemned = &txn.committed().condemned(), at = txn.snapshot_lsn(),
+          life = &txn.life()](const storage::StorePath& file) {
     REPOTXN_DCHECK(SplitRepositoryFile(file).name.empty() ||
                    life->Holds(SplitRepositoryFile(file).id));
     return condemned->IsGoneFor(file, at, life->merged_lsn());
@@ -313,52 +300,49 @@ Condemned OrStagedRemoval(Condemned is_condemned, const StagedChanges& changes) 
   };
 }
 
-Condemned RemovedInTransaction(CommittedState& committed, const StagedChanges& changes) {
-  return OrStagedRemoval(RemovedAtSnapshot(committed, changes), changes);
+Condemned RemovedInTransaction(const ActiveTransaction& txn) {
+  return OrStagedRemoval(RemovedAtSnapshot(txn), txn.changes());
 }
 
-absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
-                                      const RepositoryId& id, bool has_borrowers,
-                                      PackReader reader) {
+absl::Status CheckDirectoriesAreWhole(const ActiveTransaction& txn, const RepositoryId& id,
+                                      bool has_borrowers, PackReader reader) {
   std::set<RepositoryId> ids;
   if (has_borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(ids, committed.BorrowersOf(id, changes.snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(ids, txn.committed().BorrowersOf(id, txn.snapshot_lsn()));
   }
-  absl::Status failure;
-  for (const RepositoryId& each : committed.ChainOf(id, changes.snapshot_lsn, &failure))
-    ids.insert(each);
-  REPOTXN_RETURN_IF_ERROR(failure);
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
+  ids.insert(chain.begin(), chain.end());
   for (const RepositoryId& each : ids) {
     // A purge drops the state from the table, and leaves it to the transactions that have it.
-    const StagedRepository* const staged = changes.Find(each);
-    const auto state = staged != nullptr ? staged->live : committed.FindState(each);
+    const StagedRepository* const staged = txn.Find(each);
+    const auto state = staged != nullptr ? staged->live : txn.committed().FindState(each);
     if (state == nullptr) continue;
     REPOTXN_RETURN_IF_ERROR(
-        CheckUsable(committed, *state, RepositoryUse::kListPacks, changes.snapshot_lsn));
+        CheckUsable(txn.committed(), *state, RepositoryUse::kListPacks, txn.snapshot_lsn()));
   }
-  return HoldPacksOf(committed, changes, {id}, reader);
+  return HoldPacksOf(txn, {id}, reader);
 }
 
-absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,
+absl::Status CheckNoneWasPurged(const ActiveTransaction& txn,
                                 absl::Span<const RepositoryId> chain) {
   for (const RepositoryId& id : chain) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_purged,
-                             committed.WasPurgedAfter(id, changes.snapshot_lsn));
-    if (is_purged && IsOnDisk(changes, id))
+                             txn.committed().WasPurgedAfter(id, txn.snapshot_lsn()));
+    if (is_purged && IsOnDisk(txn.changes(), id))
       return LostToPurge(
           "the repository or its pool left the store after the snapshot of the transaction", id);
   }
   return absl::OkStatus();
 }
 
-absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* changes,
-                                const StagedRepository& repository, const ObjectId& oid) {
+absl::Status CheckNotLeftToPool(ActiveTransaction& txn, const StagedRepository& repository,
+                                const ObjectId& oid) {
   const auto is_relinked = [](const auto& entry) { return entry.second.alternates.has_value(); };
-  if (absl::c_none_of(changes->repositories, is_relinked)) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(repository.id));
+  if (absl::c_none_of(txn.changes().repositories, is_relinked)) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(repository.id));
   for (const RepositoryId& id : chain) {
-    const auto live = committed.FindState(id);
-    if (live == nullptr || live->objects_given_up() <= changes->first_snapshot_lsn) continue;
+    const auto live = txn.committed().FindState(id);
+    if (live == nullptr || live->objects_given_up() <= txn.first_snapshot_lsn()) continue;
     if (!oid.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
       REPOTXN_ASSIGN_OR_RETURN(const bool is_in_pool, lookup->Exists(oid));
@@ -373,38 +357,34 @@ absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* change
   return absl::OkStatus();
 }
 
-absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
-                        StagedChanges* changes, const RepositoryId& id,
+absl::Status ConflictOr(ActiveTransaction& txn, const RepositoryId& id,
                         const absl::Status& status) {
   if (!absl::IsDataLoss(status) && !absl::IsNotFound(status) && !absl::IsFailedPrecondition(status))
     return status;
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(committed, *changes, id));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
-                           LinkGraph(committed, changes).Chain(id));
-  REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, id));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, LinkGraph(txn).Chain(id));
+  REPOTXN_RETURN_IF_ERROR(txn.Validate());
   for (const RepositoryId& each : chain) {
-    const auto state = committed.FindState(each);
+    const auto state = txn.committed().FindState(each);
     if (state != nullptr &&
-        state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from)) {
+        state->objects_removed() > std::min(txn.snapshot_lsn(), txn.advanced_from())) {
       absl::Status aborted =
           absl::AbortedError("objects were removed after the snapshot of the transaction");
       if (const auto oid = ObjectNamedBy(status))
         aborted = objects::WithDetail(aborted, "oid", oid->ToHex());
-      return LostToPrune(std::move(aborted), committed, changes, id);
+      return LostToPrune(txn, std::move(aborted), id);
     }
   }
-  if (const StagedRepository* const staged = changes->Find(id))
-    REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(committed, changes, *staged,
-                                               ObjectNamedBy(status).value_or(ObjectId())));
+  if (const StagedRepository* const staged = txn.Find(id))
+    REPOTXN_RETURN_IF_ERROR(
+        CheckNotLeftToPool(txn, *staged, ObjectNamedBy(status).value_or(ObjectId())));
   return status;
 }
 
-absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,
-                         const RepositoryId& id) {
+absl::Status LostToPrune(ActiveTransaction& txn, absl::Status aborted, const RepositoryId& id) {
   LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(id)};
-  for (const RepositoryId& each :
-       LinkGraph(committed, changes).Chain(id).value_or(std::vector{id})) {
-    const auto state = committed.FindState(each);
+  for (const RepositoryId& each : LinkGraph(txn).Chain(id).value_or(std::vector{id})) {
+    const auto state = txn.committed().FindState(each);
     if (state == nullptr || state->objects_removed() <= race.winner) continue;
     race.written = locks::LockKey::Objects(each);
     race.winner = state->objects_removed();

@@ -10,15 +10,12 @@
 
 #include "absl/status/statusor.h"
 #include "objects/read/object_lookup.h"
-#include "txn/staging/staged_changes.h"
-#include "txn/staging/call_errors.h"
-#include "txn/state/committed_state.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 
 // `ids` and all that they borrow from, by committed or staged links. Declares no read.
-absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(CommittedState& committed,
-                                                           const StagedChanges& changes,
+absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(const ActiveTransaction& txn,
                                                            absl::Span<const RepositoryId> ids);
 
 // Packs that wait in memory are written for Git.
@@ -26,24 +23,24 @@ enum class PackReader : bool { kGit, kThisProcess };
 
 // Holds the files of those until the call under way ends. A call must do so before it opens or
 // lists packs. With a bucket, their current packs also stay on the disk until the transaction ends.
-absl::Status HoldPacksOf(CommittedState& committed, const StagedChanges& changes,
-                         absl::Span<const RepositoryId> ids, PackReader reader = PackReader::kGit);
+absl::Status HoldPacksOf(const ActiveTransaction& txn, absl::Span<const RepositoryId> ids,
+                         PackReader reader = PackReader::kGit);
 
 // The object directories, live and staged, that hold the own objects of `ids`. Written objects are
 // there only once they are packed. Staged packs that were held in memory are written.
 absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
-    const StagedChanges& changes, const std::vector<RepositoryId>& ids);
+    const ActiveTransaction& txn, const std::vector<RepositoryId>& ids);
 // The same without StagedUnlink::spares, for work that relies on what will be stored.
 absl::StatusOr<std::vector<storage::StorePath>> LastingDirectories(
-    const StagedChanges& changes, const std::vector<RepositoryId>& ids);
+    const ActiveTransaction& txn, const std::vector<RepositoryId>& ids);
 
 // The object directories that `id` borrows from at the snapshot, without anything staged.
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
-    CommittedState& committed, const StagedChanges& changes, const RepositoryId& id);
+    const ActiveTransaction& txn, const RepositoryId& id);
 
 // A lookup over the repository and all that it borrows from. Null: only the empty tree exists.
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
-    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository);
+    ActiveTransaction& txn, const StagedRepository& repository);
 
 // A lookup over just these object directories. Their alternates files are not followed.
 std::shared_ptr<objects::ObjectLookup> LookupOver(
@@ -59,8 +56,7 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(
 // Hides the packs that were removed at or before the snapshot, and those that were merged while the
 // transaction waited for a stream. All others stay in place during a call, so a listing misses no
 // object of the snapshot.
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
-                                                            const StagedChanges& changes);
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const ActiveTransaction& txn);
 // The `.pack` files that the transaction removes and no longer reads. Whatever stays of their
 // objects is in a staged pack or in a pool.
 std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes);
@@ -68,39 +64,34 @@ std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes)
 objects::ObjectLookup::CondemnedPredicate OrStagedRemoval(
     objects::ObjectLookup::CondemnedPredicate is_condemned, const StagedChanges& changes);
 // Both of the above. It goes with ObjectDirectories().
-objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(CommittedState& committed,
-                                                               const StagedChanges& changes);
+objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(const ActiveTransaction& txn);
 
 // A purge does not wait for snapshots. After one in `chain`, a missing object means kAborted.
-absl::Status CheckNoneWasPurged(CommittedState& committed, const StagedChanges& changes,
-                                absl::Span<const RepositoryId> chain);
+absl::Status CheckNoneWasPurged(const ActiveTransaction& txn, absl::Span<const RepositoryId> chain);
 
 // A repack leaves objects to a pool, which a transaction that unlinks the pool no longer reads.
 // Returns kAborted if that may be why `repository` lacks `oid`, or some object if that is empty.
-absl::Status CheckNotLeftToPool(CommittedState& committed, StagedChanges* changes,
-                                const StagedRepository& repository, const ObjectId& oid);
+absl::Status CheckNotLeftToPool(ActiveTransaction& txn, const StagedRepository& repository,
+                                const ObjectId& oid);
 
 // Object directories are not versioned, so work on those of `id` can fail merely because the
 // snapshot is stale. Returns kAborted in that case, and otherwise `status`.
-absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
-                        StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
+absl::Status ConflictOr(ActiveTransaction& txn, const RepositoryId& id, const absl::Status& status);
 
 // For calls that read object directories themselves: those of the repository and its pools, and
 // with `has_borrowers` those of its borrowers. kAborted if one was purged since the snapshot, and
 // kUnavailable if one is set aside and may lack committed files. It holds the repository and its
 // pools, but no borrower.
-absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
-                                      const RepositoryId& id, bool has_borrowers = false,
+absl::Status CheckDirectoriesAreWhole(const ActiveTransaction& txn, const RepositoryId& id,
+                                      bool has_borrowers = false,
                                       PackReader reader = PackReader::kGit);
 
 // Marks `aborted` as lost to the newest prune of the repository `id` or of one of its pools.
-absl::Status LostToPrune(absl::Status aborted, CommittedState& committed, StagedChanges* changes,
-                         const RepositoryId& id);
+absl::Status LostToPrune(ActiveTransaction& txn, absl::Status aborted, const RepositoryId& id);
 
 // The repository, and those in which the transaction or its packs may have looked for its objects.
 // Declares no read, and leaves out what cannot be read.
-std::set<RepositoryId> LendersOf(CommittedState& committed, const StagedChanges& changes,
-                                 const RepositoryId& id);
+std::set<RepositoryId> LendersOf(const ActiveTransaction& txn, const RepositoryId& id);
 
 }  // namespace repotxn::txn
 

@@ -14,16 +14,13 @@
 #include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
 #include "storage/status_macros.h"
-#include "txn/format/layout.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/staging/child_limits.h"
 #include "txn/apply/lent_packs.h"
 #include "txn/apply/private_files.h"
 #include "txn/staging/link_graph.h"
-#include "txn/staging/staged_changes.h"
 #include "txn/staging/staged_view.h"
-#include "txn/staging/call_errors.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/committed_state.h"
 #include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
@@ -120,25 +117,24 @@ absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath&
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
-    CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots, StagedChanges* changes,
-    const std::vector<StagedRepository*>& repositories, const WriteSnapshotOptions& options) {
-  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, validator, snapshots, changes));
+absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(ActiveTransaction& txn,
+                                                                         const std::vector<StagedRepository*>& repositories,
+                                                                         const WriteSnapshotOptions& options) {
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(txn, /*is_view=*/false));
   for (const StagedRepository* repository : repositories) {
     REPOTXN_RETURN_IF_ERROR(made->AddPart(*repository));
   }
-  REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn(changes));
+  REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn());
   REPOTXN_RETURN_IF_ERROR(made->HoldParts());
   for (Part& part : made->parts_) {
-    REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
-    if (HasStagedObjects(*changes)) REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
-    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
-    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*state->file_system(), part.path));
-    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
+    REPOTXN_RETURN_IF_ERROR(made->ShowStaged(&part));
+    if (HasStagedObjects(txn.changes())) REPOTXN_RETURN_IF_ERROR(ShowObjects(txn, part.id, part.path));
+    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
+    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(txn.fs(), part.path));
+    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
       for (const char* name : {"logs", "FETCH_HEAD"}) {
-        REPOTXN_RETURN_IF_ERROR(
-            CopyTree(*state->file_system(), part.live->directory() / name, part.path / name));
+        REPOTXN_RETURN_IF_ERROR(CopyTree(txn.fs(), part.live->directory() / name, part.path / name));
       }
     }
     REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
@@ -146,100 +142,91 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
   return made;
 }
 
-absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(CommittedState* state, SnapshotMaker* snapshots,
-                                                                             StagedChanges* changes,
-                                                                             const StagedRepository& repository,
-                                                                             ViewUse use) {
+absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(ActiveTransaction& txn,
+                                                                             const StagedRepository& repository, ViewUse use) {
   const bool is_for_capture = use == ViewUse::kCapture;
-  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, nullptr, snapshots, changes));
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(txn, /*is_view=*/true));
   REPOTXN_RETURN_IF_ERROR(made->AddPart(repository));
   Part& part = made->parts_.front();
   if (RepositoryState* const live = part.live.get()) {
     const storage::MutexLock latch(live->latch());
-    REPOTXN_RETURN_IF_ERROR(snapshots->LinkAt(live, state->committed_lsn(), part.path));
+    REPOTXN_RETURN_IF_ERROR(txn.applier().snapshots()->LinkAt(live, txn.committed().committed_lsn(), part.path));
     part.image = live->disk_refs();
   }
-  made->lsn_ = changes->snapshot_lsn;
+  made->lsn_ = txn.snapshot_lsn();
   REPOTXN_RETURN_IF_ERROR(made->HoldParts());
-  REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
-  REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
-  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
-  REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(*state, *changes, {part.id}));
+  REPOTXN_RETURN_IF_ERROR(made->ShowStaged(&part));
+  REPOTXN_RETURN_IF_ERROR(ShowObjects(txn, part.id, part.path));
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), part.path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(txn, {part.id}));
   // A command that only reads pays for the links only if its own transaction has taken objects away.
-  if (is_for_capture || HasStagedLoss(*changes, visible)) REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(changes, &part));
+  if (is_for_capture || HasStagedLoss(txn.changes(), visible)) REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
   if (use == ViewUse::kScratch) made->Discard();
   if (use == ViewUse::kRead) {
-    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*state->file_system(), part.path));
+    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(txn.fs(), part.path));
   }
   if (!is_for_capture) return made;
-  REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
+  REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(txn.fs(), part.path, part.image->backend().format()));
   REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   return made;
 }
 
 absl::Status WriteDirectories::HoldParts() {
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> ids, WithVisiblePools(*state_, *changes_, ids_));
-  hold_ = FileHold(state_->registry(), std::move(ids), {HoldOwner::kTransaction, HoldStrength::kFiles, lsn_});
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> ids, WithVisiblePools(txn_, ids_));
+  hold_ = FileHold(txn_.committed().registry(), std::move(ids), {HoldOwner::kTransaction, HoldStrength::kFiles, lsn_});
   // A view may serve a download, which outlasts the snapshot.
-  hold_.BindTo(changes_->id, validator_ == nullptr ? HoldEnd::kAbort : HoldEnd::kSnapshotEnd);
-  return HoldPacksOf(*state_, *changes_, ids_);
+  hold_.BindTo(txn_.id(), is_view_ ? HoldEnd::kAbort : HoldEnd::kSnapshotEnd);
+  return HoldPacksOf(txn_, ids_);
 }
 
-absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
-  const StagedRepository& repository = changes->repositories.at(part->id);
+absl::Status WriteDirectories::ShowStaged(Part* part) {
+  const StagedRepository& repository = txn_.changes().repositories.at(part->id);
   if (part->live == nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(*state_->file_system(), part->path, part->format));
+    REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(txn_.fs(), part->path, part->format));
   }
   for (const refs::RefName& name : repository.refs.StagedNames()) {
     part->staged_refs.emplace(name.text(), *repository.refs.Staged(name));
   }
   // A write snapshot has moved the transaction to what it linked. A view may have linked newer entries.
-  const bool is_ahead = validator_ == nullptr && part->live != nullptr && part->live->changed_lsn() > lsn_;
-  REPOTXN_ASSIGN_OR_RETURN(part->image, ShowRefsAndFiles(*state_, changes, repository,
-                                                         {part->path, part->image, is_ahead}, part->staged_refs));
+  const bool is_ahead = is_view_ && part->live != nullptr && part->live->changed_lsn() > lsn_;
+  REPOTXN_ASSIGN_OR_RETURN(part->image, ShowRefsAndFiles(txn_, repository, {part->path, part->image, is_ahead}, part->staged_refs));
   return absl::OkStatus();
 }
 
-absl::Status WriteDirectories::HideLostObjects(StagedChanges* changes, Part* part) {
-  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(*state_, *changes, {part->id}));
-  const bool has_staged_loss = HasStagedLoss(*changes, ids);
+absl::Status WriteDirectories::HideLostObjects(Part* part) {
+  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(txn_, {part->id}));
+  const bool has_staged_loss = HasStagedLoss(txn_.changes(), ids);
   if (has_staged_loss) {
-    REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(*state_, changes).Chain(part->id));
+    REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(txn_).Chain(part->id));
   }
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(*state_, *changes, ids));
-  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(*changes_, ids));
-  return LendPacksIfNeeded(*state_, {part->path, part->format, std::move(directories), lsn_, has_staged_loss, StagedPackRemovals(*changes)});
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn_, ids));
+  REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(txn_, ids));
+  return LendPacksIfNeeded(txn_.committed(), {part->path, part->format, std::move(directories), lsn_, has_staged_loss,
+                                              StagedPackRemovals(txn_.changes())});
 }
 
 absl::Status WriteDirectories::TakeFirstLook(Part* part) {
-  storage::FileSystem& fs = *state_->file_system();
+  storage::FileSystem& fs = txn_.fs();
   REPOTXN_ASSIGN_OR_RETURN(part->before, ReadDirectoryState(fs, part->path));
   REPOTXN_ASSIGN_OR_RETURN(part->refs, refs::RefCopy::Open(fs, part->path, part->format, part->image.get()));
   part->image = nullptr;
   return absl::OkStatus();
 }
 
-WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
-                                   const StagedChanges* changes)
-    : state_(state),
-      validator_(validator),
-      snapshots_(snapshots),
-      changes_(changes) {}
-
 WriteDirectories::~WriteDirectories() {
-  for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
+  for (const Part& part : parts_) RemoveTemporary(txn_.fs(), part.path, txn_.committed().root().leftovers());
 }
 
 absl::StatusOr<std::string> WriteDirectories::ChangedPath(const Part& part, const DirectoryState& before) const {
-  REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), part.path));
   // A reader may compute with temporary objects, because it cannot store anything that names them.
-  return FirstDifference(DiffDirectories(before, after, part.format), changes_->access != Access::kReadOnly);
+  return FirstDifference(DiffDirectories(before, after, part.format), !txn_.is_read_only());
 }
 
 absl::Status WriteDirectories::NoteStepBegins() {
   if (is_settled()) return absl::OkStatus();
   for (Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(part.before_step, ReadDirectoryState(*state_->file_system(), part.path));
+    REPOTXN_ASSIGN_OR_RETURN(part.before_step, ReadDirectoryState(txn_.fs(), part.path));
   }
   return absl::OkStatus();
 }
@@ -263,7 +250,7 @@ absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy) const {
 
 absl::Status WriteDirectories::CheckRefsAndFilesUnchanged(absl::string_view cause) const {
   for (const Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(*state_->file_system(), part.path));
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), part.path));
     const std::string path = FirstChangedRefOrFile(DiffDirectories(part.before, after, part.format));
     if (!path.empty()) return LostChange(cause, path, part.id);
   }
@@ -282,29 +269,29 @@ absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
   part.live = repository.live;
   part.format = repository.format();
   if (repository.created) part.created_head = repository.created->head_target;
-  part.path = snapshots_->NewPath();
-  REPOTXN_ASSIGN_OR_RETURN(part.absolute_path, state_->file_system()->AbsolutePath(part.path));
+  part.path = txn_.applier().snapshots()->NewPath();
+  REPOTXN_ASSIGN_OR_RETURN(part.absolute_path, txn_.fs().AbsolutePath(part.path));
   ids_.push_back(part.id);
   parts_.push_back(part);  // from here on the destructor removes it
-  if (part.live != nullptr) return snapshots_->MakeObjectsOnly(*part.live, part.path);
-  return objects::WriteSkeleton(*state_->file_system(), part.path, part.format, part.created_head);
+  if (part.live != nullptr) return txn_.applier().snapshots()->MakeObjectsOnly(*part.live, part.path);
+  return objects::WriteSkeleton(txn_.fs(), part.path, part.format, part.created_head);
 }
 
-absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
+absl::Status WriteDirectories::LinkAtOneLsn() {
   const Latches latches(parts_);
-  const ScopedSnapshot target(state_->registry());
-  REPOTXN_RETURN_IF_ERROR(LinkAll(changes, target.lsn()));
-  validator_->MoveSnapshot(changes, target);
+  const ScopedSnapshot target(txn_.committed().registry());
+  REPOTXN_RETURN_IF_ERROR(LinkAll(target.lsn()));
+  txn_.MoveSnapshot(target);
   lsn_ = target.lsn();
   return absl::OkStatus();
 }
 
 // The latches are held, which the analysis cannot see of a list.
-absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  REPOTXN_RETURN_IF_ERROR(validator_->Validate(*changes));
+absl::Status WriteDirectories::LinkAll(wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  REPOTXN_RETURN_IF_ERROR(txn_.Validate());
   for (Part& part : parts_) {
     if (part.live == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(snapshots_->LinkAt(part.live.get(), target, part.path));
+    REPOTXN_RETURN_IF_ERROR(txn_.applier().snapshots()->LinkAt(part.live.get(), target, part.path));
     REPOTXN_DCHECK(part.live->materialized_lsn() == target);
     part.image = part.live->disk_refs();
   }
@@ -312,7 +299,7 @@ absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) 
 }
 
 void WriteDirectories::NoteUse() const {
-  if (handle_ != nullptr && changes_->is_in_step()) ++changes_->reads_of_staged;
+  if (handle_ != nullptr && txn_.is_in_step()) ++txn_.changes().reads_of_staged;
 }
 
 const WriteDirectories::Part& WriteDirectories::PartOf(const RepositoryId& id) const {
@@ -328,21 +315,23 @@ objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
   objects::GitCommand command;
   const Part& part = PartOf(id);
   command.repository = part.absolute_path;
-  if (part.live != nullptr) command.settings = snapshots_->GitSettingsFor(part.live->directory() / "objects", part.format);
+  if (part.live != nullptr)
+    command.settings = txn_.applier().snapshots()->GitSettingsFor(part.live->directory() / "objects", part.format);
   command.arguments = std::move(arguments);
-  command.lock_fd = state_->root().lock_descriptor();
-  command.cancellation = changes_->limit.cancellation;
+  command.lock_fd = txn_.committed().root().lock_descriptor();
+  command.cancellation = txn_.limit().cancellation;
   return command;
 }
 
 FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& arguments) const {
   static constexpr absl::string_view kWords[] = {"fsck", "fsck-objects", "--batch-all-objects", "pack-redundant"};
   if (absl::c_find_first_of(arguments, kWords) == arguments.end()) return FileHold();
-  FileHold hold(state_->registry(), hold_.repositories(), {HoldOwner::kTransaction, HoldStrength::kFiles, wal::Lsn::Zero()});
-  hold.BindTo(changes_->id, HoldEnd::kAbort);
+  FileHold hold(txn_.committed().registry(), hold_.repositories(),
+                {HoldOwner::kTransaction, HoldStrength::kFiles, wal::Lsn::Zero()});
+  hold.BindTo(txn_.id(), HoldEnd::kAbort);
   for (const RepositoryId& id : hold.repositories()) {
     // This waits for a deletion that has already begun.
-    if (const auto live = state_->FindState(id)) {
+    if (const auto live = txn_.committed().FindState(id)) {
       const storage::MutexLock latch(live->latch());
     }
   }
@@ -352,35 +341,34 @@ FileHold WriteDirectories::HoldListedPacks(const std::vector<std::string>& argum
 absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitCommand& command,
                                                          std::string input,
                                                          const objects::RunLimits& limits) {
-  REPOTXN_RETURN_IF_ERROR(state_->root().CheckNotClosed());
-  REPOTXN_RETURN_IF_ERROR(changes_->record->CheckNotAborted());
-  REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+  REPOTXN_RETURN_IF_ERROR(txn_.committed().root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(txn_.record()->CheckNotAborted());
+  REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
   const auto part = std::find_if(parts_.begin(), parts_.end(), [&command](const Part& each) {
     return each.absolute_path == command.repository;
   });
   if (part == parts_.end()) {
     return absl::InvalidArgumentError("command runs outside of the write snapshot");
   }
-  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn_.fs(), part->path));
   REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(command.arguments));
   NoteUse();
   const FileHold listed = HoldListedPacks(command.arguments);
   // A transaction is not idle while its child works.
-  state_->registry()->EnterChild(changes_->id);
-  const auto leave = absl::MakeCleanup([this] {
-    state_->registry()->LeaveChild(changes_->id, state_->root().clock()->Monotonic());
-  });
+  txn_.committed().registry()->EnterChild(txn_.id());
+  const auto leave = absl::MakeCleanup(
+      [this] { txn_.committed().registry()->LeaveChild(txn_.id(), txn_.committed().root().clock()->Monotonic()); });
   // This is no call of the transaction, but an abort from outside must end the child all the same.
-  storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(changes_->life->children());
+  storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(txn_.life().children());
   const auto restore = absl::MakeCleanup([outer] { storage::ChildScope::MakeCurrent(outer); });
   // The caller may have given the command a token of its own, and either one ends it.
   storage::CancellationSource either;
   const auto stop = [&either] { either.request_stop(); };
-  const std::stop_callback by_command(command.cancellation, stop), by_transaction(changes_->limit.cancellation, stop);
+  const std::stop_callback by_command(command.cancellation, stop), by_transaction(txn_.limit().cancellation, stop);
   objects::GitCommand limited = command;
   limited.cancellation = either.get_token();
   objects::RunLimits within = limits;
-  within.timeout = TimeLeft(changes_->limit, limits.timeout);
+  within.timeout = TimeLeft(txn_.limit(), limits.timeout);
   return objects::RunGit(limited, objects::TextSource(std::move(input)), within);
 }
 

@@ -31,10 +31,7 @@
 
 namespace repotxn::txn {
 
-class CommittedState;
-class SnapshotMaker;
-class TransactionValidator;
-struct StagedChanges;
+class ActiveTransaction;
 struct StagedRepository;
 
 // What becomes of the changes that Git makes in a view: they are an error, are discarded, or are staged.
@@ -58,14 +55,12 @@ class WriteDirectories final : public WriteSnapshot {
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.
-  static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(CommittedState* state, TransactionValidator* validator,
-                                                                SnapshotMaker* snapshots, StagedChanges* changes,
+  static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(ActiveTransaction& txn,
                                                                 const std::vector<StagedRepository*>& repositories,
                                                                 const WriteSnapshotOptions& options);
   // One repository at the transaction's snapshot, which stays where it is, for Git alone: the files that hold most refs remain
   // hard links. Unless it is for a capture, all files do.
-  static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(CommittedState* state, SnapshotMaker* snapshots,
-                                                                    StagedChanges* changes, const StagedRepository& repository,
+  static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(ActiveTransaction& txn, const StagedRepository& repository,
                                                                     ViewUse use);
   ~WriteDirectories() override;
 
@@ -101,8 +96,7 @@ class WriteDirectories final : public WriteSnapshot {
  private:
   enum class Fate : uint8_t { kOpen, kCaptured, kDiscarded };
 
-  WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
-                   const StagedChanges* changes);
+  WriteDirectories(ActiveTransaction& txn, bool is_view) : txn_(txn), is_view_(is_view) {}
 
   // A step that uses a write snapshot depends on the reads that were declared for it, perhaps before the step.
   void NoteUse() const;
@@ -113,18 +107,16 @@ class WriteDirectories final : public WriteSnapshot {
   // The directories outlast the call that makes them.
   absl::Status HoldParts();
   // Steps 1 to 5.
-  absl::Status LinkAtOneLsn(StagedChanges* changes);
-  absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
+  absl::Status LinkAtOneLsn();
+  absl::Status LinkAll(wal::Lsn target);
   // Step 6.
-  absl::Status ShowStaged(StagedChanges* changes, Part* part);
-  absl::Status HideLostObjects(StagedChanges* changes, Part* part);
+  absl::Status ShowStaged(Part* part);
+  absl::Status HideLostObjects(Part* part);
   // The end of step 7.
   absl::Status TakeFirstLook(Part* part);
 
-  CommittedState* const state_;
-  TransactionValidator* const validator_;  // null for a view
-  SnapshotMaker* const snapshots_;
-  const StagedChanges* const changes_;
+  ActiveTransaction& txn_;
+  const bool is_view_;
   FileHold hold_;
   std::vector<Part> parts_;  // sorted by id
   std::vector<RepositoryId> ids_;

@@ -38,20 +38,18 @@ absl::Status SealWrittenPack(StagedObjects& pack, StagedRepository* repository) 
 }
 
 // Checks in this process that the transaction sees every object that `pack` names.
-absl::Status CheckWrittenLinks(CommittedState& committed, StagedChanges* changes,
-                               StagedRepository* repository, const StagedObjects& pack) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
+absl::Status CheckWrittenLinks(ActiveTransaction& txn, StagedRepository* repository,
+                               const StagedObjects& pack) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, *repository));
   REPOTXN_DCHECK(lookup != nullptr);
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::optional<ObjectId> missing,
-      FindMissingLink(*committed.file_system(), pack, *lookup, changes->limit));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing,
+                           FindMissingLink(txn.fs(), pack, *lookup, txn.limit()));
   if (!missing) return absl::OkStatus();
-  ObjectView view(&committed, changes, repository);
+  ObjectView view(txn, repository);
   REPOTXN_RETURN_IF_ERROR(view.Open());
   if (view.HasPruneSinceBegin()) {
     const absl::Status gone = absl::AbortedError("objects were removed during the transaction");
-    return LostToPrune(objects::WithDetail(gone, "oid", missing->ToHex()), committed, changes,
-                       repository->id);
+    return LostToPrune(txn, objects::WithDetail(gone, "oid", missing->ToHex()), repository->id);
   }
   return objects::WithDetail(absl::FailedPreconditionError(absl::StrCat(
                                  "a new object names ", missing->ToHex(), ", which is missing")),
@@ -60,54 +58,50 @@ absl::Status CheckWrittenLinks(CommittedState& committed, StagedChanges* changes
 
 }  // namespace
 
-absl::Status PackPendingObjects(ObjectStager& stager, const TransactionId& id,
-                                StagedRepository* repository) {
+absl::Status PackPendingObjects(const ActiveTransaction& txn, StagedRepository* repository) {
   if (repository->pending_objects == nullptr) return absl::OkStatus();
   REPOTXN_DCHECK(!repository->pending_objects->empty());
   REPOTXN_ASSIGN_OR_RETURN(objects::IndexedPack pack,
                            repository->pending_objects->ToPack(repository->format()));
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           stager.StageCheckedPack(id, std::move(pack), repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto staged, txn.stager().StageCheckedPack(txn.id(), std::move(pack), repository->format()));
   repository->written_packs.push_back(std::move(staged));
   repository->pending_objects = nullptr;
   return absl::OkStatus();
 }
 
-absl::Status PackAllPendingObjects(ObjectStager& stager, StagedChanges* changes) {
-  for (auto& [id, repository] : changes->repositories)
-    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(stager, changes->id, &repository));
+absl::Status PackAllPendingObjects(ActiveTransaction& txn) {
+  for (auto& [id, repository] : txn.changes().repositories)
+    REPOTXN_RETURN_IF_ERROR(PackPendingObjects(txn, &repository));
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<storage::StorePath>> PackForGit(CommittedState& committed,
-                                                           ObjectStager& stager,
-                                                           StagedChanges* changes,
+absl::StatusOr<std::vector<storage::StorePath>> PackForGit(ActiveTransaction& txn,
                                                            const RepositoryId& id,
                                                            int64_t pending_bytes_max) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(id));
-  for (auto& [each, repository] : changes->repositories) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(id));
+  for (auto& [each, repository] : txn.changes().repositories) {
     const auto& pending = repository.pending_objects;
     if (pending != nullptr && pending->memory_bytes() > pending_bytes_max &&
         absl::c_linear_search(chain, each)) {
-      REPOTXN_RETURN_IF_ERROR(PackPendingObjects(stager, changes->id, &repository));
+      REPOTXN_RETURN_IF_ERROR(PackPendingObjects(txn, &repository));
     }
   }
-  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(committed, *changes, {id}));
-  return ObjectDirectories(*changes, chain);
+  REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, {id}));
+  return ObjectDirectories(txn, chain);
 }
 
-absl::StatusOr<StagedObjects*> AddWrittenPack(CommittedState& committed, ObjectStager& stager,
-                                              StagedChanges* changes, StagedRepository* repository,
+absl::StatusOr<StagedObjects*> AddWrittenPack(ActiveTransaction& txn, StagedRepository* repository,
                                               const ByteSource& pack, std::string shallow) {
-  REPOTXN_ASSIGN_OR_RETURN(auto borrowed, PackForGit(committed, stager, changes, repository->id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto known, ObjectsOf(committed, changes, *repository));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto staged, stager.StageObjectsOf(changes->id, repository->live, repository->format(),
-                                               {.shallow = std::move(shallow),
-                                                .waits_with_directory = true,
-                                                .borrowed = std::move(borrowed),
-                                                .limit = changes->limit,
-                                                .streams_blobs = true}));
+  REPOTXN_ASSIGN_OR_RETURN(auto borrowed, PackForGit(txn, repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto known, ObjectsOf(txn, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged,
+                           txn.StageObjects(repository->live, repository->format(),
+                                            {.shallow = std::move(shallow),
+                                             .waits_with_directory = true,
+                                             .borrowed = std::move(borrowed),
+                                             .limit = txn.limit(),
+                                             .streams_blobs = true}));
   // The pack comes from this machine, so only the disk limits its size.
   const IndexPackOptions options{.pack_bytes_max = std::numeric_limits<int64_t>::max()};
   REPOTXN_RETURN_IF_ERROR(staged->IndexPackOn(known, pack, options));
@@ -116,11 +110,11 @@ absl::StatusOr<StagedObjects*> AddWrittenPack(CommittedState& committed, ObjectS
 
   // Git follows the alternates files on disk, which lack the staged changes of links. So it may
   // have found objects in a pool that is given up, or in a removed pack of a new pool.
-  const bool changes_links = absl::c_any_of(
-      changes->repositories, [](const auto& entry) { return entry.second.alternates.has_value(); });
+  const bool changes_links = absl::c_any_of(txn.changes().repositories, [](const auto& entry) {
+    return entry.second.alternates.has_value();
+  });
   if (changes_links && staged->is_directory_made()) {
-    if (absl::Status checked = CheckWrittenLinks(committed, changes, repository, *staged);
-        !checked.ok()) {
+    if (absl::Status checked = CheckWrittenLinks(txn, repository, *staged); !checked.ok()) {
       repository->written_packs.pop_back();
       return checked;
     }
@@ -128,22 +122,21 @@ absl::StatusOr<StagedObjects*> AddWrittenPack(CommittedState& committed, ObjectS
   return staged.get();
 }
 
-absl::Status CheckWrittenPackIsWhole(CommittedState& committed, StagedChanges* changes,
-                                     StagedRepository* repository, const StagedObjects& pack) {
+absl::Status CheckWrittenPackIsWhole(ActiveTransaction& txn, StagedRepository* repository,
+                                     const StagedObjects& pack) {
   const std::string& assumed = *pack.context().options.shallow;
   if (assumed.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::string shallow,
-                           ReadContentOrEmpty(committed, changes, repository->id, "shallow"));
+                           ReadContentOrEmpty(txn, repository->id, "shallow"));
   if (shallow == assumed) return absl::OkStatus();
   // This check and those of the commit take the boundary from the pack's directory.
-  REPOTXN_RETURN_IF_ERROR(
-      storage::WriteFile(*committed.file_system(), pack.directory() / "shallow", shallow));
-  return CheckWrittenLinks(committed, changes, repository, pack);
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(txn.fs(), pack.directory() / "shallow", shallow));
+  return CheckWrittenLinks(txn, repository, pack);
 }
 
-absl::Status SealWrittenPacks(ObjectStager& stager, StagedChanges* changes) {
-  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
-  for (auto& [id, repository] : changes->repositories) {
+absl::Status SealWrittenPacks(ActiveTransaction& txn) {
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(txn));
+  for (auto& [id, repository] : txn.changes().repositories) {
     for (const auto& pack : repository.written_packs)
       REPOTXN_RETURN_IF_ERROR(SealWrittenPack(*pack, &repository));
   }

@@ -51,6 +51,7 @@ namespace repotxn::txn {
 
 class InventoryTable;
 struct ExpectedDirectory;
+struct RefSelection;
 
 // What has to be known of a repository that is not open: the rest is on disk.
 struct ClosedRepository {

@@ -54,19 +54,12 @@
 
 namespace repotxn::txn {
 
-class CommittedState;
-class EntryApplier;
-class NetworkStaging;
-class ObjectStager;
+class ActiveTransaction;
 class ObjectStaging;
-class OutcomeTable;
 class TransactionCommitter;
 class TransactionManager;
-class TransactionValidator;
 class WriteSnapshot;
 struct CapturedChanges;
-struct RefSelection;
-struct StagedChanges;
 struct WriteSnapshotOptions;
 
 enum class Access : uint8_t { kReadOnly, kReadWrite };
@@ -446,29 +439,16 @@ class Transaction {
   void Abort();
 
  private:
+  friend class ActiveTransaction;
   friend class RefHistory;
   friend class TransactionManager;
-  friend absl::StatusOr<RefSelection> SelectRefs(Transaction& transaction, const RepositoryId& id,
-                                                 std::vector<std::string> prefixes);
-  Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
-              ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
-  template <typename Body>
-  auto Call(Body body);
+  Transaction(TransactionCommitter* committer, std::unique_ptr<ActiveTransaction> active);
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // See RefHistory::KeepObjects().
   absl::Status KeepObjectsOfHistory(const RepositoryId& id);
-  // Does not take the path: the caller does so once nothing can fail any more.
-  absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
-                                        uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);
-  absl::StatusOr<RepositoryId> JoinBy(NetworkStaging* network, const RepositoryId& id);
 
-  CommittedState* const state_;
-  EntryApplier* const applier_;
-  OutcomeTable* const outcomes_;
-  TransactionValidator* const validator_;
-  ObjectStager* const stager_;
   TransactionCommitter* const committer_;
-  std::unique_ptr<StagedChanges> changes_;
+  const std::unique_ptr<ActiveTransaction> active_;
 };
 
 }  // namespace repotxn::txn

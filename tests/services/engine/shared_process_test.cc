@@ -16,7 +16,7 @@
 #include "txn/export.h"
 #include "txn/import.h"
 #include "txn/ref_history.h"
-#include "txn/staging/staged_changes.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/verify.h"
 
 // UBSan needs a pipe for its checks of pointers.
@@ -82,7 +82,7 @@ TEST_P(SharedProcessTest, HeadMustNameACommitAndVerifyFindsOneThatDoesNot) {
     EXPECT_THAT(set_head(oid), StatusIs(Code::kFailedPrecondition));
     // As a release has stored it.
     const refs::RefValue old = t_->ReadRef(id_, Ref("HEAD")).value();
-    auto& staged = txn::TransactionManager::ChangesOf(*t_)->repositories.at(id_).refs;
+    auto& staged = txn::ActiveTransaction::Of(*t_).changes().repositories.at(id_).refs;
     ASSERT_OK(staged.StageAt(Ref("HEAD"), old, std::nullopt, refs::RefValue::Object(oid)));
     CommitAndBegin();
     EXPECT_THAT(store().Verify({}).value().findings,

@@ -11,9 +11,8 @@
 #include "storage/base/check.h"
 #include "tests/runner/labels.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/transaction_manager.h"
+#include "txn/calls/pack_calls.h"
 #include "txn/fork_network.h"
-#include "txn/staging/staged_changes.h"
 
 REPOTXN_LABEL("*", kSlow);
 
@@ -152,9 +151,9 @@ class AgedNetwork {
   void MergeInFlood(const std::string& member) {
     ExpectNoForeignObject(member, /*counts_garbage=*/false, [&] {
       EXPECT_OK(world_.Do([&](txn::Transaction& t) {
-        txn::StagedChanges* const changes = txn::TransactionManager::ChangesOf(t);
-        changes->is_incremental = changes->is_in_flood = true;
-        return t.MergePacks(ids_[member], {}).status();
+        const txn::PackEffort effort{.is_incremental = true, .is_in_flood = true};
+        return txn::MergePacksWith(txn::ActiveTransaction::Of(t), ids_[member], {}, effort)
+            .status();
       }));
     });
   }

@@ -10,8 +10,8 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/object_calls.h"
 #include "txn/export.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 namespace {
@@ -58,9 +58,9 @@ class DeltaRecordsTest : public ::testing::Test {
   // Returns how many records there were.
   size_t LoseRecords() {
     const auto transaction = world_.store().Begin({}).value();
-    const TransactionParts parts = TransactionParts::Of(*transaction, id_).value();
-    StagedRepository& repository = parts.changes->repositories.at(id_);
-    EXPECT_OK(StageRemovalOfOrigins(*parts.state, transaction->snapshot_lsn(), &repository));
+    ActiveTransaction& active = ActiveTransaction::Of(*transaction);
+    StagedRepository& repository = *active.Touch(id_).value();
+    EXPECT_OK(StageRemovalOfOrigins(active.committed(), transaction->snapshot_lsn(), &repository));
     EXPECT_OK(transaction->Commit().status);
     return repository.operations.size();
   }

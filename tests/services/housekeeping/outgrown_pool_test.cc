@@ -11,12 +11,12 @@
 #include "tests/runner/labels.h"
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
-#include "txn/calls/object_calls.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/fork_network.h"
 #include "txn/git_operations.h"
 #include "txn/quota.h"
 #include "txn/repository_objects.h"
+#include "txn/staging/active_transaction.h"
 
 REPOTXN_LABEL("*/0", kSlow);
 
@@ -444,10 +444,10 @@ TEST_P(OutgrownPoolTest, ACopyDoesNotKeepWhatAnOperatorExpunges) {
 TEST_P(OutgrownPoolTest, ARepackLosesIfThePoolPrunesWhatItHasCopied) {
   {
     const auto repack = world_.store().Begin({}).value();
-    const auto parts = TransactionParts::Of(*repack, id_).value();
-    PackJob job(parts.stager->pack_jobs(), id_, {.whole_history_bytes_max = INT64_MAX});
+    ActiveTransaction& active = ActiveTransaction::Of(*repack);
+    PackJob job(active.stager().pack_jobs(), id_, {.whole_history_bytes_max = INT64_MAX});
     ASSERT_OK(job.AwaitTurn({}));
-    parts.changes->job = &job;
+    active.set_job(&job);
     ASSERT_OK(repack->RepackObjects(id_, {}));
     DeleteSide();
     Tend(pool(), Prune());

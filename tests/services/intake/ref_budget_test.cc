@@ -4,8 +4,6 @@
 
 #include "services/intake/unpacked_repository.h"
 #include "tests/txn/world.h"
-#include "txn/calls/transaction_manager.h"
-#include "txn/calls/object_calls.h"
 #include "txn/staging/manifest_builder.h"
 #include "wal/format/manifest_codec.h"
 
@@ -30,9 +28,8 @@ TEST(RefBudgetTest, IsJustBelowWhatTheStagedRefsTake) {
       ASSERT_OK(transaction->UpdateRef(id, update));
       budget.Add(update.name.view(), update.value);
     }
-    ASSERT_OK_AND_ASSIGN(const auto parts, txn::TransactionParts::Of(*transaction, id));
     ASSERT_OK_AND_ASSIGN(const wal::Manifest manifest,
-                         txn::BuildManifest(parts.state->root(), *parts.changes, nullptr));
+                         txn::BuildManifest(txn::ActiveTransaction::Of(*transaction), nullptr));
 
     EXPECT_LE(budget.Bytes(), wal::EncodedManifestBytes(manifest)) << count;
     EXPECT_GE(budget.Bytes(), wal::EncodedManifestBytes(manifest) - 256) << count;

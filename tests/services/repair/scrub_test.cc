@@ -16,8 +16,7 @@
 #include "tests/support/prune_all.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
-#include "txn/calls/transaction_manager.h"
-#include "txn/staging/staged_changes.h"
+#include "txn/calls/pack_calls.h"
 #include "wal/log/recovery.h"
 
 REPOTXN_LABEL("*/[Ss]ha1", kSlow | kNoSanitizer);
@@ -199,8 +198,9 @@ TEST_P(ScrubTest, ARoutineMergeRefusesADamagedIndexThatItHasToRead) {
   HarmFile(*fs_, Find(id_, ".idx"), Harm::kFlip, 1032 + ObjectIdBytes(GetParam()) - 1);
   world_.Open();
   const auto merge = [&](txn::Transaction& t) {
-    txn::TransactionManager::ChangesOf(t)->is_incremental = true;
-    return t.MergePacks(id_, {.all = true}).status();
+    return txn::MergePacksWith(txn::ActiveTransaction::Of(t), id_, {.all = true},
+                               {.is_incremental = true})
+        .status();
   };
   EXPECT_THAT(world_.Do(merge), StatusIs(absl::StatusCode::kDataLoss));
 }

@@ -80,7 +80,7 @@ class CommitGraphTest : public ::testing::Test {
   template <typename Walk>
   auto Watch(const RepositoryId& id, Walk walk) {
     const auto t = world_.store().Begin({}).value();
-    return txn::TransactionParts::Of(*t, id).value().WithView(id, [&](txn::ObjectView& view) {
+    return txn::WithView(txn::ActiveTransaction::Of(*t), id, [&](txn::ObjectView& view) {
       WatchedSource source(&view);
       auto result = walk(source);
       commits_read_ = source.commits;

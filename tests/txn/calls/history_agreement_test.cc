@@ -119,8 +119,7 @@ class HistoryJudge {
     REPOTXN_ASSIGN_OR_RETURN(const auto t, world_.store().Begin({}));
     REPOTXN_ASSIGN_OR_RETURN(const auto bases, txn::MergeBase(*t, id, one, other));
     if (bases.size() != 1) return std::nullopt;
-    REPOTXN_ASSIGN_OR_RETURN(const auto parts, txn::TransactionParts::Of(*t, id));
-    return parts.WithView(id, [&](txn::ObjectView& view) {
+    return txn::WithView(txn::ActiveTransaction::Of(*t), id, [&](txn::ObjectView& view) {
       const auto tree = [&](const ObjectId& commit) {
         return objects::PeelTo(view, commit, objects::ObjectType::kTree).value();
       };

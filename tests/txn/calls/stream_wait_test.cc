@@ -354,7 +354,7 @@ TEST_F(OldTransactionTest, AMissOpensNoPackAgain) {
     EXPECT_EQ(descriptors(), before);
     return info;
   };
-  EXPECT_THAT(txn::TransactionParts::Of(*t_, own_)->WithView(own_, miss),
+  EXPECT_THAT(txn::WithView(txn::ActiveTransaction::Of(*t_), own_, miss),
               StatusIs(Code::kNotFound));
   EXPECT_EQ(descriptors(), before);
 }
