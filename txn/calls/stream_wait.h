@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "objects/git_child.h"
-#include "txn/object_staging.h"
+#include "txn/git_operations.h"
 #include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {

@@ -1,4 +1,4 @@
-// Transactions that move whole sets of objects: into one pack, or into a new pool.
+// Transactions over the stored objects of a repository: a pushed pack, a merge of packs, or a new pool.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -38,6 +38,7 @@
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
@@ -340,6 +341,50 @@ absl::StatusOr<PackMerge> StageMerge(ActiveTransaction& txn, StagedRepository* r
 }
 
 }  // namespace
+
+absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const ObjectId& oid) {
+  return active_->ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*active_, *repository));
+    if (objects == nullptr) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
+    // A purge on demand does not wait, and may have taken the directory away during the call.
+    if (!exists && repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(repository->live->CheckNotPurged());
+    if (!exists) REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(*active_, *repository, oid));
+    if (!exists || active_->is_read_only()) return exists;
+    repository->found_objects.push_back(oid);
+    // Declares where it was looked for.
+    REPOTXN_RETURN_IF_ERROR(LinkGraph(*active_).Chain(id).status());
+    return exists;
+  });
+}
+
+absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
+  return active_->ChangeRepository(id, [&](StagedRepository* repository) -> absl::Status {
+    auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
+    if (staged == nullptr) {
+      return absl::InvalidArgumentError("staged objects belong to another store");
+    }
+    if (staged->transaction_id() != active_->id()) {
+      return absl::InvalidArgumentError("staged objects belong to another transaction");
+    }
+    if (staged->format() != repository->format()) {
+      return absl::InvalidArgumentError("pack does not match the repository's object format");
+    }
+    if (!staged->has_pack()) return absl::OkStatus();
+    if (repository->objects != nullptr && repository->objects != staged) {
+      return absl::FailedPreconditionError("repository already has a staged pack");
+    }
+    REPOTXN_RETURN_IF_ERROR(staged->Seal());
+    auto previous = std::exchange(repository->objects, std::move(staged));
+    const size_t needed = repository->needed_objects.size();
+    absl::Status checked = CheckShallowPack(*active_, repository);
+    if (!checked.ok()) {
+      repository->objects = std::move(previous);
+      repository->needed_objects.resize(needed);
+    }
+    return checked;
+  });
+}
 
 absl::StatusOr<PackMerge> MergePacksWith(ActiveTransaction& txn, const RepositoryId& id, const PackMergeOptions& options,
                                          PackEffort effort) {

@@ -11,6 +11,7 @@
 #include "storage/status_macros.h"
 #include "txn/calls/moved_path.h"
 #include "txn/forks/network_staging.h"
+#include "txn/format/not_found.h"
 #include "txn/staging/active_transaction.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/move_records.h"
@@ -115,6 +116,31 @@ absl::Status StillBorrowed(const ActiveTransaction& txn, const std::vector<Repos
 }
 
 }  // namespace
+
+absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
+  return active_->Call([&](const ActiveCall& call) -> absl::StatusOr<RepositoryId> {
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    call.MarkAsDeciding();
+    if (active_->changes().paths.count(path.text()) == 0) {
+      active_->reads().repository_paths.push_back(path.text());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*active_, path.text()));
+    // No server may offer the pool of a fork network under a name of its own.
+    if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
+      return RepositoryNotFound(path);
+    }
+    REPOTXN_RETURN_IF_ERROR(active_->Touch(*row->repository).status());
+    return *row->repository;
+  });
+}
+
+absl::Status Transaction::ReadWholeRepository(const RepositoryId& id) {
+  return active_->ReadRepository(id, [&](const StagedRepository* repository) -> absl::Status {
+    active_->reads().whole_repositories.push_back(id);
+    DeclareAllKeysRead(&active_->changes(), *repository, id);
+    return absl::OkStatus();
+  });
+}
 
 absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
   return active_->ReadRepository(id, [&](StagedRepository* repository) -> absl::StatusOr<RepositoryInfo> {
