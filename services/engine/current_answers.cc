@@ -2,8 +2,8 @@
 
 #include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/commit/freshness.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 

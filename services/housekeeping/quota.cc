@@ -9,8 +9,8 @@
 #include "objects/read/pending_objects.h"
 #include "services/housekeeping/quota_account.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/staged_pack.h"
+#include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
 namespace {

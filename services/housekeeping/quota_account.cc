@@ -7,8 +7,8 @@
 #include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/calls/transaction_manager.h"
 #include "txn/current_answers.h"
+#include "txn/staging/active_transaction.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {

@@ -5,8 +5,6 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "txn/commit/freshness.h"
-#include "txn/commit/outcome_table.h"
 #include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {

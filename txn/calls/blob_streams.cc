@@ -1,6 +1,5 @@
 // ReadBlobStream() and WriteBlobStream(). Small blobs are handled in memory, like any other object.
 // Large ones pass through Git, which also resolves their deltas and detects hash collisions.
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>

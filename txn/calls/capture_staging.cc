@@ -10,7 +10,6 @@
 // If we die at any step: nothing was promised; staging/ and snapshots/ are wiped at open.
 #include <algorithm>
 #include <map>
-#include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -31,7 +30,6 @@
 #include "txn/staging/file_rules.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/staging/write_directories.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {

@@ -19,7 +19,6 @@
 #include "storage/status_macros.h"
 #include "txn/calls/object_calls.h"
 #include "txn/hook_directory.h"
-#include "txn/staging/staged_objects.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {

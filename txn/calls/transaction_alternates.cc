@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
-#include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/calls/unlink_objects.h"
 #include "txn/forks/borrowers_objects.h"
@@ -20,10 +19,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
-  return std::find(ids.begin(), ids.end(), id) != ids.end();
-}
 
 absl::Status SourceWasChanged() {
   return absl::FailedPreconditionError(
@@ -51,7 +46,7 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
       return absl::FailedPreconditionError("repositories have different object formats");
     }
     REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*active_).Pools(member));
-    if (Contains(alternates, pool)) {
+    if (std::ranges::contains(alternates, pool)) {
       return absl::AlreadyExistsError("repository is already linked to this pool");
     }
     alternates.push_back(pool);

@@ -19,7 +19,6 @@
 #include "objects/read/file_check.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_copy.h"
 #include "objects/repack/pack_join.h"

@@ -8,7 +8,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "objects/child/git_program.h"
 #include "objects/config/config_rules.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/write/repository_skeleton.h"

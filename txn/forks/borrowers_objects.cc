@@ -3,37 +3,16 @@
 #include <string>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
-
-// `user` and those of `borrowers` that it borrows from.
-absl::StatusOr<std::vector<RepositoryId>> ChainAmong(const ActiveTransaction& txn,
-                                                     const std::set<RepositoryId>& borrowers,
-                                                     const RepositoryId& user) {
-  std::vector<RepositoryId> chain = {user};
-  for (size_t next = 0; next < chain.size(); ++next) {
-    const StagedRepository* const staged = txn.Find(chain[next]);
-    std::vector<RepositoryId> pools;
-    if (staged != nullptr && staged->alternates) {
-      pools = *staged->alternates;
-    } else if (staged == nullptr || staged->live != nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(pools,
-                               txn.committed().AlternatesOf(chain[next], txn.snapshot_lsn()));
-    }
-    for (const RepositoryId& pool : pools) {
-      if (borrowers.contains(pool) && !absl::c_linear_search(chain, pool)) chain.push_back(pool);
-    }
-  }
-  return chain;
-}
 
 absl::Status DropObjectsOf(ActiveTransaction& txn, const RepositoryId& id, ObjectFormat format,
                            std::vector<ObjectId>* objects) {
@@ -73,7 +52,13 @@ absl::StatusOr<FileHold> HoldBorrower(ActiveTransaction& txn, const RepositoryId
 absl::Status DropObjectsOfBorrowers(ActiveTransaction& txn, const std::set<RepositoryId>& borrowers,
                                     const RepositoryId& user, std::vector<ObjectId>* objects) {
   if (objects->empty() || !borrowers.contains(user)) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainAmong(txn, borrowers, user));
+  const auto among_borrowers = [&](const RepositoryId& id) {
+    auto pools = PeekPools(txn, id);
+    if (pools.ok())
+      std::erase_if(*pools, [&](const auto& pool) { return !borrowers.contains(pool); });
+    return pools;
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, WalkChain(user, among_borrowers));
   for (const RepositoryId& id : chain) {
     if (objects->empty()) break;
     // The user keeps these objects only while it borrows from `id`.

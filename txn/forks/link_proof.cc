@@ -1,6 +1,5 @@
 #include "txn/forks/link_proof.h"
 
-#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/forks/borrowers_objects.h"
 #include "txn/forks/object_listing.h"
+#include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
 #include "txn/staging/shallow_rules.h"
@@ -98,18 +98,10 @@ class ChainListings {
 
   // `id` and all that it borrows from, nearest first.
   absl::StatusOr<std::vector<RepositoryId>> Chain(const RepositoryId& id, Moment moment) {
-    std::vector<RepositoryId> chain = {id};
-    for (size_t next = 0; next < chain.size(); ++next) {
-      const StagedRepository* const staged = txn_.Find(chain[next]);
-      REPOTXN_ASSIGN_OR_RETURN(
-          const auto pools, moment == Moment::kAfter && staged != nullptr && staged->alternates
-                                ? *staged->alternates
-                                : txn_.committed().AlternatesOf(chain[next], txn_.snapshot_lsn()));
-      for (const RepositoryId& pool : pools) {
-        if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
-      }
-    }
-    return chain;
+    return WalkChain(id, [&](const RepositoryId& each) {
+      return moment == Moment::kAfter ? PeekPools(txn_, each)
+                                      : txn_.committed().AlternatesOf(each, txn_.snapshot_lsn());
+    });
   }
 
   absl::StatusOr<Boundary> Cuts(const RepositoryId& id, Moment moment) {

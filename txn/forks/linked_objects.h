@@ -2,12 +2,10 @@
 #ifndef REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
 #define REPOTXN_TXN_FORKS_LINKED_OBJECTS_H_
 
-#include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
-#include "absl/strings/string_view.h"
 #include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {

@@ -8,7 +8,6 @@
 #include "locks/derivation.h"
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
-#include "objects/read/object_set.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/fork_network.h"

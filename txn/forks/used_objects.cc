@@ -1,14 +1,12 @@
 #include "txn/forks/used_objects.h"
 
 #include <map>
-#include <memory>
 #include <utility>
 
 #include "absl/strings/str_split.h"
 #include "objects/format/raw_commit.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_links.h"
 #include "storage/status_macros.h"
 #include "txn/forks/borrower_needs.h"
 #include "txn/forks/borrowers_objects.h"

@@ -4,7 +4,6 @@
 #define REPOTXN_TXN_FORKS_USED_OBJECTS_H_
 
 #include <set>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "txn/forks/copy_boundary.h"

@@ -12,7 +12,7 @@
 #include "storage/base/client_message.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/lost_objects.h"
-#include "txn/staging/staged_objects.h"
+#include "txn/staging/link_graph.h"
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
@@ -30,18 +30,11 @@ wal::Lsn FirstLookAtObjects(const ActiveTransaction& txn) {
 
 // LinkGraph::Chain(), but it declares no reads, and ends at links that cannot be read.
 std::set<RepositoryId> StagedChainOf(const ActiveTransaction& txn, const RepositoryId& id) {
-  std::set<RepositoryId> chain;
-  for (std::vector<RepositoryId> left = {id}; !left.empty();) {
-    const RepositoryId next = left.back();
-    left.pop_back();
-    if (!chain.insert(next).second) continue;
-    const StagedRepository* const staged = txn.Find(next);
-    const auto pools = staged != nullptr && staged->alternates
-                           ? *staged->alternates
-                           : txn.committed().AlternatesOf(next, txn.snapshot_lsn());
-    if (pools.ok()) left.insert(left.end(), pools->begin(), pools->end());
-  }
-  return chain;
+  const auto chain = WalkChain(id, [&](const RepositoryId& each) {
+    return absl::StatusOr<std::vector<RepositoryId>>(
+        PeekPools(txn, each).value_or(std::vector<RepositoryId>()));
+  });
+  return {chain->begin(), chain->end()};
 }
 
 // Git starts in a staging directory and follows this many alternates files beyond the repository's

@@ -16,29 +16,26 @@ struct LinkGraph::Walk {
   int steps = 0;
 };
 
+absl::StatusOr<std::vector<RepositoryId>> PeekPools(const ActiveTransaction& txn,
+                                                    const RepositoryId& id) {
+  const StagedRepository* const staged = txn.Find(id);
+  if (staged == nullptr) return txn.committed().AlternatesOf(id, txn.snapshot_lsn());
+  if (staged->alternates) return *staged->alternates;
+  if (staged->created) return std::vector<RepositoryId>();
+  // An open repository remembers that it has no pool, which spares each read of an object a row.
+  return txn.committed().AlternatesOf(staged->live.get(), txn.snapshot_lsn());
+}
+
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& id) {
   const StagedRepository* const staged = txn_.Find(id);
-  if (staged != nullptr) {
-    if (staged->alternates) return *staged->alternates;
-    if (staged->created) return std::vector<RepositoryId>();
-  }
-  if (txn_.changes().alternates_read.insert(id).second)
+  const bool is_staged = staged != nullptr && (staged->alternates || staged->created);
+  if (!is_staged && txn_.changes().alternates_read.insert(id).second)
     txn_.reads().files.push_back({id, "objects/info/alternates"});
-  // An open repository remembers that it has no pool, which spares each read of an object a row.
-  if (staged != nullptr && staged->live != nullptr)
-    return txn_.committed().AlternatesOf(staged->live.get(), txn_.snapshot_lsn());
-  return txn_.committed().AlternatesOf(id, txn_.snapshot_lsn());
+  return PeekPools(txn_, id);
 }
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& id) {
-  std::vector<RepositoryId> chain = {id};
-  for (size_t i = 0; i < chain.size(); ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, Pools(chain[i]));
-    for (const RepositoryId& pool : pools) {
-      if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
-    }
-  }
-  return chain;
+  return WalkChain(id, [this](const RepositoryId& each) { return Pools(each); });
 }
 
 absl::StatusOr<std::set<RepositoryId>> LinkGraph::Members(const RepositoryId& pool,

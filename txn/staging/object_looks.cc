@@ -10,7 +10,6 @@
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
-#include "objects/read/pack_list.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"

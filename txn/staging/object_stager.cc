@@ -95,13 +95,4 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsToWalk(
   return Create(id, live, live->format(), options);
 }
 
-absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(
-    const TransactionId& id, objects::IndexedPack pack, ObjectFormat format) {
-  REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           StageObjectsOf(id, nullptr, format, {.waits_with_directory = true}));
-  REPOTXN_RETURN_IF_ERROR(staged->HoldIfSmall(std::move(pack)));
-  return staged;
-}
-
 }  // namespace repotxn::txn

@@ -6,7 +6,6 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "objects/format/indexed_pack.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/commit/pack_jobs.h"
 #include "txn/staging/recent_copies.h"
@@ -31,10 +30,6 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsOf(
       const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
       StagingOptions options = {});
-  // Stages a pack whose links the transaction has checked itself. A small one stays in memory.
-  absl::StatusOr<std::shared_ptr<StagedObjects>> StageCheckedPack(const TransactionId& id,
-                                                                  objects::IndexedPack pack,
-                                                                  ObjectFormat format);
   std::shared_ptr<TransactionPayload> PayloadOf(const TransactionId& id) {
     return payloads_->Of(id);
   }

@@ -8,7 +8,6 @@
 #include "absl/container/inlined_vector.h"
 #include "objects/error_detail.h"
 #include "objects/read/object_links.h"
-#include "objects/read/object_set.h"
 #include "objects/read/outer_links.h"
 #include "objects/read/pack_list.h"
 #include "storage/base/check.h"

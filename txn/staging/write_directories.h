@@ -27,7 +27,6 @@
 #include "txn/state/file_hold.h"
 #include "txn/state/repository_state.h"
 #include "txn/write_snapshot.h"
-#include "wal/operation.h"
 
 namespace repotxn::txn {
 

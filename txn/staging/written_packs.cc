@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -63,8 +62,10 @@ absl::Status PackPendingObjects(const ActiveTransaction& txn, StagedRepository* 
   REPOTXN_DCHECK(!repository->pending_objects->empty());
   REPOTXN_ASSIGN_OR_RETURN(objects::IndexedPack pack,
                            repository->pending_objects->ToPack(repository->format()));
+  REPOTXN_RETURN_IF_ERROR(txn.stager().space()->CheckNotFull());
   REPOTXN_ASSIGN_OR_RETURN(
-      auto staged, txn.stager().StageCheckedPack(txn.id(), std::move(pack), repository->format()));
+      auto staged, txn.StageObjects(nullptr, repository->format(), {.waits_with_directory = true}));
+  REPOTXN_RETURN_IF_ERROR(staged->HoldIfSmall(std::move(pack)));
   repository->written_packs.push_back(std::move(staged));
   repository->pending_objects = nullptr;
   return absl::OkStatus();
