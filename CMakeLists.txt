@@ -71,7 +71,7 @@ repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
 repotxn_library(txn FROM txn services DEPS refs objects
   COLD services/scan services/housekeeping services/shared services/replica services/intake services/verify
-    services/repair services/cache services/backup services/expunge)
+    services/repair services/cache services/backup_directory services/backup services/restore services/expunge)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
 # as small as a string move.
 foreach(folder storage wal locks refs txn)

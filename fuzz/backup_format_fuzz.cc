@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup/backup_format.h"
-#include "services/backup/directory_session.h"
-#include "services/backup/entry_stream.h"
-#include "services/backup/history_claims.h"
+#include "services/backup_directory/backup_format.h"
+#include "services/backup_directory/directory_session.h"
+#include "services/backup_directory/entry_stream.h"
+#include "services/backup_directory/history_claims.h"
 #include "txn/format/layout.h"
 
 namespace {

@@ -23,7 +23,7 @@
 #include "server/daemon/http/http_server.h"
 #include "server/daemon/options/config_file.h"
 #include "server/daemon/routes/request_handler.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "storage/base/errno_status.h"
 #include "storage/base/thread.h"
 #include "storage/bucket.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "storage/status_macros.h"
 #include "txn/state/file_hold.h"
 

@@ -1,5 +1,5 @@
 // Stores a pack once in the archive, although the entry of each fork has it as payload. A later
-// entry gets a Splice (services/backup/backup_format.h) in its place.
+// entry gets a Splice (services/backup_directory/backup_format.h) in its place.
 //
 // Pruning keeps the sources of the splices that it sees, and is locked out while a new one is being
 // written. No splice reaches behind a known backup, so that each backup frees the archive before
@@ -18,8 +18,8 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_source.h"
-#include "services/backup/directory_index.h"
-#include "services/backup/entry_stream.h"
+#include "services/backup_directory/directory_index.h"
+#include "services/backup_directory/entry_stream.h"
 
 namespace repotxn::txn::backup {
 

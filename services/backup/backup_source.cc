@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup/backup_format.h"
-#include "services/backup/directory_index.h"
-#include "services/backup/directory_session.h"
-#include "services/backup/history_claims.h"
+#include "services/backup_directory/backup_format.h"
+#include "services/backup_directory/directory_index.h"
+#include "services/backup_directory/directory_session.h"
+#include "services/backup_directory/history_claims.h"
 #include "services/scan/copy_walk.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"

@@ -9,7 +9,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "services/backup/directory.h"
+#include "services/backup_directory/directory.h"
 #include "services/repair/rebuild_mark.h"
 #include "services/scan/repository_inspector.h"
 #include "storage/base/sync.h"
@@ -73,10 +73,10 @@ class BackupSource {
   // asking the sequencer. Any other node returns Lsn::Max().
   wal::Lsn ConfirmClusterEnd() const;
 
-  // Renews the claim of the store's history to `directory` (services/backup/history_claims.h). Only
-  // a command `insists`, which takes the directory from any other store. Without it, `directory`
-  // must be the store's usual one. Returns the history that it yields to. kFailedPrecondition if
-  // the directory is another store's.
+  // Renews the claim of the store's history to `directory`
+  // (services/backup_directory/history_claims.h). Only a command `insists`, which takes the
+  // directory from any other store. Without it, `directory` must be the store's usual one. Returns
+  // the history that it yields to. kFailedPrecondition if the directory is another store's.
   absl::StatusOr<std::optional<StoreId>> ClaimHistory(Directory* directory, bool insists);
 
   // Set by LoadStatus(), before any other thread uses the object.

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup/directory_index.h"
-#include "services/backup/directory_session.h"
-#include "services/backup/history_tree.h"
+#include "services/backup_directory/directory_index.h"
+#include "services/backup_directory/directory_session.h"
+#include "services/backup_directory/history_tree.h"
 #include "services/scan/copy_walk.h"
 #include "storage/status_macros.h"
 

@@ -4,8 +4,8 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_source.h"
-#include "services/backup/directory.h"
 #include "services/backup/own_history.h"
+#include "services/backup_directory/directory.h"
 #include "txn/backup.h"
 
 namespace repotxn::txn::backup {

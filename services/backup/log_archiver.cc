@@ -7,8 +7,8 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "services/backup/directory_index.h"
-#include "services/backup/entry_stream.h"
+#include "services/backup_directory/directory_index.h"
+#include "services/backup_directory/entry_stream.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"

@@ -16,10 +16,10 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup/archived_packs.h"
-#include "services/backup/backup_format.h"
 #include "services/backup/backup_source.h"
-#include "services/backup/directory.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/backup_format.h"
+#include "services/backup_directory/directory.h"
+#include "services/backup_directory/directory_session.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::txn::backup {

@@ -7,7 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "services/scan/copy_walk.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"

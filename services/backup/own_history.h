@@ -13,7 +13,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_source.h"
-#include "services/backup/history_tree.h"
+#include "services/backup_directory/history_tree.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::txn::backup {

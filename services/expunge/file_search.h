@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/backup/directory.h"
+#include "services/backup_directory/directory.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 

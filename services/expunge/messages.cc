@@ -6,8 +6,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "services/backup/backup_format.h"
-#include "services/backup/frame_io.h"
+#include "services/backup_directory/backup_format.h"
+#include "services/backup_directory/frame_io.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::expunge {

@@ -1,8 +1,8 @@
 // What the node that runs an expunge asks of each node, and the answer.
 //
-// Each is a sequence of the records of services/backup/backup_format.h, one for each field, with
-// numbers in decimal. A list is its length and its items. Decoders return kDataLoss for malformed
-// input. Thread-safe (pure functions).
+// Each is a sequence of the records of services/backup_directory/backup_format.h, one for each
+// field, with numbers in decimal. A list is its length and its items. Decoders return kDataLoss for
+// malformed input. Thread-safe (pure functions).
 #ifndef REPOTXN_SERVICES_EXPUNGE_MESSAGES_H_
 #define REPOTXN_SERVICES_EXPUNGE_MESSAGES_H_
 

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "services/expunge/fork_network.h"
 #include "storage/base/guarded_call.h"
 #include "storage/fs/tree_walk.h"

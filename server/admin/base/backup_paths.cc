@@ -9,7 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "storage/bucket.h"
 #include "storage/bucket/bucket_rules.h"
 #include "storage/os/host_paths.h"

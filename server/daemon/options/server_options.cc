@@ -11,7 +11,7 @@
 #include "server/admin/base/backup_paths.h"
 #include "server/daemon/options/config_file.h"
 #include "server/daemon/options/option_table.h"
-#include "services/backup/directory_session.h"
+#include "services/backup_directory/directory_session.h"
 #include "storage/base/clean_text.h"
 #include "storage/bucket.h"
 #include "storage/log.h"

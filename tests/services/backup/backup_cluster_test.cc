@@ -2,7 +2,7 @@
 #include <string>
 
 #include "gtest/gtest.h"
-#include "services/backup/backup_format.h"
+#include "services/backup_directory/backup_format.h"
 #include "tests/services/backup/store_states.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"

@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "services/backup/backup_format.h"
+#include "services/backup_directory/backup_format.h"
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "tests/services/backup/store_states.h"
