@@ -7,7 +7,7 @@
 #include <map>
 #include <random>
 
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 #include "fuzz/scenario/search/mutator.h"
 #include "fuzz/scenario/search/pause_guide.h"
 #include "fuzz/scenario/search/race_features.h"

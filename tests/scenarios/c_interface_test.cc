@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/search/mutator.h"
 #include "fuzz/scenario/vocabulary.h"

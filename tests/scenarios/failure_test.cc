@@ -9,9 +9,9 @@
 #include <string>
 
 #include "absl/strings/str_replace.h"
-#include "fuzz/scenario/disk.h"
-#include "fuzz/scenario/failure_report.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/disk.h"
+#include "fuzz/scenario/run/runner.h"
+#include "fuzz/scenario/shrink/failure_report.h"
 #include "locks/prefix_hash.h"
 #include "storage/base/check.h"
 #include "storage/file_system.h"

@@ -10,11 +10,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "fuzz/scenario/format_generator.h"
-#include "fuzz/scenario/format_twins.h"
-#include "fuzz/scenario/generator.h"
-#include "fuzz/scenario/runner.h"
-#include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/check/format_twins.h"
+#include "fuzz/scenario/run/runner.h"
+#include "fuzz/scenario/run/scenario_git.h"
+#include "fuzz/scenario/search/format_generator.h"
+#include "fuzz/scenario/search/generator.h"
 #include "fuzz/scenario/search/mutator.h"
 #include "fuzz/scenario/store/store_generator.h"
 #include "storage/base/check.h"
@@ -279,7 +279,8 @@ TEST_F(ConflictScenarioTest, RunsAreReproducible) {
 }
 
 TEST_F(ConflictScenarioTest, EveryPublicMethodOfTransactionIsCalled) {
-  const std::string driver = TextOf("fuzz/scenario/client.cc") + TextOf("fuzz/scenario/session.cc");
+  const std::string driver =
+      TextOf("fuzz/scenario/run/client.cc") + TextOf("fuzz/scenario/run/session.cc");
   const std::set<std::string> methods = PublicMethods("txn/transaction.h", "Transaction");
   for (const std::string& method : methods)
     EXPECT_TRUE(Calls(driver, "txn", method)) << "no operation calls Transaction::" << method;
@@ -330,7 +331,7 @@ TEST_F(ConflictScenarioTest, EveryOptionOfATransactionIsSetOrExempt) {
       "checkout", "environment", "input", "output_bytes_max", "settings", "timeout"};
   std::string driver, headers = TextOf("include/repotxn/refs/ref_update.h");
   for (const char* source :
-       {"client.cc", "session.cc", "store/captured_edits.cc", "store/host_calls.cc"})
+       {"run/client.cc", "run/session.cc", "store/captured_edits.cc", "store/host_calls.cc"})
     driver += TextOf(fs::path("fuzz/scenario") / source);
   for (const char* header :
        {"store.h", "transaction.h", "write_snapshot.h", "ref_history.h", "git_operations.h"})

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/disk.h"
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/disk.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "txn/store.h"
 
 namespace repotxn::scenario {

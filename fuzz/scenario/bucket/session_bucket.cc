@@ -1,7 +1,7 @@
 // The steps of a session that use the bucket, or read all packs wherever they are.
-#include "fuzz/scenario/observer.h"
-#include "fuzz/scenario/scheduler.h"
-#include "fuzz/scenario/session.h"
+#include "fuzz/scenario/check/observer.h"
+#include "fuzz/scenario/run/scheduler.h"
+#include "fuzz/scenario/run/session.h"
 #include "fuzz/scenario/store/settings.h"
 #include "services/bucket_cache.h"
 #include "storage/status_macros.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 #include "fuzz/scenario/search/race_shapes.h"
 
 namespace repotxn::scenario {

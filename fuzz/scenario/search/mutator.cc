@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "fuzz/scenario/format_generator.h"
-#include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/search/dice.h"
+#include "fuzz/scenario/search/format_generator.h"
+#include "fuzz/scenario/search/generator.h"
 #include "fuzz/scenario/search/prediction.h"
 #include "fuzz/scenario/search/race_shapes.h"
 #include "fuzz/scenario/search/relation.h"

@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 
 namespace repotxn::scenario {
 

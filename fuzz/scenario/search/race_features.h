@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 
 namespace repotxn::scenario {
 

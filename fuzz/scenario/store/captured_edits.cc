@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "absl/cleanup/cleanup.h"
-#include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/check/observer.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "storage/status_macros.h"

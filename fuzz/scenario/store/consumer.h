@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "txn/store.h"
 
 namespace repotxn::scenario {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "fuzz/scenario/bucket/stored_packs.h"
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "txn/store.h"
 
 namespace repotxn::scenario {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"

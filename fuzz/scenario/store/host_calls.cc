@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "fuzz/scenario/sample_objects.h"
-#include "fuzz/scenario/scheduler.h"
 #include "storage/status_macros.h"
 #include "txn/git_operations.h"
 #include "txn/quota.h"

@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "fuzz/scenario/history.h"
-#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "storage/status_macros.h"
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"

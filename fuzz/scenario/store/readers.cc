@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "fuzz/scenario/check/observer.h"
 #include "fuzz/scenario/model/row_view.h"
-#include "fuzz/scenario/observer.h"
-#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "fuzz/scenario/bucket/pack_check.h"
-#include "fuzz/scenario/disk.h"
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/disk.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "txn/store.h"
 
 namespace repotxn::scenario {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "fuzz/scenario/history.h"
-#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/run/scheduler.h"
 
 namespace repotxn::scenario {
 

@@ -4,9 +4,9 @@
 #include <functional>
 
 #include "absl/strings/str_replace.h"
-#include "fuzz/scenario/inventory_check.h"
-#include "fuzz/scenario/scheduler.h"
-#include "fuzz/scenario/session.h"
+#include "fuzz/scenario/check/inventory_check.h"
+#include "fuzz/scenario/run/scheduler.h"
+#include "fuzz/scenario/run/session.h"
 #include "fuzz/scenario/store/expunge.h"
 #include "txn/ref_history.h"
 

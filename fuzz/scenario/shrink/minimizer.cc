@@ -1,10 +1,10 @@
-#include "fuzz/scenario/minimizer.h"
+#include "fuzz/scenario/shrink/minimizer.h"
 
 #include <optional>
 #include <utility>
 
 #include "absl/time/clock.h"
-#include "fuzz/scenario/child_run.h"
+#include "fuzz/scenario/shrink/child_run.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/rest_check.h"
+#include "fuzz/scenario/check/rest_check.h"
 
 #include <climits>
 #include <filesystem>

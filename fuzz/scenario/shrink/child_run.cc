@@ -1,4 +1,4 @@
-#include "fuzz/scenario/child_run.h"
+#include "fuzz/scenario/shrink/child_run.h"
 
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -15,7 +15,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 #include "tests/support/temp_directory.h"
 
 namespace repotxn::scenario {

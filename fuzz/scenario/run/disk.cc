@@ -1,4 +1,4 @@
-#include "fuzz/scenario/disk.h"
+#include "fuzz/scenario/run/disk.h"
 
 #include <filesystem>
 

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/check/observer.h"
 
 #include <climits>
 
@@ -8,10 +8,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "fuzz/scenario/check/table_observer.h"
 #include "fuzz/scenario/model/row_view.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/store/settings.h"
-#include "fuzz/scenario/table_observer.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
 #include "storage/status_macros.h"

@@ -1,11 +1,11 @@
-#include "fuzz/scenario/session.h"
+#include "fuzz/scenario/run/session.h"
 
 #include <algorithm>
 #include <climits>
 
+#include "fuzz/scenario/run/scenario_git.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "fuzz/scenario/sample_objects.h"
-#include "fuzz/scenario/scenario_git.h"
-#include "fuzz/scenario/scheduler.h"
 #include "locks/verdict.h"
 #include "txn/activity.h"
 

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/format_generator.h"
+#include "fuzz/scenario/search/format_generator.h"
 
 #include <map>
 #include <random>

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/failure_report.h"
+#include "fuzz/scenario/shrink/failure_report.h"
 
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -19,9 +19,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "fuzz/scenario/child_run.h"
-#include "fuzz/scenario/minimizer.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
+#include "fuzz/scenario/shrink/child_run.h"
+#include "fuzz/scenario/shrink/minimizer.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/generator.h"
+#include "fuzz/scenario/search/generator.h"
 
 #include <algorithm>
 #include <map>
@@ -6,8 +6,8 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
-#include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/search/dice.h"
+#include "fuzz/scenario/search/format_generator.h"
 #include "fuzz/scenario/search/prediction.h"
 #include "fuzz/scenario/store/store_generator.h"
 

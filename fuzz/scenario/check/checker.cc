@@ -1,4 +1,4 @@
-#include "fuzz/scenario/checker.h"
+#include "fuzz/scenario/check/checker.h"
 
 #include <algorithm>
 #include <map>
@@ -8,9 +8,9 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "fuzz/scenario/check/state_check.h"
 #include "fuzz/scenario/model/conflict_rules.h"
 #include "fuzz/scenario/sample_objects.h"
-#include "fuzz/scenario/state_check.h"
 #include "fuzz/scenario/store/settings.h"
 
 namespace repotxn::scenario {

@@ -1,13 +1,13 @@
-#include "fuzz/scenario/follower_run.h"
+#include "fuzz/scenario/run/follower_run.h"
 
 #include <array>
 #include <memory>
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "fuzz/scenario/observer.h"
-#include "fuzz/scenario/scheduler.h"
-#include "fuzz/scenario/session.h"
+#include "fuzz/scenario/check/observer.h"
+#include "fuzz/scenario/run/scheduler.h"
+#include "fuzz/scenario/run/session.h"
 #include "services/replica/replica_engine.h"
 #include "storage/status_macros.h"
 #include "tests/support/memory_peer_link.h"

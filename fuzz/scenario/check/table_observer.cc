@@ -1,4 +1,4 @@
-#include "fuzz/scenario/table_observer.h"
+#include "fuzz/scenario/check/table_observer.h"
 
 #include <algorithm>
 #include <cstdint>

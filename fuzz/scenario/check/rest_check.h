@@ -5,7 +5,7 @@
 #include <set>
 
 #include "absl/status/status.h"
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "storage/file_system.h"
 #include "txn/store.h"
 

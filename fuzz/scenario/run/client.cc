@@ -1,12 +1,12 @@
-#include "fuzz/scenario/client.h"
+#include "fuzz/scenario/run/client.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
-#include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/check/observer.h"
+#include "fuzz/scenario/run/scheduler.h"
 #include "fuzz/scenario/sample_objects.h"
-#include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/store/captured_edits.h"
 #include "fuzz/scenario/store/host_calls.h"
 #include "fuzz/scenario/store/object_readers.h"

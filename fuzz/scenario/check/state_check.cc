@@ -1,4 +1,4 @@
-#include "fuzz/scenario/state_check.h"
+#include "fuzz/scenario/check/state_check.h"
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"

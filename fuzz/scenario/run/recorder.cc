@@ -1,4 +1,4 @@
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/recorder.h"
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/inventory_check.h"
+#include "fuzz/scenario/check/inventory_check.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/run/scenario_git.h"
 
 #include "absl/algorithm/container.h"
 #include "refs/ref_backend.h"

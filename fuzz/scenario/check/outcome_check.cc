@@ -1,4 +1,4 @@
-#include "fuzz/scenario/outcome_check.h"
+#include "fuzz/scenario/check/outcome_check.h"
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"

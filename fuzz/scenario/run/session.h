@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "fuzz/scenario/client.h"
-#include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/run/client.h"
+#include "fuzz/scenario/run/recorder.h"
 #include "fuzz/scenario/store/consumer.h"
 #include "fuzz/scenario/store/readers.h"
 #include "fuzz/scenario/store/run_body.h"

@@ -17,9 +17,9 @@
 #include <string>
 #include <vector>
 
+#include "fuzz/scenario/check/outcome_check.h"
 #include "fuzz/scenario/history.h"
 #include "fuzz/scenario/model/model.h"
-#include "fuzz/scenario/outcome_check.h"
 
 namespace repotxn::scenario {
 

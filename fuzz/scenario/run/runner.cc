@@ -1,4 +1,4 @@
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,14 +11,14 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "fuzz/scenario/bucket/pack_check.h"
-#include "fuzz/scenario/checker.h"
-#include "fuzz/scenario/follower_run.h"
-#include "fuzz/scenario/inventory_check.h"
-#include "fuzz/scenario/observer.h"
-#include "fuzz/scenario/rest_check.h"
-#include "fuzz/scenario/scenario_git.h"
-#include "fuzz/scenario/scheduler.h"
-#include "fuzz/scenario/session.h"
+#include "fuzz/scenario/check/checker.h"
+#include "fuzz/scenario/check/inventory_check.h"
+#include "fuzz/scenario/check/observer.h"
+#include "fuzz/scenario/check/rest_check.h"
+#include "fuzz/scenario/run/follower_run.h"
+#include "fuzz/scenario/run/scenario_git.h"
+#include "fuzz/scenario/run/scheduler.h"
+#include "fuzz/scenario/run/session.h"
 #include "fuzz/scenario/store/expunge.h"
 #include "fuzz/scenario/store/run_body.h"
 #include "fuzz/scenario/store/settings.h"

@@ -1,4 +1,4 @@
-#include "fuzz/scenario/format_twins.h"
+#include "fuzz/scenario/check/format_twins.h"
 
 #include <string>
 #include <utility>
@@ -6,8 +6,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "fuzz/scenario/format_generator.h"
-#include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/run/runner.h"
+#include "fuzz/scenario/search/format_generator.h"
 
 namespace repotxn::scenario {
 namespace {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "fuzz/scenario/disk.h"
 #include "fuzz/scenario/history.h"
+#include "fuzz/scenario/run/disk.h"
 #include "fuzz/scenario/store/faults.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "txn/store.h"

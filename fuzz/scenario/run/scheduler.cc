@@ -1,4 +1,4 @@
-#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/run/scheduler.h"
 
 #include <utility>
 
