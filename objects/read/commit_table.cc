@@ -1,12 +1,9 @@
 #include "objects/read/commit_table.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "objects/error_detail.h"
-#include "objects/format/raw_commit.h"
 
 namespace repotxn::objects {
 namespace {
@@ -51,36 +48,42 @@ absl::StatusOr<std::optional<uint32_t>> CommitTable::PlaceOfTip(const ObjectId& 
 
 absl::Status CommitTable::ReadCommit(uint32_t place) {
   const ObjectId oid = At(place).oid;
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           MustExist(LoadContent(*source_, oid, ObjectType::kCommit)));
+  REPOTXN_ASSIGN_OR_RETURN(CommitHeader commit, MustExist(source_->ReadHeader(oid)));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, source_->IsShallow(oid));
-  RawCommit commit;
-  absl::InlinedVector<ObjectId, 2> parents;
-  const absl::Status parsed =
-      ParseRawCommit(content, source_->format(), &commit, [&](const ObjectId& parent) {
-        if (!is_shallow) parents.push_back(parent);
-      });
-  if (!parsed.ok()) return WithDetail(parsed, "oid", oid.ToHex());
-  if (edges_.size() + parents.size() > kReadEdgesMax) {
+  if (is_shallow) commit.parents.clear();
+  if (edges_.size() + commit.parents.size() > kReadEdgesMax) {
     return absl::OutOfRangeError(absl::StrCat("history is too large to search: expected at most ",
                                               kReadEdgesMax, " parent links"));
   }
   const auto first_edge = static_cast<uint32_t>(edges_.size());
-  for (const ObjectId& parent : parents) {
+  for (const ObjectId& parent : commit.parents) {
     edges_.push_back(PlaceOf(parent));
     // A new commit may name one that is gone, and that an old graph still lists.
     if (IsInGraph(edges_.back()))
       REPOTXN_RETURN_IF_ERROR(MustExist(source_->Info(parent)).status());
   }
   nodes_[place - graphed_] = {oid, commit.tree, first_edge, static_cast<uint32_t>(edges_.size()),
-                              commit.WalkTime()};
+                              commit.time};
   return absl::OkStatus();
 }
 
 absl::StatusOr<uint64_t> CommitTable::ReadFarTime(uint32_t place) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           MustExist(LoadContent(*source_, IdAt(place), ObjectType::kCommit)));
-  return WalkTimeOf(content, source_->format());
+  REPOTXN_ASSIGN_OR_RETURN(const CommitHeader commit, MustExist(source_->ReadHeader(IdAt(place))));
+  return commit.time;
+}
+
+absl::Status CommitTable::LoadExisting(uint32_t place) {
+  if (IsInGraph(place)) REPOTXN_RETURN_IF_ERROR(MustExist(source_->Info(IdAt(place))).status());
+  return Load(place);
+}
+
+absl::StatusOr<CommitHeader> CommitTable::HeaderOf(const ObjectId& commit) {
+  const uint32_t place = PlaceOf(commit);
+  REPOTXN_RETURN_IF_ERROR(Load(place));
+  REPOTXN_ASSIGN_OR_RETURN(const uint64_t time, TimeAt(place));
+  CommitHeader header{TreeAt(place), {}, time};
+  for (const uint32_t parent : ParentsAt(place)) header.parents.push_back(IdAt(parent));
+  return header;
 }
 
 CommitTable::Parents CommitTable::ParentsAt(uint32_t place) {

@@ -43,6 +43,7 @@ class CommitTable {
   absl::StatusOr<std::optional<uint32_t>> PlaceOfTip(const ObjectId& tip);
   // It is above every place so far.
   uint32_t size() const { return graphed_ + static_cast<uint32_t>(nodes_.size()); }
+  bool uses_graph() const { return graph_.has_value(); }
   bool IsInGraph(uint32_t place) const { return place < graphed_; }
   ObjectId IdAt(uint32_t place) { return IsInGraph(place) ? graph_->IdAt(place) : At(place).oid; }
 
@@ -51,6 +52,10 @@ class CommitTable {
     if (++loads_ % 1024 == 0) REPOTXN_RETURN_IF_ERROR(source_->CheckLimits());
     return IsInGraph(place) || !At(place).tree.empty() ? absl::OkStatus() : ReadCommit(place);
   }
+  // The same, but kDataLoss if only an old graph still has the commit.
+  absl::Status LoadExisting(uint32_t place);
+  // Loads a commit that the repository is known to have, for a caller that keeps no places.
+  absl::StatusOr<CommitHeader> HeaderOf(const ObjectId& commit);
   // These need a commit that is loaded.
   ObjectId TreeAt(uint32_t place) {
     return IsInGraph(place) ? graph_->TreeAt(place) : At(place).tree;

@@ -14,18 +14,19 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
-namespace {
 
-absl::StatusOr<ObjectId> LoadTreeIdOf(ObjectSource& source, const ObjectId& commit) {
+absl::StatusOr<CommitHeader> ObjectSource::ReadHeader(const ObjectId& commit) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           LoadContent(source, commit, ObjectType::kCommit));
+                           LoadContent(*this, commit, ObjectType::kCommit));
   RawCommit raw;
-  const absl::Status parsed = ParseRawCommit(content, source.format(), &raw, [](const auto&) {});
+  CommitHeader header;
+  const absl::Status parsed = ParseRawCommit(
+      content, format(), &raw, [&](const ObjectId& parent) { header.parents.push_back(parent); });
   if (!parsed.ok()) return WithDetail(parsed, "oid", commit.ToHex());
-  return raw.tree;
+  header.tree = raw.tree;
+  header.time = raw.WalkTime();
+  return header;
 }
-
-}  // namespace
 
 absl::StatusOr<CachedObject> ShareTree(ObjectSource& source, const ObjectId& oid) {
   if (auto cached = source.Peek(oid); cached && cached->type == ObjectType::kTree)
@@ -105,7 +106,8 @@ absl::StatusOr<ObjectId> PeelTo(ObjectSource& source, const ObjectId& oid,
       current = target.oid;
       REPOTXN_ASSIGN_OR_RETURN(info, MustExist(source.Info(current)));
     } else if (info.type == ObjectType::kCommit && type == ObjectType::kTree) {
-      return LoadTreeIdOf(source, current);
+      REPOTXN_ASSIGN_OR_RETURN(const CommitHeader header, source.ReadHeader(current));
+      return header.tree;
     } else {
       return CheckObjectType(current, info.type, *type);
     }

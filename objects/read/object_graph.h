@@ -9,11 +9,13 @@
 #ifndef REPOTXN_OBJECTS_OBJECT_GRAPH_H_
 #define REPOTXN_OBJECTS_OBJECT_GRAPH_H_
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "objects/git_objects.h"
@@ -22,6 +24,13 @@
 namespace repotxn::objects {
 
 class CommitGraph;
+
+// What a walk needs of a commit.
+struct CommitHeader {
+  ObjectId tree;
+  absl::InlinedVector<ObjectId, 2> parents;
+  uint64_t time = 0;  // RawCommit::WalkTime()
+};
 
 class ObjectSource {
  public:
@@ -32,6 +41,8 @@ class ObjectSource {
   virtual absl::StatusOr<ObjectContent> Read(const ObjectId& oid) = 0;
   // What Read() would copy from the cache, if anything.
   virtual std::optional<CachedObject> Peek(const ObjectId& /*oid*/) { return std::nullopt; }
+  // With the parents of a shallow commit too. A source that remembers headers need not read it.
+  virtual absl::StatusOr<CommitHeader> ReadHeader(const ObjectId& commit);
   // Whether history is cut off below this commit.
   virtual absl::StatusOr<bool> IsShallow(const ObjectId& commit) = 0;
   // Null if there is none, or if history is cut off anywhere.

@@ -11,9 +11,9 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/inlined_vector.h"
 #include "absl/status/statusor.h"
 #include "objects/read/bitmapped_packs.h"
+#include "objects/read/object_graph.h"
 #include "protocol/fetch/delta_encoder.h"
 #include "storage/base/sync.h"
 
@@ -24,11 +24,7 @@ namespace repotxn::protocol {
 // but an entry does not mean that a given repository has the commit.
 class CommitMemo {
  public:
-  struct Entry {
-    ObjectId tree;
-    absl::InlinedVector<ObjectId, 2> parents;
-    uint64_t time = 0;
-  };
+  using Entry = objects::CommitHeader;
 
   std::optional<Entry> Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
   void Add(const ObjectId& oid, const Entry& entry) ABSL_LOCKS_EXCLUDED(mutex_);

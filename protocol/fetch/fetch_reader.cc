@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "objects/format/object_hash.h"
-#include "objects/format/raw_commit.h"
 #include "objects/format/whole_zlib.h"
 #include "storage/status_macros.h"
 
@@ -12,7 +11,6 @@ namespace repotxn::protocol {
 namespace {
 
 constexpr int64_t kFetchObjectBytesMax = 4 << 20;
-constexpr int kFetchCommitsWalkedMax = 16384;
 constexpr size_t kVerifiedBytesMax = 8 << 20;
 
 absl::Status CompressEntry(absl::string_view bytes, EntryMemo::Object* entry) {
@@ -27,7 +25,7 @@ absl::Status CompressEntry(absl::string_view bytes, EntryMemo::Object* entry) {
 absl::Status FetchIsLarge() { return absl::OutOfRangeError("the fetch exceeds its budget"); }
 
 absl::Status FetchObjectReader::Prefer(const objects::BitmappedPacks* packs) {
-  REPOTXN_ASSIGN_OR_RETURN(auto reader, packs->OpenReader(*lookup_->file_system()));
+  REPOTXN_ASSIGN_OR_RETURN(auto reader, packs->OpenReader(*lookup().file_system()));
   table_reader_ = std::make_unique<objects::PackTable::Reader>(std::move(reader));
   table_ = &packs->table();
   return absl::OkStatus();
@@ -40,14 +38,14 @@ absl::Status FetchObjectReader::Charge(int64_t bytes) {
 }
 
 absl::StatusOr<objects::ObjectContent> FetchObjectReader::ReadUncharged(const ObjectId& oid) {
-  if (table_ == nullptr) return lookup_->ReadAtMost(oid, kFetchObjectBytesMax);
+  if (table_ == nullptr) return lookup().ReadAtMost(oid, kFetchObjectBytesMax);
   if (const EntryMemo::Pointer whole = entries_->Find({oid, {}})) {
     size_t used = 0;
     if (auto content = objects::InflateWhole(whole->compressed, whole->size, &used))
       return objects::ObjectContent{whole->type, *std::move(content)};
   }
   const std::optional<uint32_t> number = table_->Find(oid.bytes());
-  if (!number) return lookup_->ReadAtMost(oid, kFetchObjectBytesMax);
+  if (!number) return lookup().ReadAtMost(oid, kFetchObjectBytesMax);
   REPOTXN_ASSIGN_OR_RETURN(const auto content, table_reader_->Read(*number, kFetchObjectBytesMax));
   return objects::ObjectContent{table_->TypeOf(*number), *content};
 }
@@ -58,21 +56,16 @@ absl::StatusOr<objects::ObjectContent> FetchObjectReader::Read(const ObjectId& o
   return object;
 }
 
-absl::StatusOr<CommitMemo::Entry> FetchObjectReader::ReadCommit(const ObjectId& oid) {
+absl::StatusOr<objects::CommitHeader> FetchObjectReader::ReadCommit(const ObjectId& oid) {
   if (++commits_read_ > kFetchCommitsWalkedMax) return FetchIsLarge();
-  if (std::optional<CommitMemo::Entry> known = commits_->Find(oid)) return *std::move(known);
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, Read(oid));
-  if (object.type != objects::ObjectType::kCommit)
-    return absl::UnimplementedError("expected a commit");
-  objects::RawCommit raw;
-  CommitMemo::Entry entry;
-  REPOTXN_RETURN_IF_ERROR(
-      objects::ParseRawCommit(object.content, oid.format(), &raw,
-                              [&](const ObjectId& parent) { entry.parents.push_back(parent); }));
-  entry.tree = raw.tree;
-  entry.time = raw.WalkTime();
-  commits_->Add(oid, entry);
-  return entry;
+  return commits_.Run(*this, [&] { return commits_.HeaderOf(oid); });
+}
+
+absl::StatusOr<objects::CommitHeader> FetchObjectReader::ReadHeader(const ObjectId& commit) {
+  if (std::optional<CommitMemo::Entry> known = headers_->Find(commit)) return *std::move(known);
+  absl::StatusOr<objects::CommitHeader> header = LookupSource::ReadHeader(commit);
+  if (header.ok()) headers_->Add(commit, *header);
+  return header;
 }
 
 absl::StatusOr<FetchObjectReader::Content> FetchObjectReader::ReadVerified(const ObjectId& oid) {

@@ -1,14 +1,14 @@
 #include "protocol/fetch/fetch_walk.h"
 
 #include <algorithm>
-#include <functional>
-#include <limits>
 #include <map>
 #include <string>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_map.h"
+#include "objects/read/commit_difference.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -22,11 +22,8 @@ constexpr size_t kFetchNewCommitsMax = 256;
 constexpr size_t kFetchObjectsMax = 2048;
 constexpr int kFetchTreeDepthMax = 128;
 constexpr int kNegotiationStepsMax = 65536;
-
-// With skewed clocks a commit that seems new may yet turn out to be common, so the walk goes on for
-// a few commits that are older than all new ones, and for a bounded number in all.
-constexpr int kOlderCommonCommits = 5;
-constexpr int kTrailingCommonCommitsMax = 256;
+constexpr objects::CommitDifference::Limits kFetchWalkLimits = {
+    .commits_max = kFetchCommitsWalkedMax, .trailing_max = 256, .older_max = 5};
 
 }  // namespace
 
@@ -43,9 +40,9 @@ absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackP
   return FetchIsLarge();
 }
 
-absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
+absl::StatusOr<const FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
   if (const auto it = commits_.find(oid); it != commits_.end()) return &it->second;
-  REPOTXN_ASSIGN_OR_RETURN(CommitMemo::Entry entry, reader_->ReadCommit(oid));
+  REPOTXN_ASSIGN_OR_RETURN(objects::CommitHeader entry, reader_->ReadCommit(oid));
   if (cut_.contains(oid)) entry.parents.clear();
   return &commits_.emplace(oid, Commit{std::move(entry), oid}).first->second;
 }
@@ -54,17 +51,16 @@ absl::Status FetchWalk::AddWants(const std::vector<ObjectId>& ids) {
   if (wants_.size() + ids.size() > kFetchNewCommitsMax) return FetchIsLarge();
   for (const ObjectId& oid : ids) {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, &plan_));
-    REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
-    wants_.push_back(commit);
+    REPOTXN_RETURN_IF_ERROR(Load(peeled).status());
+    wants_.push_back(peeled);
   }
   return absl::OkStatus();
 }
 
 absl::Status FetchWalk::AddHave(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, nullptr));
-  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
-  commit->is_common = true;
-  haves_.push_back(commit);
+  REPOTXN_ASSIGN_OR_RETURN(const Commit* commit, Load(peeled));
+  haves_.push_back(peeled);
   // As in Git, a tag makes the pack smaller but does not end the negotiation.
   if (peeled != oid) return absl::OkStatus();
   oldest_have_ = std::min(oldest_have_, commit->time);
@@ -78,7 +74,9 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
   absl::flat_hash_set<ObjectId> goals;
   const auto is_goal = [&](const ObjectId& oid) { return IsImplied(oid) || goals.contains(oid); };
   // A want that reaches a goal becomes one, so like Git this takes the oldest first.
-  std::vector<const Commit*> wants(wants_.begin(), wants_.end());
+  std::vector<const Commit*> wants;
+  wants.reserve(wants_.size());
+  for (const ObjectId& want : wants_) wants.push_back(&commits_.at(want));
   absl::c_stable_sort(wants, [](const Commit* a, const Commit* b) { return a->time < b->time; });
   for (const Commit* want : wants) {
     // Breadth first, and like Git not beyond the time of the oldest have.
@@ -99,62 +97,24 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
   return true;
 }
 
-int FetchWalk::MarkCommon(Commit* commit) {
-  if (commit->is_common) return 0;
-  if (!commit->is_expanded) {
-    commit->is_common = true;
-    return commit->is_queued ? 1 : 0;
-  }
-  int queued = 0;
-  for (std::vector<Commit*> stack = {commit}; !stack.empty();) {
-    Commit* const next = stack.back();
-    stack.pop_back();
-    if (std::exchange(next->is_common, true)) continue;
-    if (next->is_expanded) {
-      for (const ObjectId& parent : next->parents) stack.push_back(&commits_.at(parent));
-    } else if (next->is_queued) {
-      ++queued;
+absl::Status FetchWalk::FindNewCommits() {
+  REPOTXN_DCHECK(cut_.empty());
+  objects::CommitTable& table = reader_->commits();
+  return table.Run(*reader_, [&]() -> absl::Status {
+    objects::CommitDifference difference(&table, kFetchWalkLimits);
+    REPOTXN_RETURN_IF_ERROR(difference.Want(wants_));
+    REPOTXN_RETURN_IF_ERROR(difference.Have(haves_));
+    std::vector<uint32_t> found;
+    REPOTXN_RETURN_IF_ERROR(difference.Walk([&](uint32_t place) {
+      found.push_back(place);
+      return found.size() > kFetchNewCommitsMax ? FetchIsLarge() : absl::OkStatus();
+    }));
+    new_commits_.clear();
+    for (const uint32_t place : found) {
+      if (difference.IsNew(place)) new_commits_.push_back(table.IdAt(place));
     }
-  }
-  return queued;
-}
-
-absl::StatusOr<size_t> FetchWalk::FindNewCommits() {
-  std::multimap<uint64_t, Commit*, std::greater<>> queue;
-  int queued_new = 0;
-  const auto enqueue = [&](Commit* commit) {
-    if (std::exchange(commit->is_queued, true)) return;
-    queue.emplace(commit->time, commit);
-    if (!commit->is_common) ++queued_new;
-  };
-  absl::c_for_each(wants_, enqueue);
-  absl::c_for_each(haves_, enqueue);
-
-  std::vector<Commit*> found;
-  uint64_t oldest_new = std::numeric_limits<uint64_t>::max();
-  int older = 0;
-  int trailing = 0;
-  while (!queue.empty()) {
-    Commit* const commit = queue.extract(queue.begin()).mapped();
-    if (queued_new == 0) {
-      older = commit->time < oldest_new ? older + 1 : 0;
-      if (older > kOlderCommonCommits || ++trailing > kTrailingCommonCommitsMax) break;
-    } else if (!commit->is_common) {
-      if (found.size() >= kFetchNewCommitsMax) return FetchIsLarge();
-      --queued_new;
-      found.push_back(commit);
-      oldest_new = std::min(oldest_new, commit->time);
-    }
-    for (const ObjectId& oid : commit->parents) {
-      REPOTXN_ASSIGN_OR_RETURN(Commit * parent, Load(oid));
-      if (commit->is_common) queued_new -= MarkCommon(parent);
-      enqueue(parent);
-    }
-    commit->is_expanded = true;
-  }
-  std::erase_if(found, [](const Commit* commit) { return commit->is_common; });
-  new_commits_ = std::move(found);
-  return new_commits_.size();
+    return absl::OkStatus();
+  });
 }
 
 absl::StatusOr<std::vector<PackPlan::Object>> FetchWalk::PlanVersions(const PathVersions& path) {
@@ -223,29 +183,22 @@ absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
   return absl::OkStatus();
 }
 
-std::vector<ObjectId> FetchWalk::Boundary() const {
-  std::vector<ObjectId> ids;
-  ids.reserve(wants_.size() + new_commits_.size());
-  for (const Commit* want : wants_) ids.push_back(want->oid);
-  for (const Commit* commit : new_commits_)
-    ids.insert(ids.end(), commit->parents.begin(), commit->parents.end());
-  std::erase_if(ids, [this](const ObjectId& oid) { return !commits_.at(oid).is_common; });
-  return ids;
-}
-
 absl::StatusOr<PackPlan> FetchWalk::Plan() {
-  for (const Commit* commit : new_commits_) plan_.Add({commit->oid});
+  for (const ObjectId& commit : new_commits_) plan_.Add({commit});
+  // A want or the parent of a new commit is either new itself, or the client has it.
+  for (const ObjectId& want : wants_) {
+    if (!plan_.planned.contains(want)) boundary_.push_back(want);
+  }
   std::vector<PathVersions> level(1);
   for (auto it = new_commits_.rbegin(); it != new_commits_.rend(); ++it) {
-    level[0].wanted.push_back({(*it)->tree});
-    if (!(*it)->parents.empty()) {
-      level[0].wanted.back().in_parent = commits_.at((*it)->parents.front()).tree;
-    }
-    for (const ObjectId& oid : (*it)->parents) {
-      const Commit& parent = commits_.at(oid);
-      if (parent.is_common && plan_.known_to_client.insert(parent.tree).second) {
-        level[0].known.push_back(parent.tree);
-      }
+    REPOTXN_ASSIGN_OR_RETURN(const Commit* commit, Load(*it));
+    level[0].wanted.push_back({commit->tree});
+    for (const ObjectId& oid : commit->parents) {
+      REPOTXN_ASSIGN_OR_RETURN(const Commit* parent, Load(oid));
+      if (oid == commit->parents.front()) level[0].wanted.back().in_parent = parent->tree;
+      if (plan_.planned.contains(oid)) continue;
+      boundary_.push_back(oid);
+      if (plan_.known_to_client.insert(parent->tree).second) level[0].known.push_back(parent->tree);
     }
   }
   // Level by level and files last, so that an object that has moved is more often found known.

@@ -6,8 +6,8 @@
 // commit. Commit times only order the walk; wrong ones cannot make it omit an object.
 //
 // The repository must not be shallow or have grafts. Every call fails with kOutOfRange once the
-// work exceeds a fixed budget, with kUnimplemented for a want or have of an unusual type, and with
-// the errors of ObjectLookup. Not thread-safe.
+// work exceeds a fixed budget, with kFailedPrecondition for a want or have of an unusual type, and
+// with the errors of ObjectLookup and CommitTable. Not thread-safe.
 #ifndef REPOTXN_PROTOCOL_FETCH_WALK_H_
 #define REPOTXN_PROTOCOL_FETCH_WALK_H_
 
@@ -58,7 +58,7 @@ class FetchWalk {
   // The reader must outlive the walk.
   explicit FetchWalk(FetchObjectReader* reader) : reader_(reader) {}
 
-  // Treats these commits as having no parents. Call it first.
+  // Lets the negotiation treat these commits as having no parents. Call it first.
   void CutAt(const std::vector<ObjectId>& commits) { cut_.insert(commits.begin(), commits.end()); }
   // Commits, or tags of commits.
   absl::Status AddWants(const std::vector<ObjectId>& ids);
@@ -68,20 +68,17 @@ class FetchWalk {
   bool IsImplied(const ObjectId& oid) const { return implied_.contains(oid); }
   // Whether negotiation can end, because every want reaches a commit that the client has.
   absl::StatusOr<bool> IsReady();
-  // Call these two once, last and in this order. The first returns the number of commits.
-  absl::StatusOr<size_t> FindNewCommits();
+  // Call these two once, last, in this order and without cuts. The first fills new_commits().
+  absl::Status FindNewCommits();
   absl::StatusOr<PackPlan> Plan();
-  // After those, the commits of the client that are wanted or are parents of new ones.
-  std::vector<ObjectId> Boundary() const;
-  // After those, whether an object of the plan is a commit.
-  bool IsCommit(const ObjectId& oid) const { return commits_.contains(oid); }
+  // From new to old.
+  const std::vector<ObjectId>& new_commits() const { return new_commits_; }
+  // After Plan(), the commits of the client that are wanted or are parents of new ones.
+  const std::vector<ObjectId>& boundary() const { return boundary_; }
 
  private:
-  struct Commit : CommitMemo::Entry {
+  struct Commit : objects::CommitHeader {
     ObjectId oid;
-    bool is_common = false;  // a have reaches it
-    bool is_queued = false;  // now or earlier
-    bool is_expanded = false;
   };
   // The versions of one path: the client's, and the wanted ones from old to new.
   struct PathVersions {
@@ -89,9 +86,7 @@ class FetchWalk {
     std::vector<PackPlan::Object> wanted;
   };
 
-  absl::StatusOr<Commit*> Load(const ObjectId& oid);
-  // Returns how many queued commits it changed.
-  int MarkCommon(Commit* commit);
+  absl::StatusOr<const Commit*> Load(const ObjectId& oid);
   // Returns the versions that it added to the plan.
   absl::StatusOr<std::vector<PackPlan::Object>> PlanVersions(const PathVersions& path);
   absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid);
@@ -101,12 +96,11 @@ class FetchWalk {
 
   FetchObjectReader* const reader_;
   absl::node_hash_map<ObjectId, Commit> commits_;
-  std::vector<Commit*> wants_;
-  std::vector<Commit*> haves_;
+  std::vector<ObjectId> wants_, haves_;  // They are loaded.
   absl::flat_hash_set<ObjectId> cut_, implied_;
   uint64_t oldest_have_ = std::numeric_limits<uint64_t>::max();
-  int negotiation_steps_ = 0;         // Of all calls of IsReady().
-  std::vector<Commit*> new_commits_;  // From new to old.
+  int negotiation_steps_ = 0;  // Of all calls of IsReady().
+  std::vector<ObjectId> new_commits_, boundary_;
   PackPlan plan_;
 };
 

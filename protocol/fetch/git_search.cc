@@ -1,16 +1,14 @@
 #include "protocol/fetch/git_search.h"
 
 #include <algorithm>
-#include <map>
-#include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "objects/format/git_path.h"
-#include "objects/git_objects.h"
-#include "storage/base/check.h"
+#include "objects/read/commit_difference.h"
+#include "protocol/fetch/fetch_reader.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -18,43 +16,34 @@ namespace {
 // Stock Git would have packed more objects than this by itself, and would not search them again.
 constexpr int64_t kUnsearchedInCloneMax = 50'000;
 // A fetch that needs a longer walk gets Git's ordinary options.
-constexpr size_t kJudgedCommitsMax = 4096;
+constexpr objects::CommitDifference::Limits kJudgedLimits = {.commits_max = 4096,
+                                                             .trailing_max = 0};
 
 // Whether `is_unsearched` holds for each commit that the wants reach and the haves do not. False if
 // it cannot tell. Wrong commit times can only turn the answer into false.
 bool HoldsForNewCommits(const FetchRequest& request, objects::ObjectLookup& lookup,
                         absl::FunctionRef<bool(const ObjectId&)> is_unsearched) {
-  absl::flat_hash_set<ObjectId> met, wanted;  // The wanted ones are still in the queue.
-  std::multimap<int64_t, std::pair<ObjectId, std::vector<ObjectId>>, std::greater<>> queue;
-  const auto meet = [&](const ObjectId& oid, bool is_wanted) {
-    if (!is_wanted) wanted.erase(oid);
-    if (!met.insert(oid).second) return true;
-    if (met.size() > kJudgedCommitsMax) return false;
-    const auto object = lookup.ReadListed(oid);
-    if (!object.ok() || object->type != objects::ObjectType::kCommit) return !is_wanted;
-    auto commit = objects::ParseCommit(object->content, lookup.format());
-    if (!commit.ok()) return false;
-    if (is_wanted) wanted.insert(oid);
-    queue.emplace(commit->committer.time, std::pair(oid, std::move(commit->parents)));
-    return true;
-  };
-  for (const ObjectId& have : request.haves) {
-    if (!meet(have, /*is_wanted=*/false)) return false;
-  }
+  std::vector<ObjectId> haves = request.haves, wants;
+  std::erase_if(haves, [&](const ObjectId& have) {
+    return !lookup.Locate(have).ok() ||
+           lookup.Type(have).value_or(objects::ObjectType::kBlob) != objects::ObjectType::kCommit;
+  });
   for (const ObjectId& want : request.wants) {
     const auto peeled = lookup.Peel(want);
-    if (!peeled.ok() || !meet(peeled->oid, /*is_wanted=*/true)) return false;
+    if (!peeled.ok()) return false;
+    wants.push_back(peeled->oid);
   }
-  while (!wanted.empty()) {
-    REPOTXN_DCHECK(!queue.empty());
-    const auto [oid, parents] = std::move(queue.extract(queue.begin()).mapped());
-    const bool is_wanted = wanted.erase(oid) > 0;
-    if (is_wanted && !is_unsearched(oid)) return false;
-    for (const ObjectId& parent : parents) {
-      if (!meet(parent, is_wanted)) return false;
-    }
-  }
-  return true;
+  LookupSource source(&lookup);
+  objects::CommitTable table;
+  const auto walk = [&]() -> absl::Status {
+    objects::CommitDifference difference(&table, kJudgedLimits);
+    REPOTXN_RETURN_IF_ERROR(difference.Have(haves));
+    REPOTXN_RETURN_IF_ERROR(difference.Want(wants));
+    return difference.Walk([&](uint32_t place) {
+      return is_unsearched(table.IdAt(place)) ? absl::OkStatus() : absl::CancelledError();
+    });
+  };
+  return table.Run(source, walk).ok();
 }
 
 }  // namespace

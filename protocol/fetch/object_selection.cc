@@ -89,7 +89,7 @@ absl::Status ObjectSelection::ReachContents(const ObjectId& oid, const ObjectId&
 absl::Status ObjectSelection::ReachHistory(const std::vector<ObjectId>& tips) {
   // The newest commit goes first, so that a bitmap ends the side branches before they are walked.
   std::priority_queue<std::pair<uint64_t, ObjectId>> queue;
-  absl::flat_hash_map<ObjectId, CommitMemo::Entry> commits;
+  absl::flat_hash_map<ObjectId, objects::CommitHeader> commits;
   const auto enqueue = [&](const ObjectId& oid) -> absl::Status {
     if (commits.contains(oid) || IsReached(oid)) return absl::OkStatus();
     const std::optional<uint32_t> number = NumberOf(oid);
@@ -105,7 +105,7 @@ absl::Status ObjectSelection::ReachHistory(const std::vector<ObjectId>& tips) {
     const ObjectId oid = queue.top().second;
     queue.pop();
     if (!Reach({oid})) continue;
-    const CommitMemo::Entry commit = commits.at(oid);
+    const objects::CommitHeader commit = commits.at(oid);
     const bool is_root = commit.parents.empty() || cut_.contains(oid);
     trees.emplace_back(commit.tree, is_root ? ObjectId() : commit.parents.front());
     if (is_root) continue;
@@ -144,7 +144,7 @@ absl::StatusOr<ShallowUpdate> FindShallowUpdate(FetchObjectReader& reader,
         if (!cut.contains(oid)) update.shallow.push_back(oid);
         continue;
       }
-      REPOTXN_ASSIGN_OR_RETURN(const CommitMemo::Entry commit, reader.ReadCommit(oid));
+      REPOTXN_ASSIGN_OR_RETURN(const objects::CommitHeader commit, reader.ReadCommit(oid));
       level.insert(level.end(), commit.parents.begin(), commit.parents.end());
       if (!cut.contains(oid)) continue;
       update.unshallow.push_back(oid);

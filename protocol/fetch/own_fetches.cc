@@ -130,18 +130,16 @@ size_t BytesOfFiles(const WholeFiles& files) {
 // client is unlikely to have those. A wrong guess only makes the response larger.
 absl::Status DropJustPushed(objects::ObjectLookup& lookup, const FetchWalk& walk,
                             const PackPlan& plan, WholeFiles* files) {
-  const std::vector<ObjectId> boundary = walk.Boundary();
   absl::flat_hash_set<std::string> pushed;
-  for (const PackPlan::Object& object : plan.objects) {
-    if (!walk.IsCommit(object.oid)) continue;
-    const auto place = lookup.Locate(object.oid);
+  for (const ObjectId& commit : walk.new_commits()) {
+    const auto place = lookup.Locate(commit);
     if (!place.ok() || place->first == nullptr) return place.status();
     const objects::PackIndex& index = place->first->index();
     const auto is_held = [&](const ObjectId& oid) {
       return index.Find(oid).value_or(0).has_value();
     };
     // A pushed object brings at most one delta base along. Any other pack has older history too.
-    if (index.count() <= 2 * std::ssize(plan.objects) && absl::c_none_of(boundary, is_held))
+    if (index.count() <= 2 * std::ssize(plan.objects) && absl::c_none_of(walk.boundary(), is_held))
       pushed.insert(place->first->file().name());
   }
   if (pushed.empty()) return absl::OkStatus();
@@ -236,8 +234,8 @@ absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
   if (!agreed.has_pack) return agreed.head;
   if (is_streamed) return FetchIsLarge();
 
-  REPOTXN_ASSIGN_OR_RETURN(const size_t commits, walk.FindNewCommits());
-  const bool is_long = commits > kComparedCommitsMax;
+  REPOTXN_RETURN_IF_ERROR(walk.FindNewCommits());
+  const bool is_long = walk.new_commits().size() > kComparedCommitsMax;
   if (is_long && bitmaps_.Get(DemandOf(fetch)).packs != nullptr) return FetchIsLarge();
   const absl::Cleanup charge = [&, begun = storage::MonotonicNow()] {
     if (is_long) Charge(fetch, storage::MonotonicNow() - begun);
@@ -272,7 +270,7 @@ absl::StatusOr<std::string> OwnFetches::AnswerExactly(
     REPOTXN_RETURN_IF_ERROR(reader.Prefer(packs.get()));
   } else {
     // Like Git without a bitmap, this looks no further back than the boundary.
-    request.haves = request.shallows = walk.Boundary();
+    request.haves = request.shallows = walk.boundary();
   }
   REPOTXN_ASSIGN_OR_RETURN(const PackPlan plan, Select(fetch, request, reader, packs.get(),
                                                        /*shallows=*/{}, /*finds_versions=*/true));

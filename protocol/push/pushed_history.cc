@@ -18,6 +18,8 @@ namespace {
 
 // The largest commit or tag that a push may bring.
 constexpr int64_t kPushedCommitBytesMax = 256 << 20;
+// How many commits the walk of the refs goes on after their times say that it is over.
+constexpr int kCommitsPastTheEnd = 100;
 
 // The caller's argument names an object that does not exist.
 absl::Status MissingFromPush(const absl::Status& status) {
@@ -85,14 +87,14 @@ absl::StatusOr<bool> PushedHistory::Has(const ObjectId& commit) {
   return true;
 }
 
-absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(NewCommitWalk::Refs which) {
+absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(Refs which) {
   const RepositoryId id = context_.pushed->repository.value_or(RepositoryId());
   std::vector<ObjectId> values;
   if (reader_ == nullptr) {
     for (const auto& [name, value] : context_.pushed->first_refs) {
       if (value.is_object()) values.push_back(value.oid());
     }
-  } else if (which == NewCommitWalk::Refs::kLikely) {
+  } else if (which == Refs::kLikely) {
     // The old values in the commands are only the client's claim.
     std::vector<refs::RefName> names = {refs::RefName::Head()};
     for (const PushCommand& command : context_.request->commands) {
@@ -139,7 +141,30 @@ absl::StatusOr<std::vector<ObjectId>> PushedHistory::NewCommits(absl::Span<const
     REPOTXN_RETURN_IF_ERROR(MissingFromPush(peeled.status()));
     if (peeled->type == objects::ObjectType::kCommit) commits.push_back(peeled->oid);
   }
-  return walk_.From(commits);
+  auto listed = commits_.Run(*this, [&] { return ListNew(commits); });
+  if (!listed.ok()) difference_.reset();
+  return listed;
+}
+
+absl::StatusOr<std::vector<ObjectId>> PushedHistory::ListNew(absl::Span<const ObjectId> commits) {
+  if (!difference_ || difference_->is_outdated()) {
+    difference_.emplace(&commits_,
+                        objects::CommitDifference::Limits{.older_max = kCommitsPastTheEnd});
+    had_refs_ = Refs::kNone;
+  }
+  // A commit that the repository does not have is new. One that it has may be new too, because it
+  // may be borrowed, or left over from a refused ref. Only for those are the refs walked.
+  REPOTXN_RETURN_IF_ERROR(
+      difference_->Want(commits, [this](const ObjectId& oid) { return Has(oid); }));
+  for (const Refs which : {Refs::kLikely, Refs::kAll}) {
+    if (difference_->is_in_doubt() && had_refs_ < which) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, Tips(which));
+      REPOTXN_RETURN_IF_ERROR(difference_->Have(tips));
+      had_refs_ = which;
+    }
+    REPOTXN_RETURN_IF_ERROR(difference_->Walk([](uint32_t) { return absl::OkStatus(); }));
+  }
+  return difference_->ListParentsFirst(commits);
 }
 
 }  // namespace repotxn::protocol

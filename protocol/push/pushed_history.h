@@ -7,6 +7,7 @@
 #ifndef REPOTXN_PROTOCOL_PUSH_PUSHED_HISTORY_H_
 #define REPOTXN_PROTOCOL_PUSH_PUSHED_HISTORY_H_
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -17,10 +18,10 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "objects/read/ancestry.h"
+#include "objects/read/commit_difference.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
-#include "protocol/push/new_commit_walk.h"
 #include "protocol/push/push_request.h"
 #include "protocol/push/pushed_objects.h"
 #include "txn/activity.h"
@@ -28,7 +29,7 @@
 
 namespace repotxn::protocol {
 
-class PushedHistory final : private objects::ObjectSource, private NewCommitWalk::Repository {
+class PushedHistory final : private objects::ObjectSource {
  public:
   struct Context {
     txn::Store* store = nullptr;
@@ -48,10 +49,14 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   //
   // Whether `descendant` is or reaches `ancestor`. kFailedPrecondition if one is no commit.
   absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant);
-  // The commits that `tips` reach and no ref of the repository does, parents first.
+  // The commits that `tips` reach and no ref of the repository does, parents first. Wrong
+  // commit times can add old ones. Later calls reuse the work.
   absl::StatusOr<std::vector<ObjectId>> NewCommits(absl::Span<const ObjectId> tips);
 
  private:
+  // Most pushes build on HEAD or on the refs that they update, so those are tried first.
+  enum class Refs : uint8_t { kNone, kLikely, kAll };
+
   explicit PushedHistory(Context context) : context_(std::move(context)) {}
   absl::Status OpenRepository();
 
@@ -66,8 +71,11 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   }
   absl::Status CheckLimits() override { return context_.check(); }
 
-  absl::StatusOr<bool> Has(const ObjectId& commit) override;
-  absl::StatusOr<std::vector<ObjectId>> Tips(NewCommitWalk::Refs which) override;
+  // Whether the repository had the commit before the push.
+  absl::StatusOr<bool> Has(const ObjectId& commit);
+  // The commits that refs lead to. Ask only after Has() was true.
+  absl::StatusOr<std::vector<ObjectId>> Tips(Refs which);
+  absl::StatusOr<std::vector<ObjectId>> ListNew(absl::Span<const ObjectId> commits);
 
   const Context context_;
   std::unique_ptr<txn::Transaction> reader_;        // Null for a new repository.
@@ -76,7 +84,9 @@ class PushedHistory final : private objects::ObjectSource, private NewCommitWalk
   objects::ShallowCommits shallow_;
   bool has_listed_packs_ = false;
   objects::Ancestry ancestry_;
-  NewCommitWalk walk_{this, this};
+  objects::CommitTable commits_;
+  std::optional<objects::CommitDifference> difference_;
+  Refs had_refs_ = Refs::kNone;  // Those that `difference_` was given.
   std::optional<std::stop_callback<std::function<void()>>> on_abort_;
 };
 
