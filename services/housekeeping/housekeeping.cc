@@ -1,9 +1,11 @@
 #include "services/housekeeping/housekeeping.h"
 
 #include <algorithm>
+#include <array>
 #include <string>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "objects/format/commit_graph.h"
@@ -17,7 +19,6 @@
 #include "services/housekeeping/repository_sizes.h"
 #include "services/housekeeping/round_lists.h"
 #include "services/housekeeping/task_choice.h"
-#include "storage/base/thread.h"
 #include "storage/log.h"
 #include "storage/os/heap.h"
 #include "storage/status_macros.h"
@@ -43,8 +44,6 @@ constexpr absl::Duration kFloodIndexesPauseMax = absl::Minutes(10);
 constexpr int64_t kFloodIndexedBytesMax = 128 << 20;
 // The relief workers step in when the packs for so many merges wait.
 constexpr int64_t kMergesPerPile = 4;
-// A worker that has only one flooded repository to tend rests this long, because fewer and larger merges cost less.
-constexpr absl::Duration kFloodMergeRest = absl::Milliseconds(250);
 // If the packs of a merge all came within this time, the indexes wait as long, so that they cover the rest of a short burst.
 constexpr absl::Duration kBurstIndexesRest = absl::Seconds(1);
 // A repack learns only after its walk that it cannot fit, so it then rests so many times as long as that took.
@@ -52,14 +51,8 @@ constexpr int kRefusedRepackRest = 50;
 // A shorter task leaves little freed memory behind.
 constexpr absl::Duration kLargeTaskTime = absl::Seconds(1);
 
-size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
-
 bool HasPile(const RepositoryState& repository, const HousekeepingRules& rules) {
   return repository.packs_added() >= std::min<int64_t>(kMergesPerPile * rules.packs_added_max, PackPressure::kPacksWaitingMin);
-}
-
-bool NeedsAttention(const TaskStatus& task) {
-  return task.is_needed() || task.is_running || (task.last && !task.last->is_success());
 }
 
 }  // namespace
@@ -73,64 +66,25 @@ Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline*
       ref_packer_(ref_packer),
       history_(history),
       rules_(RulesOf(root->options())),
-      jobs_(*transactions->stager()->pack_jobs()) {
+      jobs_(*transactions->stager()->pack_jobs()),
+      workers_(root, {std::bind_front(&Housekeeper::NextSlice, this), std::bind_front(&Housekeeper::TendInBackground, this),
+                      std::bind_front(&Housekeeper::Relieve, this)}) {
   // The founder has lost its bitmap, so the pool needs one soon. The delay lets the entry become visible.
-  state_->set_on_network_founded([this](const RepositoryId& pool) {
-    const absl::Duration due = root_->clock()->Monotonic() + absl::Seconds(1);
-    const storage::MutexLock lock(&mutex_);
-    if (workers_.empty()) return;
-    postponed_[pool] = due;
-    wake_.Signal();
-  });
+  state_->set_on_network_founded([this](const RepositoryId& pool) { workers_.AddAt(pool, root_->clock()->Monotonic() + absl::Seconds(1)); });
 }
 
 void Housekeeper::Start() {
-  const StoreOptions& options = root_->options();
-  const bool has_rounds = options.housekeeping_interval > absl::ZeroDuration();
-  if (!has_rounds && options.packs_added_max == 0) return;
-  const storage::MutexLock lock(&mutex_);
-  next_round_ = has_rounds ? root_->clock()->Monotonic() + options.housekeeping_interval : absl::InfiniteDuration();
-  if (has_rounds) {
+  if (const absl::Duration interval = root_->options().housekeeping_interval; interval > absl::ZeroDuration()) {
     // From the wall clock, so that frequent restarts do not visit the same slice again and again.
-    const int64_t round = (root_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
+    const int64_t round = (root_->clock()->Now() - absl::UnixEpoch()) / interval;
     next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
   }
-  for (int i = 0; i < options.housekeeping_concurrency; ++i) {
-    storage::StartupThreads::Require(storage::AddThread(&workers_, [this] { WorkerLoop(); }));
-  }
-  if (options.packs_added_max == 0) return;
-  for (const PackJob::Scope scope : {PackJob::Scope::kSmallPacks, PackJob::Scope::kFreePacks}) {
-    storage::StartupThreads::Require(storage::AddThread(&workers_, [this, scope] { ReliefLoop(scope); }));
-  }
-}
-
-void Housekeeper::Stop() {
-  std::vector<std::thread> workers;
-  {
-    const storage::MutexLock lock(&mutex_);
-    stop_ = true;
-    wake_.SignalAll();
-    wake_relief_.SignalAll();
-    workers.swap(workers_);
-  }
-  stop_source_.request_stop();
-  for (std::thread& worker : workers) worker.join();
-}
-
-void Housekeeper::Pause(bool is_paused) {
-  const storage::MutexLock lock(&mutex_);
-  is_paused_ = is_paused;
-  wake_relief_.SignalAll();
-  wake_.SignalAll();
+  workers_.Start();
 }
 
 void Housekeeper::NotePackAdded(const RepositoryState& repository) {
   if (rules_.packs_added_max == 0 || repository.packs_added() < rules_.packs_added_max) return;
-  const storage::MutexLock lock(&mutex_);
-  Queue(repository.id());
-  if (workers_.empty() || !HasPile(repository, rules_) || std::ranges::find(piles_, repository.id()) != piles_.end()) return;
-  piles_.push_back(repository.id());
-  wake_relief_.SignalAll();
+  workers_.Add(repository.id(), HasPile(repository, rules_));
 }
 
 void Housekeeper::NoteRead(RepositoryState* repository) {
@@ -139,15 +93,7 @@ void Housekeeper::NoteRead(RepositoryState* repository) {
   const auto packs = ListPacks(*state_, repository->id());
   if (!packs.ok()) return;
   repository->NotePacksCounted();
-  if (static_cast<int64_t>(packs->size()) < PacksMax(rules_)) return;
-  const storage::MutexLock lock(&mutex_);
-  Queue(repository->id());
-}
-
-void Housekeeper::Queue(const RepositoryId& id) {
-  if (!queued_.insert(id).second) return;
-  queue_.push_back(id);
-  wake_.Signal();
+  if (static_cast<int64_t>(packs->size()) >= PacksMax(rules_)) workers_.Add(repository->id(), /*has_pile=*/false);
 }
 
 bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) {
@@ -157,17 +103,17 @@ bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const 
   // Other repositories should not wait with this one.
   absl::Duration until = jobs_.HasLongJob(id) ? now + kIndexesPause : now;
   const bool is_for_filters = task == HousekeepingTask::kIndexes && LacksOnlyFilters(id, sizes);
-  const storage::MutexLock lock(&mutex_);
   if (task == HousekeepingTask::kMergePacks) {
     const absl::Duration age = wall - sizes.oldest_unindexed_pack;
+    const storage::MutexLock lock(&mutex_);
     absl::Duration& rest = histories_[id].indexes_rest_until;
     // A longer burst must not put them off again and again.
     if (age > absl::ZeroDuration() && age < kBurstIndexesRest && rest + kIndexesPause <= now) rest = now + kBurstIndexesRest;
     return false;
   }
-  if (task == HousekeepingTask::kRepack) until = std::max(until, histories_[id].repack_rests_until);
+  const History history = HistoryOf(id);
+  if (task == HousekeepingTask::kRepack) until = std::max(until, history.repack_rests_until);
   if (task == HousekeepingTask::kIndexes) {
-    const History& history = histories_[id];
     until = std::max(until, history.indexes_rest_until);
     if (is_for_filters) until = std::max(until, history.filters.rests_until());
     if (sizes.pack_bytes > kFloodIndexedBytesMax && !history.are_indexes_urgent) {
@@ -176,174 +122,83 @@ bool Housekeeper::Postpone(const RepositoryId& id, HousekeepingTask task, const 
     }
   }
   if (until <= now) return false;
-  postponed_[id] = until;
+  workers_.AddAt(id, until);
   return true;
 }
 
-absl::Duration Housekeeper::QueuePostponed(absl::Duration now) {
-  absl::Duration next = absl::InfiniteDuration();
-  for (auto each = postponed_.begin(); each != postponed_.end();) {
-    if (each->second > now) {
-      next = std::min(next, each->second);
-      ++each;
-      continue;
-    }
-    Queue(each->first);
-    postponed_.erase(each++);
-  }
-  return next;
+void Housekeeper::TendInBackground(const RepositoryId& id) {
+  const absl::Status status = Tend(id, /*is_background=*/true);
+  if (!status.ok()) storage::LogWarning(absl::StrCat("housekeeping of repository ", id.ToHex(), " failed: ", status.message()));
 }
 
-bool Housekeeper::TakeQueued(RepositoryId* id) {
-  auto found = queue_.begin();
-  while (found != queue_.end() && busy_.contains(*found)) ++found;
-  if (found == queue_.end()) return false;
-  *id = *found;
-  queue_.erase(found);
-  queued_.erase(*id);
-  busy_.insert(*id);
-  return true;
-}
-
-bool Housekeeper::AwaitWork(RepositoryId* id, bool* is_round) {
-  const storage::MutexLock lock(&mutex_);
-  while (!stop_) {
-    const absl::Duration now = root_->clock()->Monotonic();
-    *is_round = !is_paused_ && next_round_ <= now;
-    if (*is_round) {
-      next_round_ = now + root_->options().housekeeping_interval;
-      return true;
-    }
-    const absl::Duration left = std::min(next_round_, QueuePostponed(now)) - now;
-    if (!is_paused_ && TakeQueued(id)) return true;
-    if (is_paused_ || left == absl::InfiniteDuration()) {
-      wake_.Wait(&mutex_);
-    } else {
-      wake_.WaitFor(&mutex_, left);
-    }
-  }
-  return false;
-}
-
-void Housekeeper::WorkerLoop() {
-  Work work;
-  work.is_background = true;
-  work.run.cancellation = stop_source_.get_token();
-  RepositoryId id;
-  bool is_round = false;
-  while (AwaitWork(&id, &is_round)) {
-    if (is_round) {
-      const auto all = NextSlice();
-      if (!all.ok()) {
-        storage::LogWarning(
-            absl::StrCat("housekeeping cannot list repositories: ", all.status().message()));
-      }
-      const storage::MutexLock lock(&mutex_);
-      if (all.ok()) {
-        for (const RepositoryId& each : *all) Queue(each);
-      }
-      wake_.SignalAll();
-      continue;
-    }
-    if (const absl::Status status = Tend(id, work); !status.ok()) {
-      storage::LogWarning(absl::StrCat("housekeeping of repository ", id.ToHex(), " failed: ", status.message()));
-    }
-    const storage::MutexLock lock(&mutex_);
-    if (!stop_ && queue_.size() == 1 && queue_.front() == id) wake_.WaitFor(&mutex_, kFloodMergeRest);
-    busy_.erase(id);
-    // It may have been queued again, for another worker.
-    wake_.SignalAll();
-  }
-}
-
-bool Housekeeper::AwaitPile(RepositoryId* id) {
-  const storage::MutexLock lock(&mutex_);
-  while (!stop_ && (is_paused_ || piles_.empty())) wake_relief_.Wait(&mutex_);
-  if (stop_) return false;
-  *id = piles_.front();
-  piles_.pop_front();
-  return true;
-}
-
-void Housekeeper::ReliefLoop(PackJob::Scope scope) {
-  Work work;
-  work.is_background = true;
-  work.run.cancellation = stop_source_.get_token();
-  for (RepositoryId id; AwaitPile(&id);) {
-    if (!GoesOn(work)) continue;
-    TaskResult result;
-    result.task = HousekeepingTask::kMergePacks;
-    const auto repository = Open(id);
-    const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, result.task);
-    if (!repository.ok() || !packs.ok() || !HasPile(**repository, rules_)) continue;
-    // The repository is also queued for a worker, which repeats and reports a merge that fails.
-    DoTask(repository->get(), work.run, {scope, /*is_background=*/true}, &result);
-    const storage::MutexLock lock(&mutex_);
-    ++results_[IndexOf(result.task)][static_cast<size_t>(result.outcome())];
-    if ((*repository)->CheckNotPurged().ok()) NoteRewrite(**repository, result);
-  }
-}
-
-absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> all, ListWholeRound(*state_));
-  // And those that are remembered and gone: who looks at them forgets them.
-  const absl::flat_hash_set<RepositoryId> listed(all.begin(), all.end());
-  const storage::MutexLock lock(&mutex_);
-  for (const auto& [id, record] : records_) {
-    if (!listed.contains(id)) all.push_back(id);
-  }
-  return all;
-}
-
-absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
-  uint8_t byte = 0;
+void Housekeeper::Relieve(const RepositoryId& id, PackJob::Scope scope) {
+  if (!GoesOn(/*is_background=*/true)) return;
+  TaskResult result;
+  result.task = HousekeepingTask::kMergePacks;
+  const auto repository = Open(id);
+  const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, result.task);
+  if (!repository.ok() || !packs.ok() || !HasPile(**repository, rules_)) return;
+  // The repository is also queued for a worker, which repeats and reports a merge that fails.
+  DoTask(repository->get(), {.cancellation = stop_source_.get_token()}, {scope, /*is_background=*/true}, &result);
   {
     const storage::MutexLock lock(&mutex_);
-    byte = next_slice_;
+    if ((*repository)->CheckNotPurged().ok()) NoteRewrite(**repository, result);
   }
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> slice, ListSlice(*state_, &byte));
-  const storage::MutexLock lock(&mutex_);
+  records_.Count(result);
+}
+
+std::vector<RepositoryId> Housekeeper::NextSlice() {
+  uint8_t byte = next_slice_;
+  absl::StatusOr<std::vector<RepositoryId>> slice = ListSlice(*state_, &byte);
+  if (!slice.ok()) {
+    storage::LogWarning(absl::StrCat("housekeeping cannot list repositories: ", slice.status().message()));
+    return {};
+  }
   next_slice_ = byte;
-  for (const auto& [id, record] : records_) {
-    if (std::any_of(record.tasks.begin(), record.tasks.end(), NeedsAttention)) slice.push_back(id);
-  }
-  return slice;
+  for (const RepositoryHousekeeping& repository : records_.NeedingAttention()) slice->push_back(repository.id);
+  return *std::move(slice);
 }
 
 absl::Status Housekeeper::RunRound() {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> all, AllRepositories());
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> all, ListWholeRound(*state_));
+  // And those that are remembered and gone: who looks at them forgets them.
+  const absl::flat_hash_set<RepositoryId> listed(all.begin(), all.end());
+  for (const RepositoryId& id : records_.Ids()) {
+    if (!listed.contains(id)) all.push_back(id);
+  }
   absl::Status first_failure;
-  for (const RepositoryId& id : all) first_failure.Update(Tend(id, Work{}));
+  for (const RepositoryId& id : all) first_failure.Update(Tend(id, /*is_background=*/false));
   return first_failure;
 }
 
-bool Housekeeper::GoesOn(const Work& work) const {
+bool Housekeeper::GoesOn(bool is_background) const {
   if (!root_->CheckNotClosed().ok() || !pipeline_->refusal().ok()) return false;
-  if (!work.is_background) return true;
+  if (!is_background) return true;
   if (before_task_) before_task_();
-  const storage::MutexLock lock(&mutex_);
-  return !stop_ && !is_paused_;
+  return !workers_.is_paused_or_stopped();
 }
 
-absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
+absl::Status Housekeeper::Tend(const RepositoryId& id, bool is_background) {
+  HousekeepingRun run;
+  if (is_background) run.cancellation = stop_source_.get_token();
   absl::Status first_failure;
   std::array<bool, kHousekeepingTasks> was_run{};
   // What one task did may make another needed.
   for (bool is_changed = true; is_changed;) {
     is_changed = false;
-    if (!GoesOn(work)) return first_failure;
+    if (!GoesOn(is_background)) return first_failure;
     const absl::StatusOr<HousekeepingPlan> plan = Plan(id);
     if (absl::IsNotFound(plan.status())) return first_failure;  // deleted meanwhile
     REPOTXN_RETURN_IF_ERROR(plan.status());
     for (const TaskNeed& need : plan->needs) {
       if (was_run[IndexOf(need.task)]) continue;
-      if (!GoesOn(work)) return first_failure;
+      if (!GoesOn(is_background)) return first_failure;
       was_run[IndexOf(need.task)] = true;
       if (need.task == HousekeepingTask::kPackRefs && CanLooseRefsWait(id, plan->sizes)) continue;
-      if (work.is_background && Postpone(id, need.task, plan->sizes)) continue;
+      if (is_background && Postpone(id, need.task, plan->sizes)) continue;
       const absl::StatusOr<FileHold> packs = HoldIfCached(*state_, id, need.task);
       if (IsEvicted(packs.status())) continue;
-      const TaskResult result = RunTask(id, need.task, work.run, work.is_background);
+      const TaskResult result = RunTask(id, need.task, run, is_background);
       if (result.outcome() == TaskOutcome::kFailed && !absl::IsNotFound(result.status)) {
         first_failure.Update(result.status);
       }
@@ -361,11 +216,7 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
   if (!row || row->is_removed()) return RepositoryNotFound(id);
-  absl::Time indexed_at = absl::InfinitePast();
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (const auto known = histories_.find(id); known != histories_.end()) indexed_at = known->second.indexed_at;
-  }
+  const absl::Time indexed_at = HistoryOf(id).indexed_at;
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
                                                                          row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
@@ -394,9 +245,7 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
     sizes.packs_added = closed->packs_added;
     changed = closed->changed;
   }
-  const storage::MutexLock lock(&mutex_);
-  const auto found = histories_.find(id);
-  const History record = found == histories_.end() ? History{} : found->second;
+  const History record = HistoryOf(id);
   sizes.packs_added += record.packs_owed;
   sizes.repacked_at = record.repacked_at;
   sizes.has_lent = record.has_lent;
@@ -418,13 +267,9 @@ bool Housekeeper::CanLooseRefsWait(const RepositoryId& id, const RepositorySizes
 
 bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {
   if (sizes.lacks_path_filters || sizes.has_foreign_graph || root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
-  {
-    const storage::MutexLock lock(&mutex_);
-    const auto found = histories_.find(id);
-    const History history = found == histories_.end() ? History{} : found->second;
-    const int64_t packs = history.packs_merged_since_indexes + sizes.packs_since_indexes;
-    if (history.are_indexes_urgent || packs >= kMergesPerIndexUpdate * rules_.packs_added_max) return false;
-  }
+  const History history = HistoryOf(id);
+  const int64_t left_out = history.packs_merged_since_indexes + sizes.packs_since_indexes;
+  if (history.are_indexes_urgent || left_out >= kMergesPerIndexUpdate * rules_.packs_added_max) return false;
   const auto state = Open(id);
   const auto packs = ListPacks(*state_, id);
   if (!state.ok() || !packs.ok()) return false;
@@ -454,15 +299,7 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
     if (IsEvicted(HoldIfCached(*state_, id, need.task).status())) return true;
     return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
   });
-  const storage::MutexLock lock(&mutex_);
-  if (plan.needs.empty() && !records_.contains(id)) return plan;
-  std::array<TaskStatus, kHousekeepingTasks>& tasks = UseRecord(id).tasks;
-  std::array<std::string, kHousekeepingTasks> reasons;
-  for (const TaskNeed& need : plan.needs) reasons[IndexOf(need.task)] = need.reason;
-  for (size_t i = 0; i < kHousekeepingTasks; ++i) {
-    tasks[i].needed_since = reasons[i].empty() ? absl::InfiniteFuture() : std::min(tasks[i].needed_since, now);
-    tasks[i].reason = std::move(reasons[i]);
-  }
+  records_.NoteNeeds(id, plan.needs, now);
   return plan;
 }
 
@@ -525,23 +362,6 @@ storage::WaitLimit Housekeeper::LimitOf(const HousekeepingRun& run) const {
   return {root_->clock(), run.deadline, run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token()};
 }
 
-absl::Status Housekeeper::MarkRunning(const RepositoryId& id, HousekeepingTask task, const storage::WaitLimit& limit,
-                                      bool is_background) {
-  const storage::CancellationWaker waker(limit, &mutex_, &task_ended_);
-  const storage::MutexLock lock(&mutex_);
-  while (true) {
-    Record& record = UseRecord(id);
-    bool& runs_in_background = record.runs_in_background[IndexOf(task)];
-    if (!std::exchange(record.tasks[IndexOf(task)].is_running, true)) {
-      runs_in_background = is_background;
-      return absl::OkStatus();
-    }
-    if (is_background || !runs_in_background) return absl::AbortedError("this task is already running for the repository");
-    REPOTXN_RETURN_IF_ERROR(limit.Check());
-    storage::WaitWithin(limit, &task_ended_, &mutex_);
-  }
-}
-
 TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background) {
   TaskResult result;
   result.task = task;
@@ -554,7 +374,7 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     if (absl::IsNotFound(result.status)) Forget(id);
     return result;
   }
-  result.status = MarkRunning(id, task, LimitOf(run), is_background);
+  result.status = records_.MarkRunning(id, task, LimitOf(run), is_background);
   if (!result.status.ok()) return result;
   // Before the look: what changes from here on counts for the next time.
   const wal::Lsn seen = (*state)->changed_lsn();
@@ -563,18 +383,25 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   const PackJob::Scope scope = is_partial ? PackJob::Scope::kFreePacksAndLooseObjects : PackJob::Scope::kAllPacks;
   DoTask(state->get(), run, {scope, is_background}, &result);
   result.duration = root_->clock()->Monotonic() - begun;
-  NoteResult(**state, seen, packs_seen, result);
+  if ((*state)->CheckNotPurged().ok()) {
+    // The history comes first, because whoever waits for the task to end plans with it next.
+    const FilterRetries filters = NoteResult(**state, seen, packs_seen, result, is_background);
+    const bool leaves_filters = task == HousekeepingTask::kIndexes && result.is_success() && filters.are_missing();
+    records_.NoteEnd(id, result, leaves_filters);
+    if (leaves_filters) workers_.AddAt(id, filters.rests_until());
+  }
   // The record may have been made again after the purge, and somebody may be waiting for it.
   if (!(*state)->CheckNotPurged().ok()) Forget(id);
   return result;
 }
 
-bool Housekeeper::IsFlooded(const RepositoryId& id) const {
-  const absl::Duration now = root_->clock()->Monotonic();
+Housekeeper::History Housekeeper::HistoryOf(const RepositoryId& id) const {
   const storage::MutexLock lock(&mutex_);
-  const auto history = histories_.find(id);
-  return history != histories_.end() && now < history->second.flooded_until;
+  const auto found = histories_.find(id);
+  return found == histories_.end() ? History{} : found->second;
 }
+
+bool Housekeeper::IsFlooded(const RepositoryId& id) const { return root_->clock()->Monotonic() < HistoryOf(id).flooded_until; }
 
 void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Terms terms, TaskResult* result) {
   if (result->task == HousekeepingTask::kMergePacks && before_merge_) before_merge_(*repository);
@@ -596,11 +423,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   }
   // An error costs only the bitmap of a member, until its next repack.
   if (result->task == HousekeepingTask::kRepack) terms.whole_history_bytes_max = RoomForWholeHistory(*transactions_, id).value_or(0);
-  if (result->task == HousekeepingTask::kIndexes) {
-    const absl::Duration now = root_->clock()->Monotonic();
-    const storage::MutexLock lock(&mutex_);
-    terms.filters = histories_[id].filters.TermsAt(now, terms.is_background);
-  }
+  if (result->task == HousekeepingTask::kIndexes) terms.filters = HistoryOf(id).filters.TermsAt(root_->clock()->Monotonic(), terms.is_background);
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
@@ -646,23 +469,11 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   if (put_off.ok()) FollowUpRepack(*state_, *transactions_, repository, terms, limit, result);
 }
 
-void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen,
-                             const TaskResult& result) {
+FilterRetries Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen,
+                                      const TaskResult& result, bool is_background) {
   const storage::MutexLock lock(&mutex_);
-  if (!repository.CheckNotPurged().ok()) return;
   const absl::Duration now = root_->clock()->Monotonic();
   History& record = histories_[repository.id()];
-  Record& shown = UseRecord(repository.id());
-  TaskStatus& task = shown.tasks[IndexOf(result.task)];
-  task.is_running = false;
-  task_ended_.SignalAll();
-  task.last = result;
-  const absl::Time needed_since = task.needed_since;
-  if (result.is_success()) {
-    task.needed_since = absl::InfiniteFuture();
-    task.reason.clear();
-  }
-  ++results_[IndexOf(result.task)][static_cast<size_t>(result.outcome())];
   switch (result.task) {
     case HousekeepingTask::kPackRefs: break;
     case HousekeepingTask::kRepack:
@@ -687,15 +498,10 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       record.packs_rewritten_since_indexes = false;
       record.packs_merged_since_indexes = 0;
       record.are_indexes_urgent = false;
-      record.filters.NoteRun(now, shown.runs_in_background[IndexOf(result.task)], result.indexes.missing_path_filters);
-      if (!record.filters.are_missing()) break;
-      task.needed_since = std::min(needed_since, result.started_at);
-      task.reason = "the commit-graph lacks changed-path filters";
-      if (workers_.empty()) break;
-      postponed_[repository.id()] = record.filters.rests_until();
-      wake_.Signal();
+      record.filters.NoteRun(now, is_background, result.indexes.missing_path_filters);
       break;
   }
+  return record.filters;
 }
 
 void Housekeeper::NoteRewrite(const RepositoryState& repository, const TaskResult& result) {
@@ -711,81 +517,29 @@ void Housekeeper::NoteRewrite(const RepositoryState& repository, const TaskResul
 }
 
 void Housekeeper::Forget(const RepositoryId& id) {
+  records_.Forget(id);
   const storage::MutexLock lock(&mutex_);
   histories_.erase(id);
-  const auto found = records_.find(id);
-  if (found == records_.end()) return;
-  recent_.erase(found->second.last_use);
-  records_.erase(found);
-  task_ended_.SignalAll();
-}
-
-Housekeeper::Record& Housekeeper::UseRecord(const RepositoryId& id) {
-  Record& record = records_[id];
-  recent_.erase(record.last_use);
-  record.last_use = recent_.empty() ? 1 : recent_.rbegin()->first + 1;
-  recent_.emplace(record.last_use, id);
-  if (recent_.size() > kRecentRecords) {
-    const auto oldest = records_.find(recent_.begin()->second);
-    recent_.erase(recent_.begin());
-    oldest->second.last_use = 0;
-    // One that stays becomes recent again when its tasks change.
-    const auto& tasks = oldest->second.tasks;
-    if (std::none_of(tasks.begin(), tasks.end(), NeedsAttention)) records_.erase(oldest);
-  }
-  return record;
-}
-
-RepositoryHousekeeping Housekeeper::StatusOf(const RepositoryId& id) const {
-  RepositoryHousekeeping status;
-  status.id = id;
-  const storage::MutexLock lock(&mutex_);
-  const auto found = records_.find(id);
-  if (found != records_.end()) status.tasks = found->second.tasks;
-  return status;
 }
 
 HousekeepingOverview Housekeeper::Overview() {
   HousekeepingOverview overview;
-  {
-    const storage::MutexLock lock(&mutex_);
-    overview.is_paused = is_paused_;
-    for (const auto& [id, record] : records_) {
-      if (!std::any_of(record.tasks.begin(), record.tasks.end(), NeedsAttention)) continue;
-      overview.repositories.push_back({id, "", record.tasks});
-    }
-  }
+  overview.is_paused = workers_.is_paused();
+  std::vector<RepositoryHousekeeping> recorded = records_.NeedingAttention();
   const ScopedSnapshot snapshot(state_->registry());
-  std::vector<RepositoryHousekeeping> live;
-  for (RepositoryHousekeeping& repository : overview.repositories) {
+  for (RepositoryHousekeeping& repository : recorded) {
     absl::StatusOr<RepositoryInfo> row = state_->Describe(repository.id, snapshot.lsn());
     if (!row.ok()) continue;  // deleted; a round forgets it
     repository.path = std::move(row->path);
-    live.push_back(std::move(repository));
+    overview.repositories.push_back(std::move(repository));
   }
-  std::sort(live.begin(), live.end(), [](const auto& a, const auto& b) { return a.path < b.path; });
-  overview.repositories = std::move(live);
+  std::ranges::sort(overview.repositories, {}, &RepositoryHousekeeping::path);
   return overview;
 }
 
 void Housekeeper::AddTo(StoreMetrics* metrics) const {
-  const absl::Time now = root_->clock()->Now();
-  const storage::MutexLock lock(&mutex_);
-  metrics->housekeeping_results = results_;
-  metrics->housekeeping_is_paused = is_paused_;
-  metrics->pack_merges = results_[IndexOf(HousekeepingTask::kMergePacks)][static_cast<size_t>(TaskOutcome::kDone)];
-  absl::Time oldest = now;
-  for (const auto& [id, record] : records_) {
-    bool is_waiting = false;
-    for (const TaskStatus& task : record.tasks) {
-      is_waiting = is_waiting || task.is_needed();
-      // Some filters can never be computed, and their age must not hide that of a real backlog.
-      const bool has_run = task.last && task.last->is_success() && task.last->indexes.missing_path_filters > 0;
-      if (!has_run) oldest = std::min(oldest, task.needed_since);
-    }
-    if (is_waiting) ++metrics->repositories_needing_housekeeping;
-  }
-  metrics->housekeeping_oldest_need = now - oldest;
+  records_.AddTo(metrics, root_->clock()->Now());
+  metrics->housekeeping_is_paused = workers_.is_paused();
 }
 
 }  // namespace repotxn::txn

@@ -1,14 +1,10 @@
 // Keeps the repositories of a store in order: looks what each needs (txn/housekeeping_plan.h) and does it, each task as a
 // transaction or two like any other, so that it never holds a push back. Private to txn/.
 //
-// Workers of its own (StoreOptions::housekeeping_concurrency) do it in the background: for a repository to which many packs
-// were added at once, and for all of them every housekeeping_interval, those first that came first. A worker does one task
-// after another; two never work on one repository. Others may ask for tasks at any time, beside the workers and one another:
-// only the same task of the same repository is not done twice at once. A caller waits for a worker; otherwise the second gets
-// kAborted.
-//
-// Two relief workers merge the packs that pile up while those are busy. One of them takes only small packs, so it is never
-// away for long. All tasks reserve their packs (txn/commit/pack_jobs.h).
+// Workers of its own (housekeeping_workers.h) do it in the background: for a repository to which many packs were added at once,
+// and for all of them every housekeeping_interval. A worker does one task after another. Others may ask for tasks at any time,
+// beside the workers and one another: only the same task of the same repository is not done twice at once (task_records.h).
+// All tasks reserve their packs (txn/commit/pack_jobs.h).
 //
 // In a large store a periodic round takes only a slice of the repositories, by id, and those known to need something.
 //
@@ -22,23 +18,21 @@
 #ifndef REPOTXN_TXN_HOUSEKEEPING_H_
 #define REPOTXN_TXN_HOUSEKEEPING_H_
 
-#include <array>
+#include <atomic>
 #include <cstdint>
-#include <deque>
 #include <functional>
-#include <map>
 #include <memory>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "services/housekeeping/filter_retries.h"
+#include "services/housekeeping/housekeeping_workers.h"
+#include "services/housekeeping/task_records.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
 #include "storage/wait_limit.h"
@@ -55,15 +49,11 @@ class HistoryTable;
 class CommitPipeline;
 class CommittedState;
 class RefPacker;
-class StoreRoot;
 class TransactionManager;
-struct StoreMetrics;
 
 class Housekeeper {
  public:
   static constexpr absl::Duration kIndexesPause = absl::Seconds(10);
-  // The last results are kept for so many recently handled repositories, and for all that need attention.
-  static constexpr size_t kRecentRecords = 1024;
 
   // The arguments must outlive it.
   Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline, TransactionManager* transactions,
@@ -72,7 +62,7 @@ class Housekeeper {
   // The workers. Stop() calls off what is under way, with its Git children, and begins nothing more; so it does with tasks that
   // others have asked for, unless they can call them off themselves. May be called again.
   void Start() ABSL_LOCKS_EXCLUDED(mutex_);
-  void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Stop() { workers_.Stop(stop_source_); }
 
   // A pack was added: asks for a merge when it is time.
   void NotePackAdded(const RepositoryState& repository) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -88,10 +78,10 @@ class Housekeeper {
       ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Without the path.
-  RepositoryHousekeeping StatusOf(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  RepositoryHousekeeping StatusOf(const RepositoryId& id) const { return records_.StatusOf(id); }
   HousekeepingOverview Overview() ABSL_LOCKS_EXCLUDED(mutex_);
   // While paused no worker begins a task.
-  void Pause(bool is_paused) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Pause(bool is_paused) { workers_.Pause(is_paused); }
   // A worker calls `callback` before each task, and it may call Pause(). Set it before Start().
   void set_before_task(std::function<void()> callback) { before_task_ = std::move(callback); }
   // `callback` runs before each merge of packs, on the merging thread. Set it before Start().
@@ -101,12 +91,6 @@ class Housekeeper {
   void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  // What callers are told of a repository.
-  struct Record {
-    std::array<TaskStatus, kHousekeepingTasks> tasks;
-    std::array<bool, kHousekeepingTasks> runs_in_background = {};
-    uint64_t last_use = 0;  // zero: not in recent_
-  };
   // What planning needs and the directory does not show. Without it tasks would be repeated.
   struct History {
     // Packs added before a merge that did not succeed.
@@ -123,31 +107,16 @@ class Housekeeper {
     absl::Duration flooded_until = -absl::InfiniteDuration();       // monotonic
     FilterRetries filters;
   };
-  // Who works: whether it goes on after a task, and how it can be called off.
-  struct Work {
-    bool is_background = false;
-    HousekeepingRun run;
-  };
 
-  void WorkerLoop() ABSL_LOCKS_EXCLUDED(mutex_);
-  void ReliefLoop(PackJob::Scope scope) ABSL_LOCKS_EXCLUDED(mutex_);
-  // False: it is time to stop.
-  bool AwaitPile(RepositoryId* id) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Waits until there is something to do. False: it is time to stop. With `*is_round` all repositories are to be queued,
-  // else `*id`, which is busy then.
-  bool AwaitWork(RepositoryId* id, bool* is_round) ABSL_LOCKS_EXCLUDED(mutex_);
-  bool TakeQueued(RepositoryId* id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Queue(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whether the background has to do the task later; then the repository is queued again at that time.
   bool Postpone(const RepositoryId& id, HousekeepingTask task, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Queues those that were postponed until now; when the next one is due.
-  absl::Duration QueuePostponed(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<std::vector<RepositoryId>> AllRepositories() ABSL_LOCKS_EXCLUDED(mutex_);
-  // The repositories of the next periodic round.
-  absl::StatusOr<std::vector<RepositoryId>> NextSlice() ABSL_LOCKS_EXCLUDED(mutex_);
+  // What the workers call. The slice has the repositories of the next periodic round.
+  std::vector<RepositoryId> NextSlice();
+  void TendInBackground(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Relieve(const RepositoryId& id, PackJob::Scope scope) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  bool GoesOn(const Work& work) const ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::Status Tend(const RepositoryId& id, const Work& work) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool GoesOn(bool is_background) const;
+  absl::Status Tend(const RepositoryId& id, bool is_background) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::shared_ptr<RepositoryState>> Open(const RepositoryId& id);
   absl::StatusOr<RepositorySizes> Measure(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the loose refs are too few for a rewrite of packed-refs, and have not waited for long.
@@ -159,16 +128,14 @@ class Housekeeper {
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run, bool is_background = false)
       ABSL_LOCKS_EXCLUDED(mutex_);
   storage::WaitLimit LimitOf(const HousekeepingRun& run) const;
-  absl::Status MarkRunning(const RepositoryId& id, HousekeepingTask task, const storage::WaitLimit& limit, bool is_background)
-      ABSL_LOCKS_EXCLUDED(mutex_);
   void DoTask(RepositoryState* repository, const HousekeepingRun& run, PackJob::Terms terms, TaskResult* result)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
+  // Returns the state of the filters afterwards.
+  FilterRetries NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result, bool is_background)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteRewrite(const RepositoryState& repository, const TaskResult& result) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool IsFlooded(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Makes the record if there is none, and may free others.
-  Record& UseRecord(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  History HistoryOf(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   StoreRoot* const root_;
   CommittedState* const state_;
@@ -183,23 +150,10 @@ class Housekeeper {
   std::function<void()> before_task_;
   std::function<void(RepositoryState&)> before_merge_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::CondVar wake_;
-  storage::CondVar wake_relief_;
-  storage::CondVar task_ended_;
-  std::deque<RepositoryId> piles_ ABSL_GUARDED_BY(mutex_);  // for the relief workers
-  bool stop_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<std::thread> workers_ ABSL_GUARDED_BY(mutex_);
-  bool is_paused_ ABSL_GUARDED_BY(mutex_) = false;
-  absl::Duration next_round_ ABSL_GUARDED_BY(mutex_);  // monotonic
-  std::deque<RepositoryId> queue_ ABSL_GUARDED_BY(mutex_);
-  absl::flat_hash_set<RepositoryId> queued_ ABSL_GUARDED_BY(mutex_);  // those in queue_
-  absl::flat_hash_set<RepositoryId> busy_ ABSL_GUARDED_BY(mutex_);    // those of workers
-  absl::flat_hash_map<RepositoryId, absl::Duration> postponed_ ABSL_GUARDED_BY(mutex_);  // until when, monotonic
-  std::map<RepositoryId, Record> records_ ABSL_GUARDED_BY(mutex_);
-  std::map<uint64_t, RepositoryId> recent_ ABSL_GUARDED_BY(mutex_);  // by Record::last_use
   absl::flat_hash_map<RepositoryId, History> histories_ ABSL_GUARDED_BY(mutex_);
-  uint8_t next_slice_ ABSL_GUARDED_BY(mutex_) = 0;  // first byte of its first id
-  std::array<std::array<int64_t, kTaskOutcomes>, kHousekeepingTasks> results_ ABSL_GUARDED_BY(mutex_) = {};
+  std::atomic<uint8_t> next_slice_ = 0;  // first byte of its first id
+  TaskRecords records_;
+  HousekeepingWorkers workers_;
 };
 
 }  // namespace repotxn::txn

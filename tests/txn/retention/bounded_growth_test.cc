@@ -6,7 +6,7 @@
 
 #include "locks/check_result.h"
 #include "locks/verdict.h"
-#include "services/housekeeping/housekeeping.h"
+#include "services/housekeeping/task_records.h"
 #include "services/repair/reconcile_scan.h"
 #include "tests/runner/labels.h"
 #include "tests/support/fault_file_system.h"
@@ -242,7 +242,7 @@ TEST(BoundedGrowthTest, ALargeStoreIsReconciledInStepsAndKeepsFewRecords) {
   ASSERT_THAT(world.OpenOn(&fs, options), IsOk());
   txn::Store& store = world.store();
   std::vector<txn::RepositoryPath> paths;
-  for (size_t n = 0; n <= txn::Housekeeper::kRecentRecords; ++n) {
+  for (size_t n = 0; n <= txn::TaskRecords::kRecentRecords; ++n) {
     const auto creation = world.Begin();
     ASSERT_TRUE(
         creation->CreateRepository(paths.emplace_back(Path(absl::StrCat("r", n))), {}).ok());
