@@ -27,7 +27,7 @@
 // A new file is verified and synced before it is renamed into place. A crash leaves some files
 // repaired and the others for the next scrub.
 //
-// Thread-safe. The arguments must outlive it.
+// Thread-safe. The parts must outlive it.
 #ifndef REPOTXN_TXN_PEER_REPAIR_H_
 #define REPOTXN_TXN_PEER_REPAIR_H_
 
@@ -39,7 +39,6 @@
 #include "services/repair/repair_source.h"
 #include "services/replica/replica_engine.h"
 #include "services/scan/repository_inspector.h"
-#include "storage/clock.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/state/publisher.h"
 #include "txn/state/store_root.h"
@@ -49,9 +48,18 @@ namespace repotxn::txn {
 
 class PeerRepair {
  public:
-  PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
-             SnapshotMaker* snapshots, Publisher* publisher, ReplicaEngine* replica,
-             wal::PeerLink* link, InventoryKeeper* keeper);
+  struct Parts {
+    StoreRoot* root;
+    RepositoryInspector* inspector;
+    SnapshotRegistry* registry;
+    SnapshotMaker* snapshots;
+    Publisher* publisher;
+    ReplicaEngine* replica;
+    wal::PeerLink* link;
+    InventoryKeeper* keeper;
+  };
+  explicit PeerRepair(const Parts& parts)
+      : parts_(parts), source_(parts.root, parts.inspector, parts.replica, parts.link) {}
 
   struct Result {
     std::vector<std::string> repaired;
@@ -66,53 +74,10 @@ class PeerRepair {
   absl::Status CatchUpWithLog() { return source_.CatchUpWithLog(); }
 
  private:
-  struct PeerListing;
-  struct Attempt;
-
   absl::Status CompareAndRepair(const RepositoryId& id, const std::vector<FileDamage>& damage,
                                 const objects::ReadPacer& pacer, Result* result);
-  absl::StatusOr<PeerListing> AskForListing(const wal::NodeName& node, const Attempt& attempt);
-  absl::Status RepairObjectFiles(const Attempt& attempt, const std::vector<FileDamage>& damage,
-                                 Result* result);
-  absl::StatusOr<std::vector<std::string>> FindMissingObjectFiles(const Attempt& attempt,
-                                                                  bool is_damaged);
-  absl::Status RestoreObjectFile(const Attempt& attempt, const std::string& name);
-  // Repairs the refs and the ordinary files that the inventory describes, and takes them out of the
-  // listings, so that no vote can overrule it.
-  absl::Status RepairByInventory(Attempt* attempt, Result* result);
-  // Returns whether the file needed it.
-  absl::StatusOr<bool> RestoreItem(const Attempt& attempt, const std::string& name);
-  absl::Status RestoreRefs(const Attempt& attempt, Result* result);
-  // Replaces the refs by `content`, which a peer had at some time since the attempt began, and the
-  // changes since then. Returns false, with nothing changed, if they `must_match` the inventory
-  // and do not.
-  absl::StatusOr<bool> InstallRefs(const Attempt& attempt, absl::string_view content,
-                                   bool must_match);
-  absl::Status RepairPlainFiles(const Attempt& attempt, Result* result);
-  absl::Status RepairDirectories(const Attempt& attempt, bool is_damaged);
-  absl::Status ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
-                                 std::vector<std::string> names);
-  // Links the named files of the repository into lost-found/, durably.
-  absl::Status KeepFiles(const Attempt& attempt, const std::vector<std::string>& names);
-  // kAborted if a commit has changed the plain files since the attempt began.
-  absl::Status CheckUnchanged(const Attempt& attempt);
-  // Writes a verified, synced copy of the peer's file to `to`.
-  absl::Status Fetch(const Attempt& attempt, const PeerListing& peer, const std::string& name,
-                     const storage::StorePath& to);
-  // The peer's refs as they are now, and the same verified against its listing.
-  absl::StatusOr<std::string> FetchNewestRefs(const Attempt& attempt, const PeerListing& peer);
-  absl::StatusOr<std::string> FetchRefs(const Attempt& attempt, const PeerListing& peer);
 
-  const StoreRoot* const root_;
-  storage::FileSystem* const fs_;
-  storage::Clock* const clock_;
-  RepositoryInspector* const inspector_;
-  SnapshotRegistry* const registry_;
-  SnapshotMaker* const snapshots_;
-  Publisher* const publisher_;
-  ReplicaEngine* const replica_;
-  wal::PeerLink* const link_;
-  InventoryKeeper* const keeper_;
+  const Parts parts_;
   std::atomic<uint64_t> attempts_{0};
   RepairSource source_;
 };
