@@ -11,7 +11,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/marker_sync.h"
+#include "txn/packs/marker_sync.h"
 
 namespace repotxn::txn::cache {
 namespace {

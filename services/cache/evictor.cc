@@ -10,7 +10,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/marker_sync.h"
+#include "txn/packs/marker_sync.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::txn::cache {

@@ -7,7 +7,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
-#include "txn/state/evictable_file_system.h"
+#include "txn/packs/evictable_file_system.h"
 #include "txn/state/stored_level.h"
 
 namespace repotxn::txn::cache {

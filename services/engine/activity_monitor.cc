@@ -21,7 +21,7 @@
 #include "txn/retention/log_holds.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 #include "wal/format/format_level.h"
 
 namespace repotxn::txn {

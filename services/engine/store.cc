@@ -20,7 +20,7 @@
 #include "txn/format/damage.h"
 #include "txn/retention/log_holds.h"
 #include "txn/stored_objects.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {

@@ -24,7 +24,7 @@
 #include "txn/state/open_checks.h"
 #include "txn/state/recent_outcomes.h"
 #include "txn/state/usability.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 #include "wal/format/entry_codec.h"
 #include "wal/log/payload_journal.h"
 

@@ -21,7 +21,7 @@
 #include "services/backup_directory/frame_io.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
-#include "txn/state/pack_gate.h"
+#include "txn/packs/pack_gate.h"
 
 namespace repotxn::txn::expunge {
 namespace {

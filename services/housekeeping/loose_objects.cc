@@ -13,7 +13,7 @@
 #include "objects/read/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 

@@ -30,7 +30,7 @@
 #include "txn/staging/delta_records.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {

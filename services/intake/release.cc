@@ -13,7 +13,7 @@
 #include "txn/retention/purger.h"
 #include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

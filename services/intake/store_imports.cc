@@ -36,7 +36,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/manifest_codec.h"
 

@@ -25,7 +25,7 @@
 #include "txn/format/layout.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {

@@ -32,7 +32,7 @@
 #include "txn/format/store_file.h"
 #include "txn/format/transaction_id.h"
 #include "txn/retention/consumer_table.h"
-#include "txn/state/evictable_file_system.h"
+#include "txn/packs/evictable_file_system.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
 #include "wal/log/positions.h"

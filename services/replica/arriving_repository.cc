@@ -13,7 +13,7 @@
 #include "txn/apply/copy_view.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
-#include "txn/state/evictable_file_system.h"
+#include "txn/packs/evictable_file_system.h"
 #include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {

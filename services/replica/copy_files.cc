@@ -25,7 +25,7 @@
 #include "txn/apply/set_aside.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
-#include "txn/state/evictable_file_system.h"
+#include "txn/packs/evictable_file_system.h"
 
 namespace repotxn::txn {
 namespace {

@@ -23,7 +23,7 @@
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/format/damage.h"
-#include "txn/state/pack_gate.h"
+#include "txn/packs/pack_gate.h"
 
 namespace repotxn::txn {
 namespace {

@@ -10,7 +10,7 @@
 #include "refs/ref_inspection.h"
 #include "services/scan/damage_scan.h"
 #include "storage/status_macros.h"
-#include "txn/state/pack_gate.h"
+#include "txn/packs/pack_gate.h"
 
 namespace repotxn::txn {
 namespace {

@@ -9,7 +9,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/format/layout.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 

@@ -21,8 +21,8 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/layout.h"
-#include "txn/state/leftovers.h"
-#include "txn/state/pack_gate.h"
+#include "txn/disk/leftovers.h"
+#include "txn/packs/pack_gate.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 

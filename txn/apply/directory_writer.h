@@ -16,7 +16,7 @@
 #include "absl/strings/string_view.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 

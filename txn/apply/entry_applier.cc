@@ -28,7 +28,7 @@
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
 #include "txn/state/file_hold.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::txn {

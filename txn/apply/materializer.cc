@@ -21,7 +21,7 @@
 #include "txn/apply/replayed_packs.h"
 #include "txn/format/layout.h"
 #include "txn/repository_path.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {

@@ -31,7 +31,7 @@
 #include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/apply/transaction_payload.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"

@@ -10,7 +10,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

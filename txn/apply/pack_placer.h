@@ -1,5 +1,5 @@
 // Decides whether the pack of a durable entry goes to the disk or waits in memory
-// (txn/waiting/waiting_packs.h), and puts it there. Private to txn/.
+// (txn/packs/pack_keeper.h), and puts it there. Private to txn/.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_APPLY_PACK_PLACER_H_
@@ -13,7 +13,7 @@
 #include "txn/apply/payload_manager.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 

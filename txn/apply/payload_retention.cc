@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/container/flat_hash_map.h"
-#include "txn/state/hold_rules.h"
+#include "txn/packs/hold_rules.h"
 #include "wal/format/manifest_codec.h"
 
 namespace repotxn::txn {

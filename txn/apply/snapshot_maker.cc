@@ -17,7 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

@@ -20,7 +20,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
@@ -39,7 +39,7 @@ class TransactionPayload {
   absl::StatusOr<wal::PayloadFile> AddPackFile(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether so many more bytes can travel in the entry.
   bool FitsInEntry(int64_t bytes) ABSL_LOCKS_EXCLUDED(mutex_);
-  // AddPackFile() for a pack that will wait in memory. It writes nothing, and keeps `claim` (txn/waiting/waiting_packs.h).
+  // AddPackFile() for a pack that will wait in memory. It writes nothing, and keeps `claim` (txn/packs/pack_keeper.h).
   absl::StatusOr<wal::PayloadFile> AddWaitingFile(absl::string_view content, std::shared_ptr<const void> claim)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Null unless `file` was added so.

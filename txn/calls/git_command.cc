@@ -14,7 +14,7 @@
 #include "txn/calls/stream_wait.h"
 #include "txn/git_operations.h"
 #include "txn/staging/written_packs.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

@@ -30,7 +30,7 @@
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

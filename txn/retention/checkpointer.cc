@@ -11,7 +11,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/retention/log_holds.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 #include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {

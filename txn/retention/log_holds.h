@@ -10,7 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
-#include "txn/state/hold_rules.h"
+#include "txn/packs/hold_rules.h"
 #include "wal/log/positions.h"
 
 namespace repotxn::txn {

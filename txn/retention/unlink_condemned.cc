@@ -17,7 +17,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {

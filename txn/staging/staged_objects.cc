@@ -25,7 +25,7 @@
 #include "txn/apply/private_files.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/file_hold.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {

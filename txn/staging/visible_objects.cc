@@ -19,7 +19,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
 #include "txn/state/usability.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {

@@ -21,7 +21,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

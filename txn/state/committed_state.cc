@@ -17,7 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/not_found.h"
 #include "txn/state/recent_outcomes.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {

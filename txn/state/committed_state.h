@@ -17,7 +17,7 @@
 #include "txn/state/condemned_files.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/inventory_table.h"
-#include "txn/state/pack_gate.h"
+#include "txn/packs/pack_gate.h"
 #include "txn/state/publisher.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"

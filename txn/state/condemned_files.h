@@ -1,5 +1,5 @@
 // Packs that a committed entry has removed and that are still at their places: nobody is answered from them, and they go
-// when no hold keeps them (txn/state/hold_rules.h) [hard cases A4, A5, A6].
+// when no hold keeps them (txn/packs/hold_rules.h) [hard cases A4, A5, A6].
 //
 // Part of the applied state: a row of the catalogue for each (CondemnedKey), written by the entry that removes the pack and
 // taken back by one that adds a pack of the same name again.

@@ -1,5 +1,5 @@
 // The one way to keep packs. Whoever reads them, or lets Git read them, has a FileHold, usually
-// from CommittedState::Hold(). txn/state/hold_rules.h says what it keeps. Thread-compatible.
+// from CommittedState::Hold(). txn/packs/hold_rules.h says what it keeps. Thread-compatible.
 #ifndef REPOTXN_TXN_STATE_FILE_HOLD_H_
 #define REPOTXN_TXN_STATE_FILE_HOLD_H_
 
@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "txn/state/hold_rules.h"
+#include "txn/packs/hold_rules.h"
 #include "txn/state/snapshot_registry.h"
 
 namespace repotxn::txn {

@@ -33,7 +33,7 @@
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "txn/state/hold_rules.h"
+#include "txn/packs/hold_rules.h"
 #include "txn/state/transaction_life.h"
 #include "wal/lsn.h"
 

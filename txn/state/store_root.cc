@@ -16,7 +16,7 @@
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
-#include "txn/waiting/waiting_file_system.h"
+#include "txn/packs/waiting_file_system.h"
 #include "wal/format/era.h"
 
 namespace repotxn::txn {

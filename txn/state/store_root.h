@@ -10,9 +10,9 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "txn/state/disk_space.h"
-#include "txn/state/evictable_file_system.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/disk_space.h"
+#include "txn/packs/evictable_file_system.h"
+#include "txn/disk/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"

@@ -8,8 +8,8 @@
 // and those of its pools, or fails. SyncAll() and SyncDirectory() do not write them.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
-#ifndef REPOTXN_TXN_WAITING_WAITING_FILE_SYSTEM_H_
-#define REPOTXN_TXN_WAITING_WAITING_FILE_SYSTEM_H_
+#ifndef REPOTXN_TXN_PACKS_WAITING_FILE_SYSTEM_H_
+#define REPOTXN_TXN_PACKS_WAITING_FILE_SYSTEM_H_
 
 #include <cstdint>
 #include <memory>
@@ -19,7 +19,7 @@
 
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 
@@ -88,4 +88,4 @@ class WaitingFileSystem final : public storage::FileSystem {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_WAITING_WAITING_FILE_SYSTEM_H_
+#endif  // REPOTXN_TXN_PACKS_WAITING_FILE_SYSTEM_H_

@@ -29,7 +29,7 @@
 #include "txn/git_operations.h"
 #include "txn/repository_objects.h"
 #include "txn/stored_objects.h"
-#include "txn/waiting/pack_room.h"
+#include "txn/packs/pack_room.h"
 
 REPOTXN_LABEL("*ReadersBesideMerges*", kThreads);
 

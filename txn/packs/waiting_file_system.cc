@@ -1,4 +1,4 @@
-#include "txn/waiting/waiting_file_system.h"
+#include "txn/packs/waiting_file_system.h"
 
 #include <algorithm>
 #include <utility>

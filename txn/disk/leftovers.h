@@ -2,8 +2,8 @@
 // work tries again, so that a passing error takes no space until the store is opened next.
 //
 // Thread-safe. No mutex is held during I/O.
-#ifndef REPOTXN_TXN_STATE_LEFTOVERS_H_
-#define REPOTXN_TXN_STATE_LEFTOVERS_H_
+#ifndef REPOTXN_TXN_DISK_LEFTOVERS_H_
+#define REPOTXN_TXN_DISK_LEFTOVERS_H_
 
 #include <atomic>
 #include <deque>
@@ -40,4 +40,4 @@ void RemoveTemporary(storage::FileSystem& fs, const storage::StorePath& path, Le
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_LEFTOVERS_H_
+#endif  // REPOTXN_TXN_DISK_LEFTOVERS_H_

@@ -1,4 +1,4 @@
-#include "txn/state/hold_rules.h"
+#include "txn/packs/hold_rules.h"
 
 #include <atomic>
 #include <memory>

@@ -1,8 +1,8 @@
 // Tells the errors of EvictableFileSystem::Mark() and Unmark() apart. A failed sync of the
 // directory may have lost the names of committed packs, so it must stop the store. Any other error,
 // such as a full disk, must not. Pure.
-#ifndef REPOTXN_TXN_STATE_MARKER_SYNC_H_
-#define REPOTXN_TXN_STATE_MARKER_SYNC_H_
+#ifndef REPOTXN_TXN_PACKS_MARKER_SYNC_H_
+#define REPOTXN_TXN_PACKS_MARKER_SYNC_H_
 
 #include "absl/status/status.h"
 #include "absl/strings/cord.h"
@@ -22,4 +22,4 @@ inline bool IsFailedMarkerSync(const absl::Status& status) {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_MARKER_SYNC_H_
+#endif  // REPOTXN_TXN_PACKS_MARKER_SYNC_H_

@@ -1,4 +1,4 @@
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // Whether a file may leave the disk, as a function of values. Thread-safe.
-#ifndef REPOTXN_TXN_STATE_HOLD_RULES_H_
-#define REPOTXN_TXN_STATE_HOLD_RULES_H_
+#ifndef REPOTXN_TXN_PACKS_HOLD_RULES_H_
+#define REPOTXN_TXN_PACKS_HOLD_RULES_H_
 
 #include <cstdint>
 #include <map>
@@ -88,4 +88,4 @@ class HoldsByScope {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_HOLD_RULES_H_
+#endif  // REPOTXN_TXN_PACKS_HOLD_RULES_H_

@@ -1,4 +1,4 @@
-#include "txn/state/disk_space.h"
+#include "txn/disk/disk_space.h"
 
 #include <algorithm>
 #include <cerrno>

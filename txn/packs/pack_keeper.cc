@@ -1,4 +1,4 @@
-#include "txn/waiting/waiting_packs.h"
+#include "txn/packs/pack_keeper.h"
 
 #include <algorithm>
 #include <tuple>

@@ -10,8 +10,8 @@
 // Nothing is synced: what a power cut takes away is free for recovery all the same.
 //
 // Thread-safe. Its mutex is a leaf, and is held over I/O. `disk` must outlive it.
-#ifndef REPOTXN_TXN_WAITING_PACK_ROOM_H_
-#define REPOTXN_TXN_WAITING_PACK_ROOM_H_
+#ifndef REPOTXN_TXN_PACKS_PACK_ROOM_H_
+#define REPOTXN_TXN_PACKS_PACK_ROOM_H_
 
 #include <atomic>
 #include <cstdint>
@@ -51,4 +51,4 @@ class PackRoom {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_WAITING_PACK_ROOM_H_
+#endif  // REPOTXN_TXN_PACKS_PACK_ROOM_H_

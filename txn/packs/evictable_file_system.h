@@ -9,8 +9,8 @@
 // bundle's files beside the marker.
 //
 // Thread-safe. `disk` must outlive it.
-#ifndef REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
-#define REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
+#ifndef REPOTXN_TXN_PACKS_EVICTABLE_FILE_SYSTEM_H_
+#define REPOTXN_TXN_PACKS_EVICTABLE_FILE_SYSTEM_H_
 
 #include <array>
 #include <atomic>
@@ -25,7 +25,7 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/bundle.h"
-#include "txn/state/leftovers.h"
+#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 
@@ -166,4 +166,4 @@ class EvictableFileSystem final : public storage::FileSystem {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_EVICTABLE_FILE_SYSTEM_H_
+#endif  // REPOTXN_TXN_PACKS_EVICTABLE_FILE_SYSTEM_H_

@@ -1,4 +1,4 @@
-#include "txn/state/evictable_file_system.h"
+#include "txn/packs/evictable_file_system.h"
 
 #include <algorithm>
 #include <utility>
@@ -13,8 +13,8 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/state/marker_sync.h"
-#include "txn/state/pack_gate.h"
+#include "txn/packs/marker_sync.h"
+#include "txn/packs/pack_gate.h"
 
 namespace repotxn::txn {
 namespace {

@@ -2,9 +2,9 @@
 // store that uses a bucket. Thread-safe.
 //
 // Readers pass it by taking a hold (txn/state/file_hold.h). One in this process that does not gets
-// an error for an evicted file, and never finds it absent (txn/state/evictable_file_system.h).
-#ifndef REPOTXN_TXN_STATE_PACK_GATE_H_
-#define REPOTXN_TXN_STATE_PACK_GATE_H_
+// an error for an evicted file, and never finds it absent (txn/packs/evictable_file_system.h).
+#ifndef REPOTXN_TXN_PACKS_PACK_GATE_H_
+#define REPOTXN_TXN_PACKS_PACK_GATE_H_
 
 #include <cstdint>
 #include <functional>
@@ -81,4 +81,4 @@ class PackGate {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_STATE_PACK_GATE_H_
+#endif  // REPOTXN_TXN_PACKS_PACK_GATE_H_

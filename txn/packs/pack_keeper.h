@@ -2,7 +2,7 @@
 //
 // Until a checkpoint, the log has the only durable copy of such a pack anyway. So it stays in
 // memory, where a merge usually replaces it before anybody has needed its files. This process reads
-// it through txn/waiting/waiting_file_system.h. Whatever else reads the disk calls WriteOut()
+// it through txn/packs/waiting_file_system.h. Whatever else reads the disk calls WriteOut()
 // first.
 //
 // The directory is a sound repository all the while, for a running Git and for whoever finds it
@@ -13,8 +13,8 @@
 // Sizes are those that the files will have on the disk, where room is held back for them.
 //
 // Thread-safe. Its mutex is innermost, and is not held over I/O or a callback.
-#ifndef REPOTXN_TXN_WAITING_WAITING_PACKS_H_
-#define REPOTXN_TXN_WAITING_WAITING_PACKS_H_
+#ifndef REPOTXN_TXN_PACKS_PACK_KEEPER_H_
+#define REPOTXN_TXN_PACKS_PACK_KEEPER_H_
 
 #include <array>
 #include <atomic>
@@ -34,7 +34,7 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
-#include "txn/waiting/pack_room.h"
+#include "txn/packs/pack_room.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -191,4 +191,4 @@ class WaitingPacks {
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_WAITING_WAITING_PACKS_H_
+#endif  // REPOTXN_TXN_PACKS_PACK_KEEPER_H_

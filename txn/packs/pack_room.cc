@@ -1,4 +1,4 @@
-#include "txn/waiting/pack_room.h"
+#include "txn/packs/pack_room.h"
 
 #include <algorithm>
 #include <string>
