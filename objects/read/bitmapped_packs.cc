@@ -30,14 +30,13 @@ constexpr size_t kFetchReaderCacheBytes = 16 << 20;
 }  // namespace
 
 absl::StatusOr<std::optional<storage::StorePath>> BitmappedPacks::Find(const ObjectLookup& lookup) {
-  std::vector<storage::StorePath> chain = lookup.alternates();
-  chain.insert(chain.begin(), lookup.directory());
-  for (const storage::StorePath& objects : chain) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, lookup.file_system()->List(objects / "pack"));
+  for (const SharedPackSet& set : lookup.sets()) {
+    const storage::StorePath packs = set->objects / "pack";
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, lookup.file_system()->List(packs));
     for (const storage::DirectoryEntry& entry : entries) {
       if (absl::EndsWith(entry.name, PackSuffix(PathKind::kPackBitmap)) &&
           ClassifyInPacks(entry.name).kind == PathKind::kMultiPackPart) {
-        return objects / "pack" / entry.name;
+        return packs / entry.name;
       }
     }
   }

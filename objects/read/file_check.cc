@@ -13,7 +13,7 @@
 #include "objects/format/pack_index.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/format/zlib_stream.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -130,10 +130,8 @@ absl::Status VerifyPackFile(storage::FileSystem& fs, const storage::StorePath& d
 absl::Status VerifyFilesHolding(storage::FileSystem& fs, const storage::StorePath& objects,
                                 absl::Span<const ObjectId> ids, const ReadPacer& pacer) {
   if (ids.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto packs,
-      ListPackNames(fs, objects / "pack", [](absl::string_view) { return false; }));
-  for (const std::string& pack : packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const SharedPackSet set, ListPackSet(fs, objects));
+  for (const std::string& pack : set->Names()) {
     absl::Status status = VerifyPackIfHolding(fs, objects / "pack", pack, ids, pacer);
     if (!status.ok() && !absl::IsNotFound(status)) return status;
   }

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
@@ -12,13 +11,11 @@
 #include "objects/read/graph_cache.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
+#include "storage/base/sync.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
-
-// Looks for one object while the packs change under them.
-constexpr int kLooksMax = 100;
 
 using storage::StorePath;
 
@@ -33,6 +30,37 @@ void Remember(const absl::Status& status, absl::Status* fault) {
 // Whether a search ends with this result of a visit.
 bool IsFinal(const absl::Status& status) { return status.ok() || absl::IsOutOfRange(status); }
 
+// Lists its directories at the first question.
+class ListedDirectories final : public PackSupplier {
+ public:
+  ListedDirectories(std::vector<StorePath> directories, PackLister lister)
+      : directories_(std::move(directories)), lister_(std::move(lister)) {}
+
+  absl::StatusOr<Sets> Current() override {
+    if (const storage::MutexLock lock(&mutex_); sets_ != nullptr) return sets_;
+    REPOTXN_RETURN_IF_ERROR(NoteMissingFile());
+    return Current();
+  }
+
+  absl::Status NoteMissingFile() override {
+    std::vector<SharedPackSet> sets;
+    for (const StorePath& directory : directories_) {
+      REPOTXN_ASSIGN_OR_RETURN(sets.emplace_back(), lister_(directory));
+    }
+    const storage::MutexLock lock(&mutex_);
+    if (sets_ == nullptr || !std::ranges::equal(sets, *sets_, {}, &PackSet::Names, &PackSet::Names)) {
+      sets_ = std::make_shared<const std::vector<SharedPackSet>>(std::move(sets));
+    }
+    return absl::OkStatus();
+  }
+
+ private:
+  const std::vector<StorePath> directories_;
+  const PackLister lister_;
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  Sets sets_ ABSL_GUARDED_BY(mutex_);
+};
+
 }  // namespace
 
 bool IsTagChainTooLong(const absl::Status& status) {
@@ -46,12 +74,6 @@ ObjectLookup::ObjectLookup(storage::FileSystem* fs, StorePath objects, Options o
       open_packs_(options_.open_packs != nullptr ? options_.open_packs
                                                  : std::make_shared<OpenPacks>(OpenPacks::Limits())) {}
 
-ObjectLookup::~ObjectLookup() {
-  const DirectoryList directories = Directories();
-  if (directories.empty() || options_.leaves_packs_open) return;
-  for (const auto& listed : directories.front()->packs) open_packs_->Drop(listed->stem);
-}
-
 absl::StatusOr<std::shared_ptr<ObjectLookup>> ObjectLookup::Open(storage::FileSystem* fs,
                                                                  const StorePath& objects,
                                                                  Options options) {
@@ -59,8 +81,18 @@ absl::StatusOr<std::shared_ptr<ObjectLookup>> ObjectLookup::Open(storage::FileSy
   if (info.kind != storage::FileKind::kDirectory) {
     return WithDetail(absl::NotFoundError("no such object directory"), "path", objects.text());
   }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<StorePath> chain, ResolveChain(*fs, objects));
+  chain.insert(chain.begin(), objects);
+  auto listed = std::make_unique<ListedDirectories>(std::move(chain), OrDirectory(*fs, options.list_packs));
+  REPOTXN_RETURN_IF_ERROR(listed->Current().status());
+  return Of(std::move(listed), fs, objects, std::move(options));
+}
+
+std::shared_ptr<ObjectLookup> ObjectLookup::Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs,
+                                               const StorePath& objects, Options options) {
   std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, objects, std::move(options)));
-  REPOTXN_RETURN_IF_ERROR(lookup->Refresh().status());
+  lookup->supplier_ = std::move(supplier);
+  lookup->is_whole_repository_ = true;
   return lookup;
 }
 
@@ -71,7 +103,9 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithQuarantine(std::shared_ptr<Objec
   if (live != nullptr) options.format = live->format();
   std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, quarantine, std::move(options)));
   lookup->live_ = std::move(live);
-  lookup->follows_alternates_ = false;
+  if (fs != nullptr) {
+    lookup->supplier_ = std::make_unique<ListedDirectories>(std::vector{quarantine}, OrDirectory(*fs, lookup->options_.list_packs));
+  }
   return lookup;
 }
 
@@ -98,7 +132,7 @@ absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
 absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   if (oid == EmptyTree(options_.format)) return true;
-  const absl::Status visited = Visit(oid, kLooksMax, [](const Found&) { return absl::OkStatus(); });
+  const absl::Status visited = Visit(oid, [](const Found&) { return absl::OkStatus(); });
   if (absl::IsNotFound(visited)) return false;
   if (!visited.ok()) return visited;
   return true;
@@ -106,23 +140,19 @@ absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
 
 absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
-  std::string times;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [&times](const Found& found) {
-    const absl::string_view stem = absl::StripSuffix(found.file.text(), PackSuffix(PathKind::kPack));
-    if (found.pack != nullptr && !found.file.IsRoot()) times = PackFileName(stem, PathKind::kCruftTimes);
+  bool is_cruft = false;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, [&is_cruft](const Found& found) {
+    is_cruft = found.is_cruft;
     return absl::OkStatus();
   }));
-  if (times.empty()) return false;
-  // Not cached: a pack can become a cruft pack under the same name.
-  REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(times));
-  return storage::Exists(*fs_, path);
+  return is_cruft;
 }
 
 absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectInfo info{ObjectType::kTree, 0};
   if (oid == EmptyTree(options_.format)) return info;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [this, &info](const Found& found) -> absl::Status {
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, [this, &info](const Found& found) -> absl::Status {
     if (found.pending != nullptr) {
       info = {found.pending->type, std::ssize(found.pending->content)};
       return absl::OkStatus();
@@ -143,18 +173,10 @@ absl::StatusOr<ObjectType> ObjectLookup::Type(const ObjectId& oid) {
 absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAtMost(oid, options_.content_bytes_max); }
 
 absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int64_t bytes_max) {
-  return ReadAfter(oid, kLooksMax, bytes_max);
-}
-
-absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) {
-  return ReadAfter(oid, 1, options_.content_bytes_max);
-}
-
-absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, &object](const Found& found) {
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, [this, bytes_max, &object](const Found& found) {
     auto read = ReadFound(found, nullptr, bytes_max, nullptr);
     if (read.ok()) object = *std::move(read);
     return read.status();
@@ -170,7 +192,7 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadFound(const Found& found, Object
   return *found.pending;
 }
 
-absl::StatusOr<CachedObject> ObjectLookup::ReadCached(const ObjectId& oid, int64_t bytes_max, bool looks_again) {
+absl::StatusOr<CachedObject> ObjectLookup::ReadCached(const ObjectId& oid, int64_t bytes_max) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   if (oid == EmptyTree(options_.format)) return CachedObject{ObjectType::kTree, ShareBytes("")};
   std::optional<CachedObject> object;
@@ -185,7 +207,7 @@ absl::StatusOr<CachedObject> ObjectLookup::ReadCached(const ObjectId& oid, int64
     KeepCached(oid, *object);
     return absl::OkStatus();
   };
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_again ? kLooksMax : 1, visit));
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, visit));
   return *std::move(object);
 }
 
@@ -200,7 +222,7 @@ absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> ObjectLookup::Lo
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   std::pair<std::shared_ptr<const Pack>, int64_t> place;
   if (oid == EmptyTree(options_.format)) return place;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, 1, [&place](const Found& found) {
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, [&place](const Found& found) {
     place = {found.pack, found.offset};
     return absl::OkStatus();
   }));
@@ -241,7 +263,7 @@ absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId
   return parents;
 }
 
-absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visitor& visit) {
+absl::Status ObjectLookup::Visit(const ObjectId& oid, Visitor visit) {
   if (pending_ != nullptr) {
     if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
   }
@@ -250,33 +272,22 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
     if (offset) return visit({held_pack_, *offset, objects_});
   }
   absl::Status fault;
-  // First with the packs as they were last listed; a miss is believed only after a new look. When a condemned pack has the
-  // object, another that was linked since may have it too: then the new look has to say the same twice.
-  DirectoryList before;
-  for (int look = 0; fs_ != nullptr && look < looks_max; ++look) {
-    DirectoryList directories;
-    if (look > 0) {
-      REPOTXN_ASSIGN_OR_RETURN(directories, Refresh());
-    } else {
-      directories = Directories();
-    }
+  for (PackSupplier::Sets searched; supplier_ != nullptr;) {
+    REPOTXN_ASSIGN_OR_RETURN(PackSupplier::Sets sets, supplier_->Current());
+    if (sets == searched) break;
     fault = absl::OkStatus();
-    bool is_in_condemned = false;
-    for (const auto& directory : directories) {
-      const absl::Status visited = VisitDirectory(*directory, oid, visit, &is_in_condemned);
+    bool lacks_file = false;
+    for (const SharedPackSet& set : *sets) {
+      const absl::Status visited = VisitSet(*set, oid, visit, &lacks_file);
       if (IsFinal(visited)) return visited;
       Remember(visited, &fault);
-      if (look == 0 && !directory->may_have_loose) continue;
-      const absl::Status loose = VisitLoose(*directory, oid, visit);
-      if (IsFinal(loose)) return loose;
-      Remember(loose, &fault);
     }
-    if (look > 0 && (!is_in_condemned || AreAlike(before, directories))) break;
-    // After a fault, the next listing may still precede the pack that replaces a condemned one.
-    before = fault.ok() ? std::move(directories) : DirectoryList();
+    if (!lacks_file) break;
+    Remember(supplier_->NoteMissingFile(), &fault);
+    searched = std::move(sets);
   }
   if (live_ != nullptr) {
-    const absl::Status visited = live_->Visit(oid, looks_max, visit);
+    const absl::Status visited = live_->Visit(oid, visit);
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
   }
@@ -284,40 +295,32 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
   return WithDetail(absl::NotFoundError("no such object"), "oid", oid.ToHex());
 }
 
-bool ObjectLookup::AreAlike(const DirectoryList& a, const DirectoryList& b) {
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](const auto& one, const auto& other) {
-    return one->path == other->path &&
-           std::equal(one->packs.begin(), one->packs.end(), other->packs.begin(), other->packs.end(),
-                      [](const auto& pack, const auto& same) { return pack->name == same->name; });
-  });
-}
-
-absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const ObjectId& oid,
-                                          const Visitor& visit, bool* is_in_condemned) {
+absl::Status ObjectLookup::VisitSet(const PackSet& set, const ObjectId& oid, Visitor visit, bool* lacks_file) {
   absl::Status fault;
   const auto is_among = [](char character, const auto& bits) {
     const auto byte = static_cast<uint8_t>(character);
     return (bits[byte / 64].load(std::memory_order_relaxed) >> byte % 64 & 1) != 0;
   };
   const absl::string_view id = oid.bytes();
-  for (const auto& listed : directory.packs) {
+  for (const auto& listed : set.packs) {
     if (is_among(id[0], listed->unused_first_bytes) || is_among(id[1], listed->unused_second_bytes)) continue;
-    const absl::Status visited = VisitPack(directory, *listed, oid, visit, is_in_condemned);
+    const absl::Status visited = VisitPack(*listed, oid, visit, lacks_file);
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
+  }
+  if (set.has_loose_objects) {
+    const absl::Status visited = VisitLoose(set, oid, visit);
+    if (IsFinal(visited)) return visited;
+    Remember(visited, &fault);
+    *lacks_file = true;
   }
   return fault.ok() ? NotHere() : fault;
 }
 
-absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPack& listed,
-                                     const ObjectId& oid, const Visitor& visit,
-                                     bool* is_in_condemned) {
-  auto opened = UsePack(directory, listed);
-  // The files of a condemned pack go one by one, and what is left can look evicted or damaged.
-  if (!opened.ok() && (IsCondemned(listed.file) || absl::IsNotFound(fs_->Stat(listed.file).status()))) {
-    *is_in_condemned = true;
-    return NotHere();
-  }
+absl::Status ObjectLookup::VisitPack(const ListedPack& listed, const ObjectId& oid, Visitor visit, bool* lacks_file) {
+  auto opened = UsePack(listed);
+  // The files of a pack go one by one, and what is left can look evicted or damaged.
+  *lacks_file |= !opened.ok();
   REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, std::move(opened));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, pack->index().Find(oid));
   if (!offset) {
@@ -327,145 +330,47 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
     }
     return NotHere();
   }
-  if (IsCondemned(listed.file)) {
-    *is_in_condemned = true;
-    if (options_.check_replaced) REPOTXN_RETURN_IF_ERROR(options_.check_replaced(listed.file));
-    return NotHere();
-  }
   // A handle outlives its name; only what still has one counts.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_its_names, pack->HasItsNames());
   if (!has_its_names) {
-    *is_in_condemned = true;  // Its objects may be in a pack that is not listed yet.
+    *lacks_file = true;
     open_packs_->Drop(listed.stem);  // whoever opens it again notes the names anew
     REPOTXN_RETURN_IF_ERROR(fs_->Stat(listed.file).status());
   }
-  return visit({pack, *offset, listed.file});
+  return visit({.pack = pack, .offset = *offset, .file = listed.file, .is_cruft = listed.is_cruft});
 }
 
-absl::Status ObjectLookup::VisitLoose(const Directory& directory, const ObjectId& oid,
-                                      const Visitor& visit) {
-  const StorePath file = directory.path / LooseObjectName(oid);
+absl::Status ObjectLookup::VisitLoose(const PackSet& set, const ObjectId& oid, Visitor visit) {
+  const StorePath file = set.objects / LooseObjectName(oid);
   const auto info = fs_->Stat(file);
   if (!info.ok()) return info.status();
   if (info->kind != storage::FileKind::kRegular) {
     return Damaged("loose object is not a regular file", file.text(), 0);
   }
-  if (IsCondemned(file)) return NotHere();
   return visit({nullptr, 0, file, nullptr, fs_});
 }
 
-bool ObjectLookup::IsCondemned(const StorePath& file) const {
-  if (REPOTXN_PLANT("lookup answers from condemned files")) return false;
-  return options_.is_condemned && options_.is_condemned(file);  // I1
-}
-
-absl::StatusOr<std::shared_ptr<const Pack>> ObjectLookup::UsePack(const Directory& directory,
-                                                                  const ListedPack& listed) {
+absl::StatusOr<std::shared_ptr<const Pack>> ObjectLookup::UsePack(const ListedPack& listed) {
   if (auto open = open_packs_->Find(listed.stem)) return open;
-  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const Pack> pack,
-                           Pack::Open(*fs_, directory.path / "pack", listed.name, options_.format));
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const Pack> pack, Pack::Open(*fs_, listed.stem.Parent(), listed.name, options_.format));
   open_packs_->Keep(listed.stem, pack);
   // If it was deleted just now, nobody else would close it.
-  if (options_.leaves_packs_open && !pack->HasItsNames().value_or(false)) open_packs_->Drop(listed.stem);
+  if (options_.open_packs != nullptr && !pack->HasItsNames().value_or(false)) open_packs_->Drop(listed.stem);
   return pack;
-}
-
-absl::StatusOr<std::shared_ptr<const ObjectLookup::ListedPack>> ObjectLookup::Listed(
-    const StorePath& objects, absl::string_view name) {
-  auto listed = std::make_shared<ListedPack>();
-  listed->name = std::string(name.data(), name.size());
-  REPOTXN_ASSIGN_OR_RETURN(listed->stem, objects.Child(absl::StrCat("pack/", name)));
-  REPOTXN_ASSIGN_OR_RETURN(listed->file, objects.Child("pack/" + PackFileName(name, PathKind::kPack)));
-  return std::shared_ptr<const ListedPack>(std::move(listed));
-}
-
-ObjectLookup::DirectoryList ObjectLookup::Directories() const {
-  storage::MutexLock lock(&mutex_);
-  return directories_;
-}
-
-absl::StatusOr<std::shared_ptr<const ObjectLookup::Directory>> ObjectLookup::ListPacks(
-    const StorePath& path) {
-  auto directory = std::make_shared<Directory>();
-  directory->path = path;
-  if (const auto top = fs_->List(path); top.ok()) {
-    directory->may_have_loose = std::ranges::any_of(*top, [](const auto& entry) { return IsFanOutName(entry.name); });
-  }
-  const auto entries = fs_->List(path / "pack");
-  if (absl::IsNotFound(entries.status())) return std::shared_ptr<const Directory>(directory);
-  if (!entries.ok()) return entries.status();
-  const auto has = [&entries](const std::string& name) {
-    return std::binary_search(entries->begin(), entries->end(), storage::DirectoryEntry{name, {}},
-                              [](const auto& a, const auto& b) { return a.name < b.name; });
-  };
-  for (const storage::DirectoryEntry& entry : *entries) {
-    // The index comes last, so a pack without one is not finished yet.
-    const GitPath file = ClassifyInPacks(entry.name);
-    if (file.kind != PathKind::kPackIndex || !has(PackFileName(file.pack, PathKind::kPack))) continue;
-    REPOTXN_ASSIGN_OR_RETURN(auto listed, Listed(path, std::string(file.pack)));
-    directory->packs.push_back(std::move(listed));
-  }
-  return std::shared_ptr<const Directory>(directory);
-}
-
-absl::StatusOr<ObjectLookup::DirectoryList> ObjectLookup::Refresh() {
-  std::vector<StorePath> paths = {objects_};
-  if (follows_alternates_) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> chain, ResolveChain(*fs_, objects_));
-    paths.insert(paths.end(), chain.begin(), chain.end());
-  }
-  DirectoryList directories;
-  for (const StorePath& path : paths) {
-    REPOTXN_ASSIGN_OR_RETURN(auto directory, ListPacks(path));
-    directories.push_back(std::move(directory));
-  }
-  storage::MutexLock lock(&mutex_);
-  directories_ = directories;
-  return directories;
 }
 
 std::shared_ptr<CommitGraph> ObjectLookup::Graph() {
   if (live_ != nullptr) return live_->Graph();
-  if (!follows_alternates_) return nullptr;
-  for (const auto& directory : Directories()) {
-    if (auto graph = open_packs_->graphs().Get(fs_, directory->path, options_.format)) return graph;
+  if (!is_whole_repository_) return nullptr;
+  for (const SharedPackSet& set : sets()) {
+    if (auto graph = open_packs_->graphs().Get(fs_, set->objects, options_.format)) return graph;
   }
   return nullptr;
 }
 
-void ObjectLookup::NotePackAdded(absl::string_view name) {
-  auto listed = Listed(objects_, name);
-  if (!listed.ok()) return;  // no name of a pack: nothing that a listing would find
-  storage::MutexLock lock(&mutex_);
-  if (directories_.empty()) return;
-  auto directory = std::make_shared<Directory>(*directories_.front());
-  auto& packs = directory->packs;
-  const auto is_it = [name](const auto& pack) { return absl::string_view(pack->name) == name; };
-  if (std::any_of(packs.begin(), packs.end(), is_it)) return;
-  // In front: what was just added is asked for soon.
-  packs.insert(packs.begin(), *std::move(listed));
-  directories_.front() = std::move(directory);
-}
-
-void ObjectLookup::NotePackRemoved(absl::string_view name) {
-  {
-    storage::MutexLock lock(&mutex_);
-    if (directories_.empty()) return;
-    auto directory = std::make_shared<Directory>(*directories_.front());
-    auto& packs = directory->packs;
-    const auto is_it = [name](const auto& pack) { return absl::string_view(pack->name) == name; };
-    packs.erase(std::remove_if(packs.begin(), packs.end(), is_it), packs.end());
-    directories_.front() = std::move(directory);
-  }
-  const auto stem = objects_.Child(absl::StrCat("pack/", name));
-  if (stem.ok()) open_packs_->Drop(*stem);
-}
-
-std::vector<StorePath> ObjectLookup::alternates() const {
-  const DirectoryList directories = Directories();
-  std::vector<StorePath> paths;
-  for (size_t i = 1; i < directories.size(); ++i) paths.push_back(directories[i]->path);
-  return paths;
+std::vector<SharedPackSet> ObjectLookup::sets() const {
+  const PackSupplier::Sets sets = supplier_ != nullptr ? supplier_->Current().value_or(nullptr) : nullptr;
+  return sets != nullptr ? *sets : std::vector<SharedPackSet>();
 }
 
 }  // namespace repotxn::objects

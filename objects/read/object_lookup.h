@@ -1,16 +1,12 @@
 // Answers whether an object is in a repository, of which type, and what it names, without a Git
 // child.
 //
-// Looks into pack indexes and loose files of one object directory and of everything it borrows
-// from; WithQuarantine() puts a transaction's own object directory in front. Never answers from a
-// commit-graph, which hides holes, nor from a condemned file [hard cases A4, A5]. The empty tree
-// always exists.
+// Looks into the pack indexes and loose files of some sets of packs (objects/read/pack_set.h), and
+// then asks the lookup behind it. Never answers from a commit-graph, which hides holes, nor from a
+// pack outside its sets [hard cases A4, A5]. The empty tree always exists.
 //
-// The list of packs is cached, and so is whether there are loose objects.
-// A miss reads the directories again before it is believed, so packs
-// that are linked behind our back are found; NotePackAdded() spares that. A hit is believed only
-// while the pack's file is there, so a pack that is unlinked behind our back is not answered from;
-// NotePackRemoved() also frees its handle.
+// A miss is final, and lists no directory. A hit is believed only while the pack's file is there. If
+// a file has gone, the lookup asks for newer sets, since a merge may have replaced it.
 //
 // Presence of an object is a hint to a transaction, absence too: what a commit depends on is
 // checked again at commit.
@@ -22,28 +18,20 @@
 // A damaged pack does not hide another copy of the object: it is reported only when no other file
 // has it.
 //
-// Invariants
-//   I1  No answer comes from a file for which `is_condemned` was true when it was asked during the
-//   call.
+// Thread-safe.
 //
-// Thread-safe. `is_condemned` is called from any thread, with no latch of ours held.
-//
-// Lifetime: the file system must outlive it; a lookup with a quarantine keeps the live one alive.
+// Lifetime: the file system must outlive it; a lookup keeps the one behind it alive.
 #ifndef REPOTXN_OBJECTS_OBJECT_LOOKUP_H_
 #define REPOTXN_OBJECTS_OBJECT_LOOKUP_H_
 
-#include <array>
-#include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
-#include "absl/container/inlined_vector.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -51,7 +39,7 @@
 #include "objects/read/object_cache.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/open_packs.h"
-#include "storage/base/sync.h"
+#include "objects/read/pack_set.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 #include "storage/store_path.h"
@@ -66,24 +54,29 @@ inline constexpr int kTagChainMax = 1000;
 // Whether `status` is the error of Peel() beyond that. A full disk has the same code, but names no object.
 bool IsTagChainTooLong(const absl::Status& status);
 
+// Where a lookup gets its packs from. Thread-safe.
+class PackSupplier {
+ public:
+  // The sets of a repository and of all that it borrows from, nearest first.
+  using Sets = std::shared_ptr<const std::vector<SharedPackSet>>;
+
+  virtual ~PackSupplier() = default;
+  // The same pointer while nothing changes.
+  virtual absl::StatusOr<Sets> Current() = 0;
+  // An object was not found, and may have been in a file that has gone. An error is returned in place of kNotFound.
+  virtual absl::Status NoteMissingFile() = 0;
+};
+
 class ObjectLookup {
  public:
-  // Whether the object file at this path (…/pack-x.pack, or a loose object) is condemned.
-  using CondemnedPredicate = std::function<bool(const storage::StorePath&)>;
-
   struct Options {
     ObjectFormat format = ObjectFormat::kSha1;
     // Where open packs are kept, shared by the look-ups of one file system; unset: one of its own.
     std::shared_ptr<OpenPacks> open_packs = nullptr;
     // Largest object that Read() returns, in bytes.
     int64_t content_bytes_max = kContentBytesMax;
-    // Unset: nothing is condemned.
-    CondemnedPredicate is_condemned = nullptr;
-    // For a short-lived lookup on a directory whose owner closes the shared packs.
-    bool leaves_packs_open = false;
-    // Asked about a condemned pack that has the object. An error says that the packs which replace
-    // it are not in place, and is returned instead of kNotFound. Unset: they always are.
-    std::function<absl::Status(const storage::StorePath&)> check_replaced = nullptr;
+    // Asked at the first question, and again only if a file has gone. Unset: the directories are listed.
+    PackLister list_packs = nullptr;
   };
 
   // A commit, tree or blob behind any number of annotated tags.
@@ -100,8 +93,9 @@ class ObjectLookup {
   static absl::StatusOr<std::shared_ptr<ObjectLookup>> Open(storage::FileSystem* fs,
                                                             const storage::StorePath& objects,
                                                             Options options);
-  // Lets go of the open packs of that directory.
-  ~ObjectLookup();
+  // The same for a repository whose packs and pools are known without its directory.
+  static std::shared_ptr<ObjectLookup> Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs,
+                                          const storage::StorePath& objects, Options options);
   ObjectLookup(const ObjectLookup&) = delete;
   ObjectLookup& operator=(const ObjectLookup&) = delete;
 
@@ -131,10 +125,7 @@ class ObjectLookup {
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid);
   // As Read(), with another limit.
   absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
-  // As Read(), without a second look: kNotFound may be wrong of what others have just added.
-  absl::StatusOr<ObjectContent> ReadListed(const ObjectId& oid);
-  // The pack that holds `oid` and the offset in it; null if the object is not packed. Like
-  // ReadListed(), it takes no second look.
+  // The pack that holds `oid` and the offset in it; null if the object is not packed.
   absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> Locate(const ObjectId& oid);
   // Follows annotated tags from `oid` to what is none, as `<oid>^{}` does; the final object exists,
   // and is of the type that the last tag says (else kDataLoss). kResourceExhausted beyond
@@ -145,8 +136,8 @@ class ObjectLookup {
   absl::StatusOr<std::vector<ObjectId>> CommitParents(const ObjectId& oid);
 
   // As ReadAtMost(), but the content is known to have that id, and may come from the cache once a pack is found to list the
-  // object. So it does not show that the file is sound. Without `looks_again`, a miss is believed as by ReadListed().
-  absl::StatusOr<CachedObject> ReadCached(const ObjectId& oid, int64_t bytes_max, bool looks_again);
+  // object. So it does not show that the file is sound.
+  absl::StatusOr<CachedObject> ReadCached(const ObjectId& oid, int64_t bytes_max);
   // What the cache has for `oid`. The repository may lack that object.
   std::optional<CachedObject> FindCached(const ObjectId& oid);
   // `object` must come from ReadCached(), or HashObject() must have given it that id.
@@ -156,17 +147,12 @@ class ObjectLookup {
   // The commit-graph of the nearest directory behind all quarantines that has a usable one, or null. It may be an old one.
   std::shared_ptr<CommitGraph> Graph();
 
-  // The pack `name` ("pack-…", no suffix) was linked into the object directory given to Open().
-  void NotePackAdded(absl::string_view name);
-  // It was unlinked there.
-  void NotePackRemoved(absl::string_view name);
-
   ObjectFormat format() const { return options_.format; }
   // The arguments of Open().
   storage::FileSystem* file_system() const { return fs_; }
   const storage::StorePath& directory() const { return objects_; }
-  // Borrowed object directories now in use, nearest first.
-  std::vector<storage::StorePath> alternates() const;
+  // What it searches now before it asks the lookup behind it: its own directory, and then the borrowed ones. Empty after an error.
+  std::vector<SharedPackSet> sets() const;
 
  private:
   // Where a copy of an object was found.
@@ -177,49 +163,24 @@ class ObjectLookup {
     const ObjectContent* pending = nullptr;  // if set, the other fields are unused
     // Where a loose object is. The lookup that was asked may be in memory and have no file system.
     storage::FileSystem* fs = nullptr;
+    bool is_cruft = false;
   };
-  // A pack's name, and the paths made of it.
-  struct ListedPack {
-    std::string name;          // no suffix
-    storage::StorePath stem;   // …/pack/<name>
-    storage::StorePath file;   // …/pack/<name>.pack
-    // Once the pack has been opened, a bit for each first or second byte that none of its ids has. A busy repository has many
-    // small packs, and this spares most searches in them.
-    mutable std::array<std::atomic<uint64_t>, 4> unused_first_bytes{}, unused_second_bytes{};
-  };
-  // An object directory and its packs as last listed; never changed once made.
-  struct Directory {
-    storage::StorePath path;
-    std::vector<std::shared_ptr<const ListedPack>> packs;
-    bool may_have_loose = true;
-  };
-  using DirectoryList = absl::InlinedVector<std::shared_ptr<const Directory>, 2>;
   // Reads what was found; an error makes the search go on, except kOutOfRange.
-  using Visitor = std::function<absl::Status(const Found&)>;
+  using Visitor = absl::FunctionRef<absl::Status(const Found&)>;
 
   ObjectLookup(storage::FileSystem* fs, storage::StorePath objects, Options options);
   absl::Status CheckFormat(const ObjectId& oid) const;
-  // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none after that many looks.
-  absl::Status Visit(const ObjectId& oid, int looks_max, const Visitor& visit);
-  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max);
+  // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none.
+  absl::Status Visit(const ObjectId& oid, Visitor visit);
   absl::StatusOr<ObjectContent> ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max, std::string* stream);
   // The lookup behind all quarantines, whose cache outlives a transaction.
   ObjectLookup& Innermost() { return live_ != nullptr ? live_->Innermost() : *this; }
   ObjectCache& Cache() { return Innermost().open_packs_->cache(); }
-  static bool AreAlike(const DirectoryList& a, const DirectoryList& b);
-  // `*is_in_condemned` becomes true when a condemned pack has the object.
-  absl::Status VisitDirectory(const Directory& directory, const ObjectId& oid,
-                              const Visitor& visit, bool* is_in_condemned);
-  absl::Status VisitPack(const Directory& directory, const ListedPack& listed, const ObjectId& oid,
-                         const Visitor& visit, bool* is_in_condemned);
-  absl::Status VisitLoose(const Directory& directory, const ObjectId& oid, const Visitor& visit);
-  bool IsCondemned(const storage::StorePath& file) const;
-  absl::StatusOr<std::shared_ptr<const Pack>> UsePack(const Directory& directory, const ListedPack& listed);
-  static absl::StatusOr<std::shared_ptr<const ListedPack>> Listed(const storage::StorePath& objects, absl::string_view name);
-  DirectoryList Directories() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Resolves the chain and lists packs anew.
-  absl::StatusOr<DirectoryList> Refresh() ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::StatusOr<std::shared_ptr<const Directory>> ListPacks(const storage::StorePath& path);
+  // These set `*lacks_file` if the object may have been in a file that has gone.
+  absl::Status VisitSet(const PackSet& set, const ObjectId& oid, Visitor visit, bool* lacks_file);
+  absl::Status VisitPack(const ListedPack& listed, const ObjectId& oid, Visitor visit, bool* lacks_file);
+  absl::Status VisitLoose(const PackSet& set, const ObjectId& oid, Visitor visit);
+  absl::StatusOr<std::shared_ptr<const Pack>> UsePack(const ListedPack& listed);
 
   // Constant after construction.
   storage::FileSystem* const fs_;  // null after WithPending() and WithPack()
@@ -230,11 +191,8 @@ class ObjectLookup {
   std::shared_ptr<ObjectLookup> live_;  // behind a quarantine, or null
   std::shared_ptr<const PendingObjects> pending_;
   std::shared_ptr<const Pack> held_pack_;
-  bool follows_alternates_ = true;
-
-  // Held for an instant, never over input or output.
-  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  DirectoryList directories_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<PackSupplier> supplier_;  // null after WithPending() and WithPack()
+  bool is_whole_repository_ = false;
 };
 
 }  // namespace repotxn::objects

@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "objects/object_type.h"
-#include "objects/read/pack_list.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -38,11 +37,9 @@ absl::Status VisitLooseObjects(storage::FileSystem& fs, const StorePath& objects
 }
 
 absl::StatusOr<std::vector<ObjectId>> ListLooseObjects(
-    storage::FileSystem& fs, const StorePath& objects, ObjectFormat format,
-    const ObjectLookup::CondemnedPredicate& is_condemned) {
+    storage::FileSystem& fs, const StorePath& objects, ObjectFormat format) {
   std::vector<ObjectId> loose;
   REPOTXN_RETURN_IF_ERROR(VisitLooseObjects(fs, objects, format, [&](const ObjectId& oid) -> absl::Status {
-    if (is_condemned && is_condemned(objects / LooseObjectName(oid))) return absl::OkStatus();
     if (loose.size() >= kLooseObjectsMax) {
       return absl::ResourceExhaustedError("too many loose objects; pack them first");
     }
@@ -54,31 +51,24 @@ absl::StatusOr<std::vector<ObjectId>> ListLooseObjects(
 
 absl::StatusOr<std::unique_ptr<ObjectSet>> ObjectSet::Open(
     storage::FileSystem& fs, const std::vector<StorePath>& directories, ObjectFormat format,
-    const ObjectLookup::CondemnedPredicate& is_condemned) {
+    const PackLister& list_packs) {
   std::unique_ptr<ObjectSet> set(new ObjectSet);
   set->format_ = format;
+  const PackLister list = OrDirectory(fs, list_packs);
   for (const StorePath& directory : directories) {
-    // Loose ones first: they may go once they are in a pack.
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
-                             ListLooseObjects(fs, directory, format, is_condemned));
-    set->loose_.insert(loose.begin(), loose.end());
-    REPOTXN_RETURN_IF_ERROR(set->AddPacks(fs, directory / "pack", is_condemned));
+    REPOTXN_ASSIGN_OR_RETURN(SharedPackSet listed, list(directory));
+    if (listed->has_loose_objects) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, ListLooseObjects(fs, directory, format));
+      set->loose_.insert(loose.begin(), loose.end());
+      // Those that have gone meanwhile are in a newer pack.
+      REPOTXN_ASSIGN_OR_RETURN(listed, list(directory));
+    }
+    for (const std::string& name : listed->Names()) {
+      REPOTXN_ASSIGN_OR_RETURN(set->packs_.emplace_back(),
+                               PackIndex::Open(fs, directory / "pack" / PackFileName(name, PathKind::kPackIndex), format));
+    }
   }
   return set;
-}
-
-absl::Status ObjectSet::AddPacks(storage::FileSystem& fs, const StorePath& directory,
-                                 const ObjectLookup::CondemnedPredicate& is_condemned) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names,
-                           ListPackNames(fs, directory, [&](absl::string_view name) {
-                             return is_condemned && is_condemned(directory / PackFileName(name, PathKind::kPack));
-                           }));
-  for (const std::string& name : names) {
-    REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<PackIndex> index,
-                             PackIndex::Open(fs, directory / PackFileName(name, PathKind::kPackIndex), format_));
-    packs_.push_back(std::move(index));
-  }
-  return absl::OkStatus();
 }
 
 absl::StatusOr<bool> ObjectSet::Contains(const ObjectId& oid) const {

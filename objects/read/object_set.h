@@ -1,9 +1,8 @@
 // The ids of all objects that a few object directories hold, for walking and for membership.
 //
-// ObjectLookup answers single questions about a live repository and looks again before it believes
-// a miss. This one is for whole walks: it opens the indexes once and answers from what it found
-// then, so that a hundred thousand misses cost as little as as many hits. Alternates are not
-// followed: the caller names the directories. Condemned packs and loose objects are left out.
+// ObjectLookup answers single questions, and follows the changes of a repository. This one is for
+// whole walks: it opens the indexes once and answers from what it found then. Alternates are not
+// followed: the caller names the directories.
 //
 // Loose objects are read from their names alone; memory is 40 bytes each, and more than
 // kLooseObjectsMax of them are refused.
@@ -23,7 +22,7 @@
 #include "absl/status/statusor.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
-#include "objects/read/object_lookup.h"
+#include "objects/read/pack_set.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 
@@ -37,11 +36,10 @@ inline constexpr size_t kLooseObjectsMax = 4 << 20;
 absl::Status VisitLooseObjects(storage::FileSystem& fs, const storage::StorePath& objects, ObjectFormat format,
                                absl::FunctionRef<absl::Status(const ObjectId&)> visit);
 
-// Loose objects of the object directory `objects`, condemned ones left out, in ascending order.
+// Loose objects of the object directory `objects`, in ascending order.
 // kResourceExhausted when they are more than kLooseObjectsMax.
 absl::StatusOr<std::vector<ObjectId>> ListLooseObjects(
-    storage::FileSystem& fs, const storage::StorePath& objects, ObjectFormat format,
-    const ObjectLookup::CondemnedPredicate& is_condemned = nullptr);
+    storage::FileSystem& fs, const storage::StorePath& objects, ObjectFormat format);
 
 class ObjectSet {
  public:
@@ -52,7 +50,7 @@ class ObjectSet {
   //   kResourceExhausted  too many loose objects.
   static absl::StatusOr<std::unique_ptr<ObjectSet>> Open(
       storage::FileSystem& fs, const std::vector<storage::StorePath>& directories,
-      ObjectFormat format, const ObjectLookup::CondemnedPredicate& is_condemned = nullptr);
+      ObjectFormat format, const PackLister& list_packs = nullptr);
 
   // Whether an object of this id is in one of the directories.
   absl::StatusOr<bool> Holds(const ObjectId& oid) const;
@@ -82,8 +80,6 @@ class ObjectSet {
 
  private:
   ObjectSet() = default;
-  absl::Status AddPacks(storage::FileSystem& fs, const storage::StorePath& directory,
-                        const ObjectLookup::CondemnedPredicate& is_condemned);
 
   // Constant after Open().
   ObjectFormat format_ = ObjectFormat::kSha1;

@@ -11,7 +11,6 @@
 #include "objects/error_detail.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_stream.h"
-#include "objects/read/alternates.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
 #include "objects/write/pack_indexer.h"
@@ -19,8 +18,6 @@
 
 namespace repotxn::objects {
 namespace {
-
-using storage::StorePath;
 
 // Own objects, and all that stays within reach.
 struct Kept {
@@ -38,21 +35,13 @@ struct Kept {
 
 absl::StatusOr<Kept> OpenKept(storage::FileSystem& fs, const BorrowedObjects& request,
                               const ObjectPackingOptions& options) {
-  std::vector<StorePath> directories = request.kept;
-  for (const StorePath& directory : request.still_borrowed) {
-    directories.push_back(directory);
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> chain, ResolveChain(fs, directory));
-    directories.insert(directories.end(), chain.begin(), chain.end());
-  }
-  std::sort(directories.begin(), directories.end());
-  directories.erase(std::unique(directories.begin(), directories.end()), directories.end());
   Kept kept;
   kept.never_borrowed = &request.never_borrowed;
   REPOTXN_ASSIGN_OR_RETURN(
       kept.own, ObjectSet::Open(fs, {request.objects, request.snapshot / "objects"}, options.format,
-                                options.is_condemned));
+                                options.list_packs));
   REPOTXN_ASSIGN_OR_RETURN(kept.borrowed,
-                           ObjectSet::Open(fs, directories, options.format, options.is_condemned));
+                           ObjectSet::Open(fs, request.kept, options.format, options.list_packs));
   return kept;
 }
 

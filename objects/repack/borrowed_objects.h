@@ -1,6 +1,6 @@
 // Packs what a repository borrows from a pool that it leaves. Closure asks that every object of a repository, reachable or not, finds all it
 // names; so it is not enough to copy what the refs reach. In order:
-//   1. Each own object (packs and loose, condemned ones left out) is read once and its links are
+//   1. Each own object (packed or loose) is read once and its links are
 //      looked up among own objects and those of the directories still borrowed from. What is found
 //      in neither is a *root*, and so is each extra tip that is in neither.
 //   2. `git rev-list --objects` walks from the roots; what it meets that is not kept is *borrowed*.
@@ -36,13 +36,10 @@ struct BorrowedObjects {
   storage::StorePath snapshot;
   // The repository's own object directory (…/<id>.git/objects).
   storage::StorePath objects;
-  // Object directories that it goes on borrowing from, first level; their own chains are followed
-  // on disk.
-  std::vector<storage::StorePath> still_borrowed;
   // Objects that must be there afterwards with all they name, beside what own objects name: the
   // values of refs.
   std::vector<ObjectId> tips;
-  // More object directories that stay within reach. Their alternates files are not followed.
+  // Object directories that it goes on borrowing from. Their alternates files are not followed.
   std::vector<storage::StorePath> kept = {};
   // Those directories do not count for these objects.
   absl::flat_hash_set<ObjectId> never_borrowed = {};
@@ -52,7 +49,6 @@ struct BorrowedObjects {
 //
 // Errors
 //   kDataLoss            an own or a borrowed object is missing or damaged; detail "oid", "stderr".
-//   kInvalidArgument, kFailedPrecondition  a chain of alternates is not sound, as ResolveChain().
 //   kResourceExhausted, kDeadlineExceeded  no space or process; the timeout passed.
 // After an error nothing is left in objects/pack that was not there before.
 absl::StatusOr<PackedObjects> PackBorrowedObjects(storage::FileSystem& fs,

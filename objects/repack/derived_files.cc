@@ -20,7 +20,6 @@
 #include "objects/read/alternates.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/object_lookup.h"
-#include "objects/read/pack_list.h"
 #include "objects/repack/graph_sealer.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_bitmap.h"

@@ -8,7 +8,6 @@
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/size_thresholds.h"
-#include "objects/read/pack_list.h"
 
 namespace repotxn::objects {
 namespace {

@@ -18,7 +18,7 @@
 #include "absl/time/time.h"
 #include "objects/child/id_file.h"
 #include "objects/git_child.h"
-#include "objects/read/object_lookup.h"
+#include "objects/read/pack_set.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 #include "storage/wait_limit.h"
@@ -29,8 +29,8 @@ struct ObjectPackingOptions {
   ObjectFormat format = ObjectFormat::kSha1;
   // Wall-clock bound of each child.
   absl::Duration timeout = absl::Hours(1);
-  // Unset: nothing is condemned.
-  ObjectLookup::CondemnedPredicate is_condemned = nullptr;
+  // Unset: the directories are listed.
+  PackLister list_packs = nullptr;
   // Descriptor of the store's LOCK for the children; -1: none.
   int lock_fd = -1;
   // Ends each child when it is requested: kCancelled.

@@ -117,7 +117,7 @@ class Repacking {
   }
 
   std::shared_ptr<ObjectLookup> LookupOf(const StorePath& directory, std::shared_ptr<ObjectLookup> next) const {
-    return ObjectLookup::WithQuarantine(std::move(next), &fs_, directory, {.format = options_.format, .is_condemned = options_.is_condemned});
+    return ObjectLookup::WithQuarantine(std::move(next), &fs_, directory, {.format = options_.format, .list_packs = options_.list_packs});
   }
 
   // False also if it cannot tell.
@@ -155,15 +155,10 @@ class Repacking {
   absl::Status MarkBorrowed() {
     if (request_.alternates.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(borrowed_,
-                             ObjectSet::Open(fs_, request_.alternates, options_.format, options_.is_condemned));
-    const auto is_condemned_or_cruft = [this](const StorePath& file) {
-      if (options_.is_condemned && options_.is_condemned(file)) return true;
-      const GitPath name = ClassifyInPacks(file.Name());
-      if (name.kind != PathKind::kPack) return false;
-      return storage::Exists(fs_, file.Parent() / PackFileName(name.pack, PathKind::kCruftTimes)).value_or(true);
-    };
+                             ObjectSet::Open(fs_, request_.alternates, options_.format, options_.list_packs));
+    const PackLister without_cruft = Hiding(OrDirectory(fs_, options_.list_packs), &ListedPack::is_cruft);
     REPOTXN_ASSIGN_OR_RETURN(const auto ordinary,
-                             ObjectSet::Open(fs_, request_.alternates, options_.format, is_condemned_or_cruft));
+                             ObjectSet::Open(fs_, request_.alternates, options_.format, without_cruft));
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_borrowed, borrowed_->Holds(own_.ids[i]));
       if (!is_borrowed) continue;

@@ -4,8 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "objects/format/git_path.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "objects/repack/own_objects.h"
 #include "storage/status_macros.h"
 
@@ -78,14 +77,11 @@ absl::StatusOr<std::vector<bool>> OlderThanCruftOfAlternates(storage::FileSystem
                            OpenWithFileTimes(fs, request.objects, request.packs, options.format));
   REPOTXN_ASSIGN_OR_RETURN(const repack::OwnObjects own, repack::CollectOwn(packs));
   std::vector<bool> is_older(own.ids.size());
+  const PackLister only_cruft = Hiding(OrDirectory(fs, options.list_packs),
+                                       [](const ListedPack& pack) { return !pack.is_cruft; });
   for (const storage::StorePath& pool : request.alternates) {
-    const auto is_skipped = [&](absl::string_view name) {
-      const auto file = [&](PathKind kind) { return pool / "pack" / PackFileName(name, kind); };
-      return (options.is_condemned && options.is_condemned(file(PathKind::kPack))) ||
-             !storage::Exists(fs, file(PathKind::kCruftTimes)).value_or(false);
-    };
-    REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPackNames(fs, pool / "pack", is_skipped));
-    const auto cruft = OpenWithFileTimes(fs, pool, names, options.format);
+    REPOTXN_ASSIGN_OR_RETURN(const SharedPackSet set, only_cruft(pool));
+    const auto cruft = OpenWithFileTimes(fs, pool, set->Names(), options.format);
     // Damage in an alternate must not stop the upkeep of its borrowers.
     if (!cruft.ok()) continue;
     for (const repack::OldPack& pack : *cruft) {

@@ -98,7 +98,7 @@ bool PackConnectivity::FitsDepthLimit(PackedType packed_type, const ObjectId& st
     if (stored != stored_trees_.end() && stored->second != nullptr) return *stored->second;
     if (known_ == nullptr) return "";
     REPOTXN_ASSIGN_OR_RETURN(const CachedObject object,
-                             known_->ReadCached(oid, kDirectoryBytesMax, /*looks_again=*/true));
+                             known_->ReadCached(oid, kDirectoryBytesMax));
     return *object.content;
   };
   // A topic branch has little in common with the branch that merges it, so each commit is compared
@@ -208,7 +208,7 @@ absl::string_view PackConnectivity::StoredTree(const ObjectId& oid) {
 
 SharedBytes PackConnectivity::ReadStored(const ObjectId& oid, ObjectType type) const {
   if (known_ == nullptr) return nullptr;
-  const auto object = known_->ReadCached(oid, kContentBytesMax, /*looks_again=*/false);
+  const auto object = known_->ReadCached(oid, kContentBytesMax);
   return object.ok() && object->type == type ? object->content : nullptr;
 }
 

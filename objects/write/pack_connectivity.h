@@ -5,7 +5,7 @@
 // the entries that differ are looked up. The reference is the tree's delta base or, for a tree that
 // was sent whole, the tree at the same path of a stored parent commit. This is sound because a
 // reference is either checked here too or is stored, and a stored object has all that it refers to.
-// A condemned pack gives no reference, and the commit repeats the whole check after a concurrent
+// A removed pack gives no reference, and the commit repeats the whole check after a concurrent
 // prune.
 //
 // Entries are compared byte for byte, mode included. Git does not follow an entry with an unknown

@@ -171,7 +171,7 @@ bool SmallPack::ResolveThin() {
     const Entry& delta = entries_[i];
     if (!delta.oid.empty() || delta.header.kind != PackEntryKind::kIdDelta) continue;
     if (waiting_for_id_.at(delta.header.base).front() != i) continue;  // looked for already
-    auto object = known_->ReadCached(delta.header.base, content_left_, /*looks_again=*/true);
+    auto object = known_->ReadCached(delta.header.base, content_left_);
     // A later delta may yet produce it.
     if (absl::IsNotFound(object.status())) continue;
     if (!object.ok() || !AppendBase(delta.header.base, *std::move(object))) return false;
@@ -256,7 +256,7 @@ bool SmallPack::Identify(size_t index) {
   if (known_ == nullptr) return true;
   was_cached_ = is_cached(*oid);
   if (was_cached_) return true;
-  const auto there = known_->ReadCached(*oid, kContentBytesMax, /*looks_again=*/false);
+  const auto there = known_->ReadCached(*oid, kContentBytesMax);
   if (!absl::IsNotFound(there.status())) return there.ok() && is_same(*there);
   known_->KeepCached(*oid, {entry.type, entry.content, entry.stream.empty() ? nullptr : ShareBytes(std::string(entry.stream))});
   return true;

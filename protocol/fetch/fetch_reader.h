@@ -34,7 +34,7 @@ class LookupSource : public objects::ObjectSource {
     return lookup_->Info(oid);
   }
   absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override {
-    return lookup_->ReadListed(oid);
+    return lookup_->Read(oid);
   }
   absl::StatusOr<bool> IsShallow(const ObjectId&) override { return false; }
   absl::StatusOr<std::shared_ptr<objects::CommitGraph>> Graph() override {

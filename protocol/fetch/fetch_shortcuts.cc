@@ -57,10 +57,10 @@ absl::StatusOr<bool> AreVisibleTips(txn::Transaction& transaction, const Reposit
 // Before 2.40, Git tells the client that it ignores a pool's bitmap, and gives its path on the
 // server.
 bool WouldWarnOfSecondBitmap(const objects::ObjectLookup& lookup) {
-  const std::vector<storage::StorePath> pools = lookup.alternates();
-  if (pools.empty()) return false;
+  const std::vector<objects::SharedPackSet> chain = lookup.sets();
+  if (chain.size() < 2) return false;
   const auto first = objects::BitmappedPacks::Find(lookup).value_or(std::nullopt);
-  return first && !first->IsWithin(pools.back()) &&
+  return first && !first->IsWithin(chain.back()->objects) &&
          !objects::RequireGit({2, 40}, "a second bitmap").ok();
 }
 

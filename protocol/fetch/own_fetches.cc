@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "objects/read/object_set.h"
 #include "protocol/fetch/negotiation.h"
@@ -143,14 +144,15 @@ absl::Status DropJustPushed(objects::ObjectLookup& lookup, const FetchWalk& walk
       pushed.insert(place->first->file().name());
   }
   if (pushed.empty()) return absl::OkStatus();
-  std::vector<storage::StorePath> directories = lookup.alternates();
-  directories.push_back(lookup.directory());
-  const auto is_pushed = [&](const storage::StorePath& file) {
-    return pushed.contains(file.text());
-  };
+  std::vector<storage::StorePath> directories;
+  absl::flat_hash_map<storage::StorePath, objects::SharedPackSet> sets;
+  for (const auto& set : lookup.sets()) sets[directories.emplace_back(set->objects)] = set;
+  const objects::PackLister older_packs = objects::Hiding(
+      [&sets](const storage::StorePath& directory) { return sets.at(directory); },
+      [&pushed](const objects::ListedPack& pack) { return pushed.contains(pack.file.text()); });
   REPOTXN_ASSIGN_OR_RETURN(
       const auto older,
-      objects::ObjectSet::Open(*lookup.file_system(), directories, lookup.format(), is_pushed));
+      objects::ObjectSet::Open(*lookup.file_system(), directories, lookup.format(), older_packs));
   absl::erase_if(*files, [&](const auto& file) {
     const auto place = lookup.Locate(file.first);
     if (!place.ok() || place->first == nullptr) return false;

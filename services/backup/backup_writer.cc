@@ -168,9 +168,7 @@ class BackupPass {
   // Such a pack is only kept for readers, and may hold a secret that was pruned on purpose.
   bool IsRemovedPack(const RepositoryFile& file) const {
     const std::string pack = objects::PackOfFile(file.name);
-    if (pack.empty()) return false;
-    const wal::Lsn removal = source_->state()->condemned().RemovalOf(file.id, pack);
-    return removal != wal::Lsn::Zero() && removal <= result_.base.lsn;
+    return source_->state()->packs().IsRemoved(file.id, pack, result_.base.lsn);
   }
 
   // `name` is the path in the repository.

@@ -66,8 +66,8 @@ absl::Status CacheMeter::Measure(const RepositoryId& id) {
   // No entry tells when removed packs are unlinked, or when deferred work adds or completes packs.
   CommittedState& state = records_->state();
   const auto open = state.repositories()->IsOpen(id) ? state.FindState(id) : nullptr;
-  const bool will_change = state.condemned().HasRemovedUpTo(id, wal::Lsn::Max()) ||
-                           (open != nullptr && !open->fault().ok());
+  const bool will_change =
+      state.packs().HasRemovedUpTo(id, wal::Lsn::Max()) || (open != nullptr && !open->fault().ok());
   const absl::StatusOr<Holdings> holdings = records_->ReadHoldings(id);
   const auto is_owed = [&holdings](const auto& item) {
     return IsPackItem(item.first) && !holdings->local.contains(StemOfFile(item.first));

@@ -10,8 +10,8 @@
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/state/file_hold.h"
 #include "txn/packs/marker_sync.h"
+#include "txn/state/file_hold.h"
 
 namespace repotxn::txn::cache {
 namespace {

@@ -161,7 +161,7 @@ absl::Status Downloader::Install(RepositoryState* state, const Bundle& bundle, P
   REPOTXN_RETURN_IF_ERROR(
       files.Install(state->id(), bundle, directory, /*replaces=*/purpose == Purpose::kRepair));
   if (purpose != Purpose::kRepair) return absl::OkStatus();
-  state->ClosePack(stem.substr(stem.rfind('/') + 1));
+  records_->state().packs().Reload(state->id());
   return files.SyncDirectory(state->directory() / objects::kPackDirectory);
 }
 
@@ -173,7 +173,7 @@ absl::Status Downloader::DoWithout(RepositoryState* state, const std::string& st
   // That leaves a derived file, a removed pack, and a pack whose loss was accepted.
   if (IsPackStem(stem) && (!inventory || !FilesInInventory(*inventory, stem).empty())) return loss;
   // An older reader gets an error for a removed pack, and must not find it absent.
-  if (records_->state().condemned().Contains(state->id(), stem.substr(stem.rfind('/') + 1)))
+  if (records_->state().packs().IsRemoved(state->id(), stem.substr(stem.rfind('/') + 1)))
     return absl::OkStatus();
   storage::LogWarning(absl::StrCat("repository ", state->id().ToHex(),
                                    " goes on without a file: ", loss.message()));

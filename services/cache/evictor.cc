@@ -9,8 +9,8 @@
 #include "services/cache/bundle_transfer.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/state/file_hold.h"
 #include "txn/packs/marker_sync.h"
+#include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
 
 namespace repotxn::txn::cache {
@@ -92,7 +92,7 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
   REPOTXN_RETURN_IF_ERROR(records_->ReadAttached(snapshot.lsn()).status());
   REPOTXN_ASSIGN_OR_RETURN(Holdings now, records_->ReadHoldings(id, snapshot.lsn()));
   // The work that a repository owes may need its objects.
-  if (state->packs_changed() > snapshot.lsn() ||
+  if (state->packs().changed() > snapshot.lsn() ||
       !CheckUsable(records_->state(), *state, RepositoryUse::kWriteDirectory, snapshot.lsn()).ok())
     return absl::AbortedError("the repository is being written");
   const SnapshotRegistry& registry = *records_->state().registry();
@@ -115,7 +115,7 @@ absl::StatusOr<int64_t> Evictor::RemoveFiles(RepositoryState* state, const Holdi
     const absl::Status marked = records_->files().Mark(id, bundle, &confirmed.local.at(stem).info);
     REPOTXN_RETURN_IF_ERROR(IsFailedMarkerSync(marked) ? materializer_->NoteSync(marked) : marked);
     REPOTXN_RETURN_IF_ERROR(records_->files().Evict(id, bundle));
-    if (IsPackStem(stem)) state->ClosePack(stem.substr(stem.rfind('/') + 1));
+    if (IsPackStem(stem)) records_->state().packs().Close(id, stem.substr(stem.rfind('/') + 1));
     freed += local.bytes;
     evicted_bytes_ += local.bytes;
   }

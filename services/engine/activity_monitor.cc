@@ -18,10 +18,10 @@
 #include "txn/commit/feature_level.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
+#include "txn/packs/pack_keeper.h"
 #include "txn/retention/log_holds.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/usability.h"
-#include "txn/packs/pack_keeper.h"
 #include "wal/format/format_level.h"
 
 namespace repotxn::txn {
@@ -292,7 +292,7 @@ absl::StatusOr<int64_t> ActivityMonitor::FreeBytes() {
 
 std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
   std::vector<std::string> lines;
-  std::map<RepositoryId, absl::Status> faults = root_->waiting()->Failures();
+  std::map<RepositoryId, absl::Status> faults = root_->keeper()->Failures();
   if (state_->repositories()->set_aside_count() > 0) {
     for (const auto& repository : state_->repositories()->All()) {
       if (absl::Status fault = repository->fault(); !fault.ok())
@@ -314,7 +314,7 @@ std::vector<std::pair<int64_t, HoldTerms>> ActivityMonitor::CountHeldPacks() {
     if (IsLogHold(each)) holds.push_back(TermsOf(each));
   }
   std::map<std::optional<RepositoryId>, std::vector<FileRemoval>> by_scope;
-  for (const CondemnedFiles::Pack& pack : state_->condemned().RemovedUpTo(committed)) {
+  for (const PackRecord& pack : state_->packs().RemovedUpTo(committed)) {
     by_scope[pack.id].push_back(state_->DeletionOf(pack));
     by_scope[std::nullopt].push_back(by_scope[pack.id].back());
   }
@@ -361,7 +361,7 @@ std::string ActivityMonitor::DescribeOldTransaction() {
     }
     return "";
   };
-  if (state_->condemned().size() >= kBurdensomePacksMin) {
+  if (state_->packs().removed_count() >= kBurdensomePacksMin) {
     for (const auto& [packs, hold] : CountHeldPacks()) {
       const bool is_transaction =
           hold.owner == HoldOwner::kSnapshot || hold.owner == HoldOwner::kTransaction;

@@ -220,7 +220,7 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(con
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
   FileHold hold(impl_->state().registry(), HoldOwner::kProgram);
-  REPOTXN_RETURN_IF_ERROR(impl_->root().waiting()->WriteOutAll());
+  REPOTXN_RETURN_IF_ERROR(impl_->root().keeper()->WriteOutAll());
   return KeepingStore(impl_, std::move(hold).Share());
 }
 

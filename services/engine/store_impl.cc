@@ -18,13 +18,13 @@
 #include "txn/commit/freshness.h"
 #include "txn/format/bundle.h"
 #include "txn/format/not_found.h"
-#include "txn/retention/unlink_condemned.h"
+#include "txn/packs/pack_keeper.h"
+#include "txn/retention/pack_deletion.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/recent_outcomes.h"
 #include "txn/state/usability.h"
-#include "txn/packs/pack_keeper.h"
 #include "wal/format/entry_codec.h"
 #include "wal/log/payload_journal.h"
 
@@ -68,8 +68,8 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
       checker(root, state, applier, pipeline, checkpointer) {
   housekeeper.set_before_merge([state, applier, pipeline](RepositoryState& repository) {
     const wal::Lsn committed = state->committed_lsn();
-    if (state->condemned().HasRemovedUpTo(repository.id(), committed) && pipeline->FlushLog().ok())
-      UnlinkMergedPacks(*state, *applier, repository, committed);
+    if (state->packs().HasRemovedUpTo(repository.id(), committed) && pipeline->FlushLog().ok())
+      DeleteMergedPacks(*state, *applier, repository, committed);
   });
   if (root->writes_as_first_release()) return;
   // The adoption has checked the objects, as far as its caller wanted.
@@ -195,7 +195,7 @@ absl::Status Store::Impl::Recover(const Environment& environment, bool shrinks_l
     REPOTXN_RETURN_IF_ERROR(remembered.ForgetBeingNode());
     storage::LogInfo("this directory has left its cluster, and begins a new incarnation");
   }
-  root_.waiting()->ClearRoom();
+  root_.keeper()->ClearRoom();
   REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
   recovery_report_.was_clean = local.was_clean;
   if (local.was_clean) recovery_report_.follows_crash = false;
@@ -403,7 +403,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
-  note(&deferred, root_.waiting()->WriteOutWhatIsDue(root_.clock()->Monotonic()));
+  note(&deferred, root_.keeper()->WriteOutWhatIsDue(root_.clock()->Monotonic()));
   note(&failure, checkpointer_->EnsureSpareSegment());
   note(&failure, pipeline_->SealIfIdle());
   note(&failure, checkpointer_
@@ -411,7 +411,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
                                          applier_->snapshots()->TakeCostly()),
                                      Materializer::Try::kWhatIsWorthIt)
                      .status());
-  note(&cleanup_failure, UnlinkCondemned(*state_, *applier_));
+  note(&cleanup_failure, DeleteRemovedPacks(*state_, *applier_));
   applier_->snapshots()->DropUnused(kIdleRoundsMax);
   root_.leftovers()->RemoveSome(*root_.file_system());
   maintenance_->limiter.RunRound();
@@ -479,7 +479,7 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   }
   REPOTXN_RETURN_IF_ERROR(snapshot.status());
   // A program may run Git there without a hold on the disk, as long as it has no bucket.
-  REPOTXN_RETURN_IF_ERROR(root_.waiting()->WriteOutWithPools(live->id()));
+  REPOTXN_RETURN_IF_ERROR(root_.keeper()->WriteOutWithPools(live->id()));
   // The refs of an older directory are still current, so the current packs have their objects.
   const wal::Lsn since = std::max(newest.lsn(), (*snapshot)->lsn());
   REPOTXN_ASSIGN_OR_RETURN(FileHold hold,
@@ -525,17 +525,17 @@ StoreMetrics Store::Impl::Metrics() {
   maintenance_->housekeeper.AddTo(&metrics);
   maintenance_->checker.AddTo(&metrics);
   metrics.materialized_batches = applier_->materializer()->batches();
-  metrics.packs_condemned = state_->condemned().size();
-  metrics.condemned_bytes = CondemnedBytes(*state_);
+  metrics.packs_condemned = state_->packs().removed_count();
+  metrics.condemned_bytes = state_->packs().RemovedBytes();
   metrics.snapshots_made = applier_->snapshots()->made();
   metrics.snapshots_shared = applier_->snapshots()->shared();
   metrics.snapshots_live = applier_->snapshots()->live();
-  metrics.waiting_packs = root_.waiting()->count();
-  metrics.waiting_bytes = root_.waiting()->bytes();
+  metrics.waiting_packs = root_.keeper()->count();
+  metrics.waiting_bytes = root_.keeper()->bytes();
   metrics.overlay_bytes = state_->OverlayBytes();
   metrics.repositories = state_->repositories()->open_count();
   metrics.repositories_set_aside = state_->repositories()->set_aside_count();
-  for (const auto& [id, failure] : root_.waiting()->Failures()) {
+  for (const auto& [id, failure] : root_.keeper()->Failures()) {
     const auto open = state_->FindState(id);
     if (open == nullptr || open->fault().ok()) ++metrics.repositories_set_aside;
   }
@@ -546,13 +546,13 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.entries_redone = recovery_report_.entries_redone;
   metrics.disk_is_full = root_.space()->is_full();
   metrics.background_is_failing = !background_.failure().ok() || !applier_->deferred()->empty() ||
-                                  root_.waiting()->has_failure();
+                                  root_.keeper()->has_failure();
   return metrics;
 }
 
 absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   // Packs that a failed checkpoint leaves are in the log, and the directory is the next process's.
-  const absl::Cleanup drop_waiting = [this] { root_.waiting()->DropAll(); };
+  const absl::Cleanup drop_unwritten = [this] { root_.keeper()->DropAll(); };
   outcomes_->live()->Close();
   // A Git child would keep LOCK from the next process, and work in a store that is no longer ours.
   lock_ban_.emplace(root_.lock_descriptor(), absl::UnavailableError("store is closing"));
@@ -569,8 +569,8 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   }
   root_.space()->Update();
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
-  root_.waiting()->ClearRoom();
-  REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*state_, *applier_));
+  root_.keeper()->ClearRoom();
+  REPOTXN_RETURN_IF_ERROR(DeleteRemovedPacks(*state_, *applier_));
   REPOTXN_RETURN_IF_ERROR(pipeline_->queue()->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Release());
   REPOTXN_RETURN_IF_ERROR(checkpointer_->ResumeMetadata());

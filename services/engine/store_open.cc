@@ -17,7 +17,7 @@
 #include "txn/apply/short_lived_packs.h"
 #include "txn/format/layout.h"
 #include "txn/retention/consumer_table.h"
-#include "txn/retention/unlink_condemned.h"
+#include "txn/retention/pack_deletion.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
 
@@ -158,7 +158,7 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
     storage::LogError(
         absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));
   }
-  REPOTXN_RETURN_IF_ERROR(committed.LoadCondemned());
+  REPOTXN_RETURN_IF_ERROR(committed.LoadRemovedPacks());
   ShortLivedPacks short_lived;
   std::set<RepositoryId> created;
   REPOTXN_RETURN_IF_ERROR(VisitTail(log, applied, last, [&](const wal::DecodedEntry& entry) {
@@ -168,11 +168,11 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
   std::set<RepositoryId> set_aside;
   REPOTXN_RETURN_IF_ERROR(LoadSetAside(committed, applier, applied, &set_aside));
   // Nobody is older any more, and nobody may be answered from them. Those of the tail go with its rows.
-  REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(committed, applier));
+  REPOTXN_RETURN_IF_ERROR(DeleteRemovedPacks(committed, applier));
   // Those that could not be: whether objects went with them is not remembered.
-  for (const CondemnedFiles::Pack& pack : committed.condemned().RemovedUpTo(applied)) {
+  for (const PackRecord& pack : committed.packs().RemovedUpTo(applied)) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(pack.id, applied));
-    if (row) committed.repositories()->Get(pack.id, *row)->NoteObjectsRemoved(pack.lsn);
+    if (row) committed.repositories()->Get(pack.id, *row)->NoteObjectsRemoved(pack.removed);
   }
   const int64_t step_bytes = committed.root().options().overlay_bytes_high / 2;
   int64_t kept_bytes = 0;
@@ -184,9 +184,12 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(VisitTail(log, applied, last, replay));
-  if (report->damage.empty()) return set_aside;
-  REPOTXN_RETURN_IF_ERROR(
-      VisitTail(log, applied, last, [&](const wal::DecodedEntry& entry) { return applier.RestoreLeftOut(entry, short_lived); }));
+  if (!report->damage.empty()) {
+    REPOTXN_RETURN_IF_ERROR(
+        VisitTail(log, applied, last, [&](const wal::DecodedEntry& entry) { return applier.RestoreLeftOut(entry, short_lived); }));
+  }
+  // Only now do the directories match the log.
+  committed.packs().RelistAll();
   return set_aside;
 }
 

@@ -145,10 +145,10 @@ class Surveyor {
     REPOTXN_ASSIGN_OR_RETURN(
         own.hold, state.Hold({member.id}, {HoldOwner::kUpkeep, {PackUse::kClient, limit_}}));
     own.state = state.OpenState(member.id, member.row);
-    const auto is_condemned = PackingOptions(state, member.row.format).is_condemned;
-    REPOTXN_ASSIGN_OR_RETURN(own.set, objects::ObjectSet::Open(*state.file_system(),
-                                                               {own.state->directory() / "objects"},
-                                                               member.row.format, is_condemned));
+    REPOTXN_ASSIGN_OR_RETURN(
+        own.set,
+        objects::ObjectSet::Open(*state.file_system(), {own.state->directory() / "objects"},
+                                 member.row.format, state.packs().Lister()));
     return own;
   }
 

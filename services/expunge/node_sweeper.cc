@@ -16,7 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/retention/log_holds.h"
-#include "txn/retention/unlink_condemned.h"
+#include "txn/retention/pack_deletion.h"
 #include "txn/state/file_hold.h"
 #include "wal/format/segment.h"
 #include "wal/log/payload_journal.h"
@@ -143,7 +143,7 @@ absl::StatusOr<std::string> NodeSweeper::FreeFiles() {
     REPOTXN_RETURN_IF_ERROR(parts_.replica->RemoveDeadPayload());
     REPOTXN_RETURN_IF_ERROR(parts_.checkpointer->TrimBehindConsumers());
   }
-  REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*parts_.state, *parts_.applier));
+  REPOTXN_RETURN_IF_ERROR(DeleteRemovedPacks(*parts_.state, *parts_.applier));
   parts_.root->leftovers()->RemoveSome(*parts_.root->file_system());
   REPOTXN_RETURN_IF_ERROR(parts_.applier->materializer()->EmptyPendingDelete());
   return std::string(archived.message());
@@ -290,7 +290,7 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
   for (const storage::StorePath& file : *files) {
     const objects::GitPath name = objects::ClassifyInPacks(file.Name());
     const wal::Lsn removed = name.kind == objects::PathKind::kPackIndex
-                                 ? state.condemned().RemovalOf(*id, name.pack)
+                                 ? state.packs().RemovalOf(*id, name.pack)
                                  : wal::Lsn::Zero();
     if (name.kind == objects::PathKind::kPack) {
       // Its deletion has begun or failed, or a commit is putting it in place.

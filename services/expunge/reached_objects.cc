@@ -76,9 +76,8 @@ class ReachFinder {
     for (const RepositoryId& each : member.chain)
       directories.push_back(layout::RepositoryDirectory(each) / "objects");
     REPOTXN_ASSIGN_OR_RETURN(
-        view.objects,
-        objects::ObjectSet::Open(*state.file_system(), directories, member.row.format,
-                                 PackingOptions(state, member.row.format).is_condemned));
+        view.objects, objects::ObjectSet::Open(*state.file_system(), directories, member.row.format,
+                                               state.packs().Lister()));
     return view;
   }
 

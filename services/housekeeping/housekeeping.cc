@@ -90,7 +90,7 @@ void Housekeeper::NotePackAdded(const RepositoryState& repository) {
 void Housekeeper::NoteRead(RepositoryState* repository) {
   // A node that only follows merges nothing; it may own the log later.
   if (rules_.packs_added_max == 0 || repository->were_packs_counted() || !pipeline_->refusal().ok()) return;
-  const auto packs = ListPacks(*state_, repository->id());
+  const auto packs = state_->packs().NewestNames(repository->id());
   if (!packs.ok()) return;
   repository->NotePacksCounted();
   if (static_cast<int64_t>(packs->size()) >= PacksMax(rules_)) workers_.Add(repository->id(), /*has_pile=*/false);
@@ -217,7 +217,7 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
   if (!row || row->is_removed()) return RepositoryNotFound(id);
   const absl::Time indexed_at = HistoryOf(id).indexed_at;
-  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->condemned(), id,
+  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepositorySince(*root_->file_system(), state_->packs(), id,
                                                                          row->format, rules_.loose_refs_max, indexed_at));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
   // From the first run on its result tells, because a fork may have to keep a graph that lacks filters. In a cluster, a node of an
@@ -271,7 +271,7 @@ bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& 
   const int64_t left_out = history.packs_merged_since_indexes + sizes.packs_since_indexes;
   if (history.are_indexes_urgent || left_out >= kMergesPerIndexUpdate * rules_.packs_added_max) return false;
   const auto state = Open(id);
-  const auto packs = ListPacks(*state_, id);
+  const auto packs = state_->packs().NewestNames(id);
   if (!state.ok() || !packs.ok()) return false;
   return !objects::PacksOfCurrentIndex(*root_->file_system(), layout::RepositoryDirectory(id), *packs, (*state)->format()).empty();
 }

@@ -6,7 +6,6 @@
 #include "services/housekeeping/loose_objects.h"
 
 #include <set>
-#include <utility>
 #include <vector>
 
 #include "objects/read/object_reader.h"
@@ -24,10 +23,10 @@ absl::Status DropPackedLooseObjects(CommittedState& committed, const RepositoryS
   if (loose.empty()) return absl::OkStatus();
   // Packs that are listed stay until they are read.
   REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, committed.Hold({repository.id()}, {HoldOwner::kUpkeep, {PackUse::kUpkeep}}));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacks(committed, repository.id()));
-  // A pack that has come since the hold may wait in memory, where Git does not find its objects.
-  REPOTXN_RETURN_IF_ERROR(committed.root().waiting()->WriteOut({repository.id()}));
-  PacksOf packs(committed.file_system(), repository, std::move(names));
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, committed.packs().NewestNames(repository.id()));
+  // A pack that has come since the hold may not be on the disk yet, where Git looks for its objects.
+  REPOTXN_RETURN_IF_ERROR(committed.root().keeper()->WriteOut({repository.id()}));
+  PacksOf packs(committed.file_system(), repository, names);
   std::set<std::string> changed;
   for (const ObjectId& oid : loose) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_packed, packs.Contains(oid));
@@ -35,6 +34,7 @@ absl::Status DropPackedLooseObjects(CommittedState& committed, const RepositoryS
     REPOTXN_RETURN_IF_ERROR(committed.file_system()->Remove(objects / objects::LooseObjectName(oid)));
     changed.insert(oid.ToHex().substr(0, 2));
   }
+  committed.packs().Relist(repository.id());
   // What comes back after a power cut may name objects that are removed by then.
   for (const std::string& directory : changed)
     REPOTXN_RETURN_IF_ERROR(committed.file_system()->SyncDirectory(objects / directory));

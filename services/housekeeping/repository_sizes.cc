@@ -58,13 +58,13 @@ absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& r
   return newest;
 }
 
-absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
+absl::Status CountPack(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                        ObjectFormat format, absl::string_view name, bool has_times, std::vector<absl::Time>* added,
                        RepositorySizes* sizes) {
   const auto info = fs.Stat(layout::PackFile(id, name, objects::PathKind::kPack));
   if (absl::IsNotFound(info.status())) return absl::OkStatus();
   if (!info.ok()) return info.status();
-  if (condemned.Contains(id, name)) {
+  if (packs.IsRemoved(id, name)) {
     ++sizes->condemned_packs;
     sizes->condemned_bytes += info->size;
     return absl::OkStatus();
@@ -86,7 +86,7 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
 
 }  // namespace
 
-absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
+absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at) {
   const StorePath directory = layout::RepositoryDirectory(id);
   const StorePath object_directory = directory / "objects";
@@ -108,7 +108,7 @@ absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, 
     if (file.kind != objects::PathKind::kPackIndex) continue;
     const bool has_times = std::ranges::binary_search(entries, objects::PackFileName(file.pack, objects::PathKind::kCruftTimes),
                                                       {}, &storage::DirectoryEntry::name);
-    REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, file.pack, has_times, &added, &sizes));
+    REPOTXN_RETURN_IF_ERROR(CountPack(fs, packs, id, format, file.pack, has_times, &added, &sizes));
   }
   REPOTXN_ASSIGN_OR_RETURN(sizes.indexed_at, IndexedAt(fs, directory));
   sizes.indexed_at = std::max(sizes.indexed_at, indexed_at);

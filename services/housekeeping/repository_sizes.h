@@ -9,14 +9,14 @@
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/housekeeping_plan.h"
-#include "txn/state/condemned_files.h"
+#include "txn/packs/store_packs.h"
 
 namespace repotxn::txn {
 
 // Fills in what the disk tells; loose_refs are files below refs/, counted up to `loose_refs_max` and one more. Files that
 // come or go meanwhile may be counted or not. Errors: those of the file system; kNotFound no such directory.
 // The indexes were last considered at `indexed_at`, which leaves no trace on the disk when the old ones stay.
-absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
+absl::StatusOr<RepositorySizes> MeasureRepositorySince(storage::FileSystem& fs, const StorePacks& packs, const RepositoryId& id,
                                                        ObjectFormat format, int64_t loose_refs_max, absl::Time indexed_at);
 
 // Whether old unreachable objects are no reason for a repack at `now`: the last one had to leave them, and the ref history, which

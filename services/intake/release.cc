@@ -7,13 +7,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
+#include "txn/disk/leftovers.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
 #include "txn/retention/purger.h"
 #include "txn/staging/active_transaction.h"
 #include "txn/staging/delta_records.h"
-#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

@@ -28,6 +28,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/calls/moved_path.h"
+#include "txn/disk/leftovers.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
@@ -36,7 +37,6 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/state/file_hold.h"
-#include "txn/disk/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/manifest_codec.h"
 

@@ -60,7 +60,7 @@ absl::Status InstallIfRight(RepositoryInspector& inspector, RepositoryState& sta
     const std::string pack = objects::PackFilePath(objects::PackOfFile(name), PathKind::kPack);
     REPOTXN_RETURN_IF_ERROR(fs.Stat(state.directory() / pack).status());
     REPOTXN_RETURN_IF_ERROR(fs.Rename(made, target));
-    state.DropObjectLookup();
+    inspector.state()->packs().Reload(state.id());
   }
   return fs.SyncDirectory(target.Parent());
 }

@@ -228,7 +228,9 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
 absl::Status InventoryKeeper::AddPacks(const RepositoryState& state, wal::Lsn at,
                                        const objects::ReadPacer& pacer, Progress* progress,
                                        RepositoryInventory* inventory) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> packs, ListPacksAt(*state_, state, at));
+  // The inventory describes what the disk has now.
+  state_->packs().Relist(state.id());
+  REPOTXN_ASSIGN_OR_RETURN(const auto packs, state_->packs().NamesAt(state.id(), at));
   for (const std::string& pack : packs) {
     for (const objects::PathKind kind : objects::kPackFiles) {
       const std::string name = objects::PackFilePath(pack, kind);

@@ -21,11 +21,11 @@
 #include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/disk/leftovers.h"
 #include "txn/format/damage.h"
 #include "txn/format/layout.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
-#include "txn/disk/leftovers.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {
@@ -211,11 +211,13 @@ class RepairAttempt {
     const bool keeps_loose = absl::c_any_of(own_.files, [](const auto& file) {
       return objects::LooseObjectOfFile(file.first).has_value();
     });
+    // Without the directory, the loose objects were lost and not dropped.
+    const bool has_directory = fs_->Stat(state_->directory() / "objects").ok();
     const auto lookup = state_->Objects();
     std::vector<std::string> missing;
     for (const std::string& name : absent) {
       if (!is_damaged && copies_.CountWith(name) < quorum_.majority) continue;
-      if (const auto oid = objects::LooseObjectOfFile(name); oid && lookup.ok()) {
+      if (const auto oid = objects::LooseObjectOfFile(name); oid && has_directory && lookup.ok()) {
         if (!keeps_loose || (*lookup)->Exists(*oid).value_or(false)) continue;
       }
       // It may have come with the entries that this node has applied since its inventory.
@@ -237,7 +239,7 @@ class RepairAttempt {
     if (inode() != inode_before || inspector_->IsRemoved(id_, name)) {
       return absl::AbortedError("a commit replaced the file during its repair");
     }
-    const absl::Cleanup reopen = [this] { state_->DropObjectLookup(); };
+    const absl::Cleanup reopen = [this] { inspector_->state()->packs().Reload(state_->id()); };
     return InstallRepairedFile(*fs_, fetched, target);
   }
 
@@ -523,7 +525,7 @@ class RepairAttempt {
     const storage::MutexLock latch(state_->latch());
     REPOTXN_RETURN_IF_ERROR(CheckUnchanged());
     absl::Status status = replace();
-    state_->DropObjectLookup();
+    inspector_->state()->packs().Reload(state_->id());
     status.Update(inspector_->materializer()->ReloadRefs(state_));
     return status;
   }
@@ -633,7 +635,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   }
   if (reachable.empty()) return absl::UnavailableError("no other node is reachable");
 
-  // A pack that is removed from now on stays condemned, so it cannot be mistaken for a lost one.
+  // A pack that is removed from now on keeps its record, so it cannot be mistaken for a lost one.
   // The versions of all refs that change from now on are kept too.
   const ScopedSnapshot snapshot(parts_.registry);
   REPOTXN_ASSIGN_OR_RETURN(const auto state, parts_.inspector->Open(id));

@@ -123,9 +123,9 @@ absl::Status DirectoryRebuilder::WriteObjects(const RepositoryId& id,
     notes_->push_back(
         absl::StrCat("damaged: ", layout::PackFile(id, name, "").text(), " has no intact copy"));
     // The packs that it replaced may be the last copy of its objects, so none is removed.
-    const std::string condemned = CondemnedKey(id, "");
-    log_->rows.erase(log_->rows.lower_bound(condemned),
-                     log_->rows.lower_bound(storage::PrefixEnd(condemned)));
+    const std::string removed = RemovedPackKey(id, "");
+    log_->rows.erase(log_->rows.lower_bound(removed),
+                     log_->rows.lower_bound(storage::PrefixEnd(removed)));
   }
   for (const auto& [path, file] : repository.derived) {
     if (!file.operation.remove) {
@@ -176,6 +176,8 @@ absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
   }
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row,
                            InferRepositoryRow(*fs_, log_->rows, id, config));
+  // The rebuild writes packs and links without entries.
+  packs_.CloseUnused(wal::Lsn::Max());
   const std::shared_ptr<RepositoryState> state = states_.Get(id, row);
   states_.Remove(id);
   RepositoryState* const live = state.get();

@@ -54,8 +54,8 @@ class DirectoryRebuilder {
   wal::PayloadStore payloads_{fs_};
   const std::atomic<uint64_t> end_lsn_{log_->end.lsn.value()};
   SnapshotRegistry registry_{&end_lsn_};
-  CondemnedFiles condemned_;
-  RepositoryTable states_{fs_, &condemned_};
+  StorePacks packs_{fs_};
+  RepositoryTable states_{fs_, &packs_};
   Materializer materializer_{fs_, &states_, /*rows=*/nullptr, &registry_};
 };
 

@@ -80,7 +80,7 @@ class RetainedLogReader {
   void AddRows(const EntryEffects& effects, wal::Lsn lsn) {
     log_->newest_time = std::max(log_->newest_time, effects.created_at);
     for (const wal::AddPack& pack : effects.packs)
-      log_->rows.erase(CondemnedKey(pack.id, pack.name));
+      log_->rows.erase(RemovedPackKey(pack.id, pack.name));
     for (const auto& [key, value] : effects.keys) log_->rows[key] = {lsn, value};
     for (const std::string& key :
          {TransactionKey(effects.outcome->transaction_id), OutcomeKey(lsn)})

@@ -164,7 +164,7 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
   // Before the list: a removed pack loses its files first and its row second.
   std::set<std::string> removed;
   REPOTXN_RETURN_IF_ERROR(
-      witness->VisitRows(kCondemnedPrefix, [&](absl::string_view key, absl::string_view) {
+      witness->VisitRows(kRemovedPackPrefix, [&](absl::string_view key, absl::string_view) {
         removed.emplace(key);
         return absl::OkStatus();
       }));
@@ -181,7 +181,7 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
   for (const CopiedItem& item : items) {
     if (wanted_.contains(item.path) || refs_.Covers(item.path)) continue;
     const RepositoryFile file = SplitRepositoryFile(item.path);
-    if (removed.contains(CondemnedKey(file.id, objects::PackOfFile(file.name))) ||
+    if (removed.contains(RemovedPackKey(file.id, objects::PackOfFile(file.name))) ||
         objects::DerivedKindOf(file.name))
       continue;
     if (objects::LooseObjectOfFile(file.name) && packed.contains(file.id) &&

@@ -44,7 +44,7 @@ absl::StatusOr<std::string> RowOrEmpty(storage::MetadataStore& rows, const std::
 // The repositories whose directories are not what their inventories say, or hold more.
 absl::StatusOr<std::set<RepositoryId>> UnsettledRepositories(storage::MetadataStore& rows) {
   std::set<RepositoryId> ids;
-  for (const absl::string_view prefix : {kSetAsidePrefix, kCondemnedPrefix}) {
+  for (const absl::string_view prefix : {kSetAsidePrefix, kRemovedPackPrefix}) {
     const auto add = [&](absl::string_view key, absl::string_view) {
       key.remove_prefix(prefix.size());
       const auto id = prefix == kSetAsidePrefix

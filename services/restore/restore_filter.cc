@@ -117,8 +117,8 @@ bool RestoreFilter::KeepsRow(absl::string_view key) const {
   // The objects in the bucket are the source's, which may still run, and may delete them.
   if (IsBucketRow(key)) return false;
   if (!wanted_) return true;
-  if (absl::StartsWith(key, kCondemnedPrefix)) {
-    const auto row = DecodeCondemnedKey(key);
+  if (absl::StartsWith(key, kRemovedPackPrefix)) {
+    const auto row = DecodeRemovedPackKey(key);
     return !row.ok() || Keeps(row->id);
   }
   return !absl::StartsWith(key, kSetAsidePrefix) ||

@@ -358,7 +358,7 @@ absl::Status GraftRepositories(storage::FileSystem* store, const storage::StoreP
     REPOTXN_RETURN_IF_ERROR(store->Rename(other / directory.text(), directory));
     // These rows describe the directory. All others are the same in both stores.
     storage::MetadataBatch batch;
-    for (const std::string& prefix : {InventoryKey(id), CondemnedKey(id, ""), SetAsidePrefix(id),
+    for (const std::string& prefix : {InventoryKey(id), RemovedPackKey(id, ""), SetAsidePrefix(id),
                                       absl::StrCat(kFileChecksumPrefix, id.bytes())}) {
       const std::string end = storage::PrefixEnd(prefix);
       batch.DeleteRange(prefix, end);

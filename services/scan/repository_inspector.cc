@@ -106,7 +106,7 @@ int RepositoryInspector::RepairAlternates(const RepositoryId& id) {
 
 bool RepositoryInspector::IsRemoved(const RepositoryId& id, absl::string_view file) const {
   const std::string pack = objects::PackOfFile(file);
-  return !pack.empty() && state_->condemned().Contains(id, pack);
+  return !pack.empty() && state_->packs().IsRemoved(id, pack);
 }
 
 absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const RepositoryId& id,
@@ -176,7 +176,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::FindCorruptFiles(
     RepositoryState* state, const objects::ReadPacer& pacer) {
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
   const auto is_live = [&](absl::string_view pack) {
-    return !state_->condemned().Contains(state->id(), pack);
+    return !state_->packs().IsRemoved(state->id(), pack);
   };
   // The scan of names reports a directory that cannot be listed, and files that are missing.
   const auto names = ListRepositoryFiles(*fs_, state->directory(), is_live);
@@ -272,9 +272,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
     RepositoryState* state) {
   const RepositoryId& id = state->id();
   FileChecksums* const checksums = applier_->checksums();
-  const auto is_kept = [&](absl::string_view pack) {
-    return !state_->condemned().Contains(id, pack);
-  };
+  const auto is_kept = [&](absl::string_view pack) { return !state_->packs().IsRemoved(id, pack); };
   auto damage = FindStructuralDamage(*fs_, state->directory(), state->format(), is_kept);
   REPOTXN_RETURN_IF_ERROR(damage.status());
   if (damage->empty()) {
@@ -444,9 +442,7 @@ absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
 }
 
 absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id) {
-  const auto is_live = [&](absl::string_view pack) {
-    return !state_->condemned().Contains(id, pack);
-  };
+  const auto is_live = [&](absl::string_view pack) { return !state_->packs().IsRemoved(id, pack); };
   // A follower that lags may not know the repository yet. Its inventory is empty in either format.
   const ObjectFormat format = RowOf(id).value_or(RepositoryRow()).format;
   return TakeInventory(*fs_, layout::RepositoryDirectory(id), format, is_live);
@@ -478,8 +474,8 @@ absl::Status RepositoryInspector::ReadLatched(RepositoryState* state, Reader rea
   const absl::Status materialized = MaterializeIfDirty(state, snapshot.lsn());
   // A commit links the files of a new pack one by one, without the latch.
   return read(snapshot.lsn(), materialized, [&](absl::string_view pack) {
-    return !state_->condemned().Contains(state->id(), pack) &&
-           state->HadPackAt(pack, snapshot.lsn()).value_or(false);
+    return !state_->packs().IsRemoved(state->id(), pack) &&
+           state_->packs().HadPackAt(state->id(), pack, snapshot.lsn());
   });
 }
 

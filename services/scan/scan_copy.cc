@@ -8,8 +8,8 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/snapshot_maker.h"
-#include "txn/format/layout.h"
 #include "txn/disk/leftovers.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 
@@ -62,8 +62,7 @@ absl::Status ScanCopy::LinkObjects(const RepositoryId& id, ObjectFormat format, 
     const objects::GitPath file = objects::ClassifyInPacks(entry.name);
     if (file.kind != objects::PathKind::kPackIndex) continue;
     // A removed pack would hide an object that is missing from its replacement.
-    const wal::Lsn removal = state_->condemned().RemovalOf(id, file.pack);
-    if (removal != wal::Lsn::Zero() && removal <= at) continue;
+    if (state_->packs().IsRemoved(id, file.pack, at)) continue;
     object_files_.push_back(objects::PackFilePath(file.pack, objects::PathKind::kPack));
     for (const objects::PathKind kind : objects::kPackFiles) {
       REPOTXN_RETURN_IF_ERROR(pacer(0));

@@ -7,7 +7,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
-#include "objects/read/pack_list.h"
 #include "refs/ref_error.h"
 #include "storage/base/checksum.h"
 #include "storage/kv/metadata_store.h"
@@ -79,15 +78,10 @@ absl::Status AddFiles(RepositoryState* live, wal::Lsn at, std::vector<DigestedIt
 // A pack is named by what is in it; its size tells one that was cut.
 absl::Status AddPacks(const CommittedState& committed, const RepositoryState& live, wal::Lsn at,
                       std::vector<DigestedItem>* items) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::vector<std::string> names,
-      objects::ListPackNames(*committed.file_system(), live.directory() / "objects/pack", [&](absl::string_view name) {
-        const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
-        return removed > wal::Lsn::Zero() && removed <= at;
-      }));
+  // The digest is to show what this disk has.
+  committed.packs().Relist(live.id());
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, committed.packs().NamesAt(live.id(), at, RemovedPacks::kIncluded));
   for (const std::string& name : names) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));
-    if (!was_there) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info,
                              committed.file_system()->Stat(layout::PackFile(live.id(), name, objects::PathKind::kPack)));
     Add(objects::PackFilePath(name, objects::PathKind::kPack), absl::StrCat(info.size), items);

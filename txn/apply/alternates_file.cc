@@ -53,9 +53,6 @@ int AlternatesWriter::Repair(const RepositoryId& id) {
     storage::LogWarning(absl::StrCat("cannot check or repair the alternates of repository ",
                                      id.ToHex(), ": ", status.message()));
   }
-  if (count == 0) return 0;
-  // Any borrower may have followed the wrong file.
-  for (const auto& open : state_->repositories()->All()) open->DropObjectLookup();
   return count;
 }
 

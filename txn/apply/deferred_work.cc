@@ -52,7 +52,6 @@ void DeferredWork::Defer(wal::Lsn lsn, Entry entry) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
   }
   NoteFailure(entry);
-  condemned_->SetOwesPacks(lsn, !entry.effects.packs.empty());
   blocked_.merge(DirectoriesOf(entry.effects));
   for (const auto& [id, target] : entry.effects.released) {
     if (auto state = repositories_->Find(id))
@@ -106,7 +105,6 @@ absl::Status DeferredWork::Retry(Materializer::Try which) {
         (which == Materializer::Try::kAll || clock_->Monotonic() >= entry.retry_at)) {
       entry.failure = work_(entry.effects, entry.id, it->first);
       if (entry.failure.ok()) {
-        condemned_->SetOwesPacks(it->first, false);
         it = entries_.erase(it);
         continue;
       }
@@ -116,10 +114,9 @@ absl::Status DeferredWork::Retry(Materializer::Try which) {
     ++it;
   }
   if (still_blocked != blocked_) {
-    for (const std::shared_ptr<RepositoryState>& state : repositories_->All()) {
-      // A borrower may have looked at the incomplete directory too.
-      state->DropObjectLookup();
-      if (!blocked_.contains(state->id()) || still_blocked.contains(state->id())) continue;
+    for (const RepositoryId& id : blocked_) {
+      const auto state = still_blocked.contains(id) ? nullptr : repositories_->Find(id);
+      if (state == nullptr) continue;
       const storage::MutexLock latch(state->latch());
       state->SetOwesDirectoryWork(false);
     }

@@ -25,9 +25,8 @@ class DeferredWork {
   using Work = std::function<absl::Status(const EntryEffects&, const TransactionId&, wal::Lsn)>;
 
   // `work` is idempotent.
-  DeferredWork(RepositoryTable* repositories, CondemnedFiles* condemned, storage::Clock* clock,
-               Work work)
-      : repositories_(repositories), condemned_(condemned), clock_(clock), work_(std::move(work)) {}
+  DeferredWork(RepositoryTable* repositories, storage::Clock* clock, Work work)
+      : repositories_(repositories), clock_(clock), work_(std::move(work)) {}
 
   // Does the work of an entry now, or defers it. Its existing repositories must be open.
   void DoOrDefer(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn);
@@ -55,7 +54,6 @@ class DeferredWork {
   void DropWorkOfPurged(const EntryEffects& purge) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   RepositoryTable* const repositories_;
-  CondemnedFiles* const condemned_;
   storage::Clock* const clock_;
   const Work work_;
   std::atomic<bool> is_empty_{true};

@@ -18,7 +18,6 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
-#include "txn/apply/pack_placer.h"
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/released_directory.h"
@@ -27,8 +26,8 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
-#include "txn/state/file_hold.h"
 #include "txn/packs/pack_keeper.h"
+#include "txn/state/file_hold.h"
 #include "wal/format/note_fields.h"
 
 namespace repotxn::txn {
@@ -76,17 +75,28 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                                  /*are_hints=*/!role->is_only_copy())),
       materializer_(std::make_unique<Materializer>(
           root->file_system(), state->repositories(), state->rows(), state->registry(),
-          checksums_.get(), root->leftovers(), root->waiting())),
+          checksums_.get(), root->leftovers(), root->keeper())),
       alternates_(std::make_unique<AlternatesWriter>(state, materializer_.get())),
-      placer_(std::make_unique<PackPlacer>(root, state, payloads, materializer_.get(),
-                                           role->is_replica())),
+      placer_(root->file_system(), root->clock(), root->keeper(), &state->packs(),
+              role->is_replica()),
       deferred_(
-          std::make_unique<DeferredWork>(state->repositories(), &state->condemned(), root->clock(),
+          std::make_unique<DeferredWork>(state->repositories(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
       materialized_lsn_(applied.value()),
-      rows_lsn_(applied.value()) {}
+      rows_lsn_(applied.value()) {
+  root->keeper()->set_surroundings({
+      .make_directory = std::bind_front(&Materializer::EnsurePackDirectory, materializer_.get()),
+      .chain_of = [state](const RepositoryId& id) -> absl::StatusOr<std::vector<RepositoryId>> {
+        absl::Status failure;
+        std::vector<RepositoryId> chain = state->ChainOf(id, wal::Lsn::Max(), &failure);
+        REPOTXN_RETURN_IF_ERROR(failure);
+        return chain;
+      },
+      .on_written = std::bind_front(&StorePacks::Close, &state->packs()),
+  });
+}
 
 EntryApplier::~EntryApplier() = default;
 
@@ -101,7 +111,7 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   DropWorkOfReleased(*state_->repositories(), &effects);
   if (!role_->is_replica()) {
     REPOTXN_RETURN_IF_ERROR(PayloadRecovery(root_->file_system(), entry.transaction_id)
-                                .Repair(&effects, &state_->condemned(), &report->damage));
+                                .Repair(&effects, &state_->packs(), &report->damage));
     for (const RepositoryEffects& changed : effects.repositories) {
       if (checksums() == nullptr || changed.refs.empty()) continue;
       const auto edits_packed_refs = [](const auto& ref) {
@@ -145,7 +155,7 @@ absl::Status EntryApplier::RestoreLeftOut(const wal::DecodedEntry& entry,
   for (const wal::Operation& operation : entry.manifest.operations) {
     const auto* const pack = std::get_if<wal::AddPack>(&operation);
     if (pack == nullptr || !left_out.Contains(*pack, entry.lsn) ||
-        state_->condemned().Contains(pack->id, pack->name))
+        state_->packs().IsRemoved(pack->id, pack->name))
       continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(pack->id, state_->committed_lsn()));
     if (!row) continue;
@@ -221,13 +231,13 @@ absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const Tr
     REPOTXN_RETURN_IF_ERROR(
         Located(AddPackFiles(pack, id, effects.created_at, lsn, &effects), pack.id));
   }
-  if (lsn > state_->committed_lsn()) REPOTXN_RETURN_IF_ERROR(placer_->Finish(effects));
-  REPOTXN_RETURN_IF_ERROR(WriteOutBeforeChanges(effects));
+  if (lsn > state_->committed_lsn()) REPOTXN_RETURN_IF_ERROR(placer_.Finish(effects));
+  REPOTXN_RETURN_IF_ERROR(root_->keeper()->WriteOutBeforeChanges(effects));
   // After the packs that a multi-pack-index names.
   for (const wal::ReplaceDerived& derived : effects.derived) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
-    state_->repositories()->open_packs()->graphs().Drop(layout::RepositoryDirectory(derived.id) /
-                                                        "objects");
+    state_->packs().open_packs()->graphs().Drop(layout::RepositoryDirectory(derived.id) /
+                                                "objects");
   }
   // After the packs: what an unlinked repository borrowed is its own by now.
   REPOTXN_RETURN_IF_ERROR(DoAlternatesWork(effects, lsn));
@@ -239,65 +249,31 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
                                         const EntryEffects* effects) {
   const storage::DirectoryScope directories;
   const auto state = state_->repositories()->Find(pack.id);
-  // Redone or owed, it has been settled already.
-  const bool is_published = lsn <= state_->committed_lsn();
-  const auto makes_it = [&pack](const wal::CreateRepository& created) {
-    return created.id == pack.id && !created.is_adopted();
+  const auto payload = role_->is_replica() ? nullptr : payloads_->Of(id);
+  const auto write_files = [&] {
+    return materializer_->PlacePack(pack, id, created_at, payload.get());
   };
-  bool is_new = effects != nullptr && std::ranges::any_of(effects->created, makes_it);
-  if (state != nullptr) {
-    bool was_condemned = false;
-    if (!is_published && !state_->condemned().PardonAhead(pack.id, pack.name)) {
-      // Whoever unlinks it holds the latch, and looks again under it.
+  const PackPlacer::Entry entry{id, created_at, lsn, effects, write_files};
+  absl::Status placed;
+  if (lsn <= state_->committed_lsn()) {
+    placed = placer_.Redo(pack, entry);
+  } else {
+    const bool is_created = std::ranges::any_of(effects->created, [&pack](const auto& created) {
+      return created.id == pack.id && !created.is_adopted();
+    });
+    const StorePacks::Arrival arrival = state_->packs().Announce(pack, lsn, is_created);
+    if (arrival == StorePacks::Arrival::kRemoved && state != nullptr) {
+      // A deletion that has begun holds the latch, and a later one sees the announcement.
       const storage::MutexLock latch(state->latch());
-      const wal::Lsn removal = state_->condemned().RemovalOf(pack.id, pack.name);
-      was_condemned = removal != wal::Lsn::Zero();
-      // The pardon shows the pack to listings, which must not take it for an old one.
-      if (was_condemned) state->NotePackRestored(pack.name, lsn, removal);
-      state_->condemned().Pardon(pack.id, pack.name);
     }
-    if (!was_condemned) {
-      using PackBefore = RepositoryState::PackBefore;
-      // The disk is asked only about a pack that the inventory does not rule out.
-      const bool is_live =
-          (is_published || state->MayHavePack(pack.name)) &&
-          root_->file_system()
-              ->Stat(layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex))
-              .ok();
-      is_new = !is_live;
-      // Before the file is there: who lists the directory asks since when.
-      state->NotePackAdded(pack.name, lsn, is_live ? PackBefore::kLive : PackBefore::kNone);
-    }
-    state_->repositories()->MarkKeeping(pack.id);
+    placed = placer_.Place(pack, entry, arrival == StorePacks::Arrival::kNew,
+                           payload != nullptr ? payload->TakeClaim(pack) : nullptr);
   }
-  const PackPlacer::Entry entry{id, created_at, lsn, effects};
-  const absl::Status linked =
-      is_published ? placer_->Redo(pack, entry) : placer_->Place(pack, entry, is_new);
-  // It may have replaced a pack of the same name.
-  if (state != nullptr) state->ClosePack(pack.name);
-  REPOTXN_RETURN_IF_ERROR(linked);
-  if (pack.is_cruft()) {
-    // Looked up again: it may have been opened, and have listed its packs, in the meantime.
-    if (const auto open = state_->repositories()->Find(pack.id)) open->NoteCruftPackAdded();
-  }
-  if (state == nullptr) return absl::OkStatus();
-  state->NotePackInPlace(pack);
-  on_pack_added_(*state);
-  return absl::OkStatus();
-}
-
-// Git sees a derived file or a changed link at once, and then looks for the packs on the disk.
-absl::Status EntryApplier::WriteOutBeforeChanges(const EntryEffects& effects) {
-  WaitingPacks* const waiting = root_->waiting();
-  if (waiting->empty() || REPOTXN_PLANT("waiting.change_before_packs")) return absl::OkStatus();
-  std::set<RepositoryId> ids;
-  for (const wal::ReplaceDerived& derived : effects.derived) ids.insert(derived.id);
-  for (const ChangedAlternates& changed : effects.alternates) {
-    ids.insert(changed.id);
-    ids.insert(changed.alternates.begin(), changed.alternates.end());
-  }
-  for (const RepositoryId& id : ids) REPOTXN_RETURN_IF_ERROR(waiting->WriteOutWithPools(id));
-  return absl::OkStatus();
+  if (state == nullptr) return placed;
+  state_->packs().NotePlaced(pack, state->format());
+  state->CountAddedPack();
+  if (placed.ok()) on_pack_added_(*state);
+  return placed;
 }
 
 absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn) {
@@ -311,12 +287,7 @@ absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects, wal::Ls
     }
     REPOTXN_RETURN_IF_ERROR(Located(alternates_->Apply(changed, lsn), changed.id));
   }
-  // A lookup finds a new pool at its next miss, but would go on answering from one that is
-  // unlinked. The chain is not resolved here: the entry is durable, and other entries may be
-  // changing the same chain.
-  if (!effects.has_unlink || REPOTXN_PLANT("check.stale_lookup")) return absl::OkStatus();
-  for (const auto& state : state_->repositories()->All()) state->DropObjectLookup();
-  state_->NoteUnlink();
+  if (effects.has_unlink) state_->NoteUnlink();
   return absl::OkStatus();
 }
 
@@ -335,12 +306,12 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
     checksums_->NotePurged(id);
   }
   for (const auto& [id, target] : effects.released) {
-    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut({id}));
+    REPOTXN_RETURN_IF_ERROR(root_->keeper()->WriteOut({id}));
     REPOTXN_RETURN_IF_ERROR(
         materializer_->ReleaseDirectory(id, target, state_->repositories()->Find(id).get()));
   }
   for (const RepositoryId& id : effects.purged) {
-    root_->waiting()->DropAllOf(id);
+    root_->keeper()->DropAllOf(id);
     if (absl::Status moved =
             materializer_->CondemnDirectory(id, state_->repositories()->Find(id).get());
         !moved.ok()) {
@@ -420,7 +391,7 @@ Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer:
     }
   };
   raise(rows_lsn_, target);
-  raise(materialized_lsn_, std::min({target, round.postponed_at, root_->waiting()->WrittenUpTo()}));
+  raise(materialized_lsn_, std::min({target, round.postponed_at, root_->keeper()->WrittenUpTo()}));
   return round;
 }
 
@@ -434,8 +405,8 @@ absl::Status EntryApplier::MaterializeUsersOf(const RepositoryId& id) {
     const auto state = state_->FindState(user);
     if (state != nullptr && !state->fault().ok()) continue;
     // A borrower's own copy of an object may be among them.
-    if (root_->waiting()->HasPacksOf(user))
-      status.Update(root_->waiting()->WriteOutWithPools(user));
+    if (!root_->keeper()->IsWrittenOut(user))
+      status.Update(root_->keeper()->WriteOutWithPools(user));
     if (state == nullptr || !state->has_dirty()) continue;
     const storage::MutexLock latch(state->latch());
     const absl::Status written = materializer_->MaterializeRepository(state.get(), snapshot.lsn());

@@ -15,6 +15,7 @@
 #include "txn/apply/materializer.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/apply/snapshot_maker.h"
+#include "txn/packs/pack_placer.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"
@@ -23,7 +24,6 @@ namespace repotxn::txn {
 
 class AlternatesWriter;
 class HistoryTable;
-class PackPlacer;
 class ShortLivedPacks;
 
 class EntryApplier {
@@ -58,7 +58,7 @@ class EntryApplier {
   // Writes refs, files and rows up to `target`. They are not durable before a checkpoint.
   Materializer::Round MaterializeUpTo(wal::Lsn target, Materializer::Try which);
   wal::Lsn materialized_lsn() const { return wal::Lsn(materialized_lsn_.load()); }
-  // A postponed batch or a waiting pack holds materialized_lsn() back, but not the rows.
+  // A postponed batch or an unwritten pack holds materialized_lsn() back, but not the rows.
   wal::Lsn rows_lsn() const { return wal::Lsn(rows_lsn_.load()); }
   // Writes the committed refs and packs of a repository and its borrowers. Call it before objects
   // leave that directory, which older refs may still reach. It leaves out those that are set aside,
@@ -93,7 +93,6 @@ class EntryApplier {
                             absl::Time created_at, wal::Lsn lsn,
                             const EntryEffects* effects = nullptr);
   absl::Status NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn);
-  absl::Status WriteOutBeforeChanges(const EntryEffects& effects);
   absl::Status DoAlternatesWork(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoPurgeWork(const EntryEffects& effects);
 
@@ -107,7 +106,7 @@ class EntryApplier {
   const std::unique_ptr<FileChecksums> checksums_;
   const std::unique_ptr<Materializer> materializer_;
   const std::unique_ptr<AlternatesWriter> alternates_;
-  const std::unique_ptr<PackPlacer> placer_;
+  PackPlacer placer_;
   const std::unique_ptr<DeferredWork> deferred_;
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "objects/write/quarantine.h"
 #include "storage/status_macros.h"
 #include "txn/apply/private_files.h"
@@ -41,15 +41,10 @@ absl::Status LendDirectory(CommittedState& committed, const storage::StorePath& 
   }
   const storage::StorePath packs = directory / "pack";
   // The refs of the copy may need a pack that was removed later.
-  const auto is_hidden = [&](absl::string_view pack) {
-    const storage::StorePath file = packs / objects::PackFileName(pack, objects::PathKind::kPack);
-    if (absl::c_linear_search(loan.left_packs, file)) return true;
-    const wal::Lsn removed = committed.condemned().RemovalOf(file);
-    return removed != wal::Lsn::Zero() && removed <= loan.at;
-  };
-  REPOTXN_ASSIGN_OR_RETURN(const auto shown, objects::ListPackNames(fs, packs, is_hidden,
-                                                                    objects::LaterPacks::kIgnored));
-  for (const std::string& pack : shown) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto set, committed.packs().Lister(loan.at)(directory));
+  for (const auto& listed : set->packs) {
+    if (absl::c_linear_search(loan.left_packs, listed->file)) continue;
+    const std::string& pack = listed->name;
     for (const objects::PathKind kind : objects::kCruftPackFiles) {
       const std::string name = objects::PackFileName(pack, kind);
       REPOTXN_RETURN_IF_ERROR(
@@ -69,8 +64,8 @@ absl::Status LendPacksIfNeeded(CommittedState& committed, const PackLoan& loan) 
     const RepositoryFile live = SplitRepositoryFile(directory);
     return !live.name.empty() && committed.HasRemovedObjectsOnDisk(live.id);
   };
-  if (!loan.has_staged_loss &&
-      (committed.condemned().size() == 0 || absl::c_none_of(loan.directories, has_lost_objects)))
+  if (!loan.has_staged_loss && (committed.packs().removed_count() == 0 ||
+                                absl::c_none_of(loan.directories, has_lost_objects)))
     return absl::OkStatus();
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, loan.copy / objects::kPackDirectory));

@@ -74,9 +74,9 @@ absl::StatusOr<ObjectId> PeelIfTag(RepositoryState* repository, const ObjectId& 
 
 Materializer::Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
                            const SnapshotRegistry* registry, FileChecksums* checksums, Leftovers* leftovers,
-                           WaitingPacks* waiting)
+                           PackKeeper* keeper)
     : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums), leftovers_(leftovers),
-      waiting_(waiting), replayed_packs_(std::make_unique<ReplayedPacks>(fs, &writer_)) {}
+      keeper_(keeper), replayed_packs_(std::make_unique<ReplayedPacks>(fs, &writer_)) {}
 
 Materializer::~Materializer() = default;
 
@@ -124,8 +124,8 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
 absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wal::Lsn target) {
   if (HasStaleImage(repository->id())) REPOTXN_RETURN_IF_ERROR(ReloadRefs(repository));
   // `target` is committed, so the packs of its entries have been placed by now.
-  if (waiting_ != nullptr && !waiting_->empty() && repository->has_dirty() && !REPOTXN_PLANT("waiting.refs_before_packs"))
-    REPOTXN_RETURN_IF_ERROR(waiting_->WriteOutWithPools(repository->id()));
+  if (keeper_ != nullptr && !keeper_->empty() && repository->has_dirty() && !REPOTXN_PLANT("waiting.refs_before_packs"))
+    REPOTXN_RETURN_IF_ERROR(keeper_->WriteOutWithPools(repository->id()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryState::Batch batch, repository->CollectBatch(target));
   REPOTXN_RETURN_IF_ERROR(copy_views_.BeforeBatch(repository->id(), batch));
   std::shared_ptr<const refs::RefImage> disk = batch.disk;
@@ -227,9 +227,9 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
       round.behind.push_back(repository);
       continue;
     }
-    const bool waits_for_packs =
-        waiting_ != nullptr && waiting_->HasPacksOf(repository->id()) && repository->dirty_bytes() <= kBytesBehindPacksMax;
-    if (which == Try::kWhatIsDue && repository->ShouldPostponeBatch(now, waits_for_packs)) {
+    const bool lacks_packs =
+        keeper_ != nullptr && !keeper_->IsWrittenOut(repository->id()) && repository->dirty_bytes() <= kBytesBehindPacksMax;
+    if (which == Try::kWhatIsDue && repository->ShouldPostponeBatch(now, lacks_packs)) {
       repositories_->MarkDirty(repository->id());
       // Its own LSN may be days old, and one repository after another would then keep the store's from rising.
       const auto earlier = postponed_.find(repository->id());

@@ -4,7 +4,7 @@
 // released the disk equals exactly that LSN. The repository's ref backend (refs/ref_backend.h) writes the refs. Other
 // files are not synced: a crash loses the disk's state, never an entry, and recovery writes the final state again.
 //
-// A batch first writes the packs that wait in memory, so no ref on the disk names an object that is not there.
+// A batch first writes out the committed packs, so no ref on the disk names an object that is not there.
 //
 // What stands in the way of a committed entry is moved to lost-found/ and reported, never deleted, and never makes a
 // batch fail [hard case B6].
@@ -40,14 +40,14 @@
 namespace repotxn::txn {
 
 class ReplayedPacks;
-class WaitingPacks;
+class PackKeeper;
 
 class Materializer {
  public:
   // All must outlive the materializer.
   Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
                const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr,
-               WaitingPacks* waiting = nullptr);
+               PackKeeper* keeper = nullptr);
   ~Materializer();
 
   // What came of a round.
@@ -161,7 +161,7 @@ class Materializer {
   const SnapshotRegistry* const registry_;
   FileChecksums* const checksums_;  // may be null
   Leftovers* const leftovers_;      // may be null
-  WaitingPacks* const waiting_;     // may be null
+  PackKeeper* const keeper_;        // may be null
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};

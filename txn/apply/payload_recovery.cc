@@ -61,7 +61,7 @@ absl::StatusOr<bool> PayloadRecovery::RepairFile(const wal::PayloadFile& file,
   return IsIntact(target, file);
 }
 
-absl::Status PayloadRecovery::Repair(EntryEffects* effects, CondemnedFiles* condemned,
+absl::Status PayloadRecovery::Repair(EntryEffects* effects, StorePacks* packs,
                                      std::vector<std::string>* damage) {
   for (wal::AddPack& pack : effects->packs) {
     for (const objects::PathKind kind :
@@ -79,9 +79,9 @@ absl::Status PayloadRecovery::Repair(EntryEffects* effects, CondemnedFiles* cond
       // The packs that it was to replace may still exist, and are then the only good copy.
       std::erase_if(effects->removed_packs, [&](const wal::RemovePack& removed) {
         if (removed.id != pack.id) return false;
-        condemned->Forget(removed.id, removed.name);
+        packs->Forget(removed.id, removed.name);
         for (auto& [key, value] : effects->keys) {
-          if (key == CondemnedKey(removed.id, removed.name)) value.reset();
+          if (key == RemovedPackKey(removed.id, removed.name)) value.reset();
         }
         return true;
       });

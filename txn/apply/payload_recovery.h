@@ -10,7 +10,7 @@
 
 #include "storage/file_system.h"
 #include "txn/format/entry_effects.h"
-#include "txn/state/condemned_files.h"
+#include "txn/packs/store_packs.h"
 #include "wal/format/entry_codec.h"
 
 namespace repotxn::txn {
@@ -25,8 +25,7 @@ class PayloadRecovery {
   // Makes the directory work of `effects` safe. Damaged payload never replaces a file of the
   // repository. Damaged derived indexes are dropped, since housekeeping writes them again. A pack
   // without an intact copy is added to `damage`; it concerns its repository alone.
-  absl::Status Repair(EntryEffects* effects, CondemnedFiles* condemned,
-                      std::vector<std::string>* damage);
+  absl::Status Repair(EntryEffects* effects, StorePacks* packs, std::vector<std::string>* damage);
 
  private:
   storage::StorePath PathOf(const wal::PayloadFile& file) const;

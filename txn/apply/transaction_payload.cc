@@ -66,7 +66,7 @@ bool TransactionPayload::FitsInEntry(int64_t bytes) {
   return staged_->FitsInline(bytes);
 }
 
-absl::StatusOr<wal::PayloadFile> TransactionPayload::AddWaitingFile(absl::string_view content, std::shared_ptr<const void> claim) {
+absl::StatusOr<wal::PayloadFile> TransactionPayload::AddClaimedFile(absl::string_view content, std::shared_ptr<const void> claim) {
   {
     const storage::MutexLock lock(&mutex_);
     if (staged_ != nullptr && staged_->FitsInline(std::ssize(content))) {
@@ -80,12 +80,16 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddWaitingFile(absl::string
   return AddPackFile(content);
 }
 
-std::shared_ptr<const void> TransactionPayload::TakeClaim(const wal::PayloadFile& file) {
+std::shared_ptr<const void> TransactionPayload::TakeClaim(const wal::AddPack& pack) {
   if (!is_created_.load()) return nullptr;
   const storage::MutexLock lock(&mutex_);
-  const auto claim = claims_.find(file.index);
-  if (claim == claims_.end() || staged_->files()[file.index].sha256 != file.sha256) return nullptr;
-  return std::move(claims_.extract(claim).mapped());
+  std::shared_ptr<const void> taken;
+  for (const wal::PayloadFile* const file : {&pack.pack, &pack.reverse_index, &pack.index}) {
+    const auto claim = claims_.find(file->index);
+    const bool is_own = claim != claims_.end() && staged_->files()[file->index].sha256 == file->sha256;
+    taken = is_own ? std::move(claims_.extract(claim).mapped()) : nullptr;
+  }
+  return taken;
 }
 
 std::optional<storage::StorePath> TransactionPayload::TakeTemporary(const wal::PayloadFile& file) {

@@ -39,11 +39,11 @@ class TransactionPayload {
   absl::StatusOr<wal::PayloadFile> AddPackFile(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether so many more bytes can travel in the entry.
   bool FitsInEntry(int64_t bytes) ABSL_LOCKS_EXCLUDED(mutex_);
-  // AddPackFile() for a pack that will wait in memory. It writes nothing, and keeps `claim` (txn/packs/pack_keeper.h).
-  absl::StatusOr<wal::PayloadFile> AddWaitingFile(absl::string_view content, std::shared_ptr<const void> claim)
+  // AddPackFile() for a pack whose room is held back by `claim`, so that it writes nothing (txn/packs/pack_keeper.h).
+  absl::StatusOr<wal::PayloadFile> AddClaimedFile(absl::string_view content, std::shared_ptr<const void> claim)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  // Null unless `file` was added so.
-  std::shared_ptr<const void> TakeClaim(const wal::PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Null unless the index of `pack`, which comes last, was added so.
+  std::shared_ptr<const void> TakeClaim(const wal::AddPack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
   // Where the inline `file` was written, if it is of this payload. The caller moves or removes it.
   std::optional<storage::StorePath> TakeTemporary(const wal::PayloadFile& file) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddLinked(const storage::StorePath& source) ABSL_LOCKS_EXCLUDED(mutex_);

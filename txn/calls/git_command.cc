@@ -12,9 +12,9 @@
 #include "txn/calls/git_runner.h"
 #include "txn/calls/object_calls.h"
 #include "txn/calls/stream_wait.h"
+#include "txn/disk/leftovers.h"
 #include "txn/git_operations.h"
 #include "txn/staging/written_packs.h"
-#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

@@ -23,6 +23,7 @@
 #include "txn/apply/private_files.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/directory_state.h"
+#include "txn/disk/leftovers.h"
 #include "txn/fork_network.h"
 #include "txn/staging/busy_copy_refs.h"
 #include "txn/staging/captured_objects.h"
@@ -30,7 +31,6 @@
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"
-#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {

@@ -83,7 +83,7 @@ absl::StatusOr<DerivedIndexes> StageIndexes(ActiveTransaction& txn, StagedReposi
   // What was pushed since the transaction began is covered too.
   REPOTXN_RETURN_IF_ERROR(txn.ExtendSnapshot());
   objects::DerivedFilesRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(txn.committed(), *live, txn.snapshot_lsn()));
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, txn.packs().NamesAt(id, txn.snapshot_lsn()));
   if (txn.job() != nullptr) REPOTXN_RETURN_IF_ERROR(txn.job()->Reserve(request.packs, /*is_long=*/true));
   int64_t count = 0;
   for (const std::string& pack : request.packs) count += DeltasOf(txn.committed(), *live, pack).objects;

@@ -94,14 +94,14 @@ absl::StatusOr<ChosenPacks> ChoosePacks(const ActiveTransaction& txn, const Repo
     // In this order, because a job gives up its packs only after it has removed them.
     const std::set<std::string> reserved = txn.job()->ReservedByOthers();
     std::erase_if(
-        names, [&](const auto& name) { return reserved.contains(name) || txn.committed().condemned().Contains(live.id(), name); });
+        names, [&](const auto& name) { return reserved.contains(name) || txn.packs().IsRemoved(live.id(), name); });
   }
   std::vector<objects::PackSize> sizes;
   absl::flat_hash_map<std::string, std::pair<int64_t, int64_t>> objects_and_bytes;
   for (const std::string& name : names) {
     if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
     std::shared_ptr<const objects::PackFile> pack;
-    if (const auto open = live.FindOpenPack(name)) {
+    if (const auto open = txn.packs().FindOpen(live.id(), name)) {
       pack = {open, &open->file()};
     } else {
       REPOTXN_ASSIGN_OR_RETURN(
@@ -215,15 +215,15 @@ absl::StatusOr<objects::PackedObjects> MergeByStreaming(storage::FileSystem& fs,
 }
 
 // The packs as one, made in this process; nothing when they hold more than `bytes_max`, or something about them is for Git to judge.
-std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, const RepositoryState& live, const ChosenPacks& packs,
+std::optional<objects::IndexedPack> CopySmallPacks(const ActiveTransaction& txn, const RepositoryState& live, const ChosenPacks& packs,
                                                    int64_t bytes_max) {
   if (packs.bytes > bytes_max) return std::nullopt;
   std::vector<std::string> files;
   std::vector<std::shared_ptr<const objects::PackIndex>> indexes;
   for (const std::string& name : packs.names) {
-    std::shared_ptr<const objects::Pack> pack = live.FindOpenPack(name);
+    std::shared_ptr<const objects::Pack> pack = txn.packs().FindOpen(live.id(), name);
     if (pack == nullptr) {
-      pack = objects::Pack::Open(fs, live.directory() / objects::kPackDirectory, name, live.format()).value_or(nullptr);
+      pack = objects::Pack::Open(txn.fs(), live.directory() / objects::kPackDirectory, name, live.format()).value_or(nullptr);
     }
     if (pack == nullptr || pack->file().size() > bytes_max || !pack->index().VerifyChecksum().ok()) return std::nullopt;
     std::string& file = files.emplace_back(static_cast<size_t>(pack->file().size()), '\0');
@@ -255,7 +255,7 @@ absl::StatusOr<PackMerge> StageMerge(ActiveTransaction& txn, StagedRepository* r
   // What was added since the snapshot waits for the next merge [hard case A7].
   PackJob* const job = txn.job();
   const RemovedPacks gone = job != nullptr && !options.all ? RemovedPacks::kLeftOut : RemovedPacks::kAbort;
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(txn.committed(), *live, txn.snapshot_lsn(), gone));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, txn.packs().NamesAt(id, txn.snapshot_lsn(), gone));
   PackMerge merge;
   merge.packs_before = std::ssize(names);
   for (const std::string& name : repository->unlink.left_packs) std::erase(names, name);
@@ -292,7 +292,7 @@ absl::StatusOr<PackMerge> StageMerge(ActiveTransaction& txn, StagedRepository* r
   if (job != nullptr) REPOTXN_RETURN_IF_ERROR(job->Reserve(chosen, is_long));
   REPOTXN_RETURN_IF_ERROR(txn.GuardPacks(id, chosen));
   std::optional<objects::IndexedPack> copied;
-  if (loose.empty() && !searches_all && !ends_searched) copied = CopySmallPacks(*fs, *live, input, bytes_max);
+  if (loose.empty() && !searches_all && !ends_searched) copied = CopySmallPacks(txn, *live, input, bytes_max);
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied. The copy has
   // verified them in memory, which is enough for a routine merge.
   if (!copied || !effort.is_incremental) {
@@ -389,7 +389,7 @@ absl::StatusOr<PackMerge> MergePacksWith(ActiveTransaction& txn, const Repositor
                                          PackEffort effort) {
   return RunPackCall(txn, id, [&](StagedRepository* repository) -> absl::StatusOr<PackMerge> {
     if (repository->is_repacked()) return absl::FailedPreconditionError("transaction already repacks a repository");
-    // A merge that needs Git makes a staging directory, which writes the waiting packs.
+    // A merge that needs Git makes a staging directory, which writes the packs out.
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(txn, id, /*has_borrowers=*/false, PackReader::kThisProcess));
     return StageMerge(txn, repository, options, effort);
   });

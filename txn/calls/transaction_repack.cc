@@ -143,7 +143,7 @@ class RepackStaging {
     REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs_, request_.objects / "pack"));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs_, request_.objects, live_->format()));
     if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
-    REPOTXN_ASSIGN_OR_RETURN(request_.packs, ListPacksAt(txn_.committed(), *live_, txn_.snapshot_lsn()));  // [hard case A7]
+    REPOTXN_ASSIGN_OR_RETURN(request_.packs, txn_.packs().NamesAt(id_, txn_.snapshot_lsn()));  // [hard case A7]
     committed_packs_ = request_.packs;
     if (txn_.job() != nullptr) REPOTXN_RETURN_IF_ERROR(txn_.job()->Reserve(request_.packs, /*is_long=*/true));
     REPOTXN_RETURN_IF_ERROR(txn_.GuardPacks(id_, request_.packs));
@@ -173,7 +173,7 @@ class RepackStaging {
     std::vector<ObjectId> needs;
     if (!borrowers_.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const auto stored,
-                               objects::ObjectSet::Open(fs_, {request_.objects}, live_->format(), RemovedAtSnapshot(txn_)));
+                               objects::ObjectSet::Open(fs_, {request_.objects}, live_->format(), PacksAtSnapshot(txn_)));
       REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(txn_, borrowers_, *stored, {}, &removal_->watched, &needs));
     }
     // A borrower may use a pack that came after the snapshot. That pack stays, and the commit looks at what it refers to.
@@ -316,7 +316,7 @@ class RepackStaging {
     auto repacked = txn_.RunLongStep([&] { return objects::RepackObjects(fs_, request_, packing); });
     if (absl::IsDataLoss(repacked.status())) {
       // Nothing is missing when what it was looked for in has been packed anew meanwhile.
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(txn_.committed(), id_));
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, txn_.packs().NewestNames(id_));
       if (now != committed_packs_) {
         return LostToPackChange("packs of the repository changed concurrently", id_);
       }

@@ -54,7 +54,7 @@ class Unlink {
   absl::StatusOr<std::unique_ptr<objects::ObjectSet>> ListChainOf(const RepositoryId& pool) {
     REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn_).Chain(pool));
     REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn_, chain));
-    return objects::ObjectSet::Open(fs_, directories, member_.format(), RemovedAtSnapshot(txn_));
+    return objects::ObjectSet::Open(fs_, directories, member_.format(), PacksAtSnapshot(txn_));
   }
 
   // Finds the objects from which the copy starts, besides those that the member's committed
@@ -128,8 +128,7 @@ class Unlink {
   absl::Status ChooseCopiesToLeave() {
     REPOTXN_ASSIGN_OR_RETURN(const bool may_leave, MayLeaveCopies());
     if (!may_leave) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(auto packs,
-                             ListPacksAt(txn_.committed(), *member_.live, txn_.snapshot_lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(auto packs, txn_.packs().NamesAt(member_.id, txn_.snapshot_lsn()));
     // A pack that the transaction adds again stays.
     for (const StagedObjects* staging : member_.stagings()) std::erase(packs, staging->pack_name());
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> remembered,
@@ -156,11 +155,9 @@ class Unlink {
 
   objects::ObjectPackingOptions OptionsWithoutLeftPacks() const {
     objects::ObjectPackingOptions options = copier_.Options();
-    options.is_condemned = [this, is_gone = options.is_condemned](const storage::StorePath& file) {
-      return is_gone(file) ||
-             (file.IsWithin(request_.objects) &&
-              left_.packs.contains(std::string(objects::ClassifyInPacks(file.Name()).pack)));
-    };
+    options.list_packs = objects::Hiding(options.list_packs, [this](const auto& pack) {
+      return pack.file.IsWithin(request_.objects) && left_.packs.contains(pack.name);
+    });
     return options;
   }
 

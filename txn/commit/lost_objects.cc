@@ -44,19 +44,19 @@ std::optional<LostRace> LostObjects::FindRemoval(const User& repository, const O
     if (live == nullptr) continue;
     const wal::Lsn last_prune = live->objects_removed();
     const wal::Lsn last_loss =
-        is_in_pool ? std::max(last_prune, live->objects_given_up()) : last_prune;
+        is_in_pool ? std::max(last_prune, live->packs().objects_given_up()) : last_prune;
     if (last_loss <= since) continue;
     // If a former lender still has the object, a repack of that lender is a bystander.
     if (!repository.chain.contains(lender) && Sees(lender, oid).value_or(false)) continue;
     // A merge also removes packs, so the prune is the entry that removed the last one with the
     // object.
     wal::Lsn removal;
-    for (const CondemnedFiles::Pack& pack : state_.condemned().RemovedUpTo(last_loss)) {
-      if (pack.id != lender || pack.lsn <= std::max(since, removal)) continue;
+    for (const PackRecord& pack : state_.packs().RemovedUpTo(last_loss, &lender)) {
+      if (pack.removed <= std::max(since, removal)) continue;
       const auto index = objects::PackIndex::Open(
-          *state_.file_system(), layout::PackFile(lender, pack.name, objects::PathKind::kPackIndex),
-          oid.format());
-      if (index.ok() && (*index)->Find(oid).value_or(std::nullopt)) removal = pack.lsn;
+          *state_.file_system(),
+          layout::PackFile(lender, pack.name(), objects::PathKind::kPackIndex), oid.format());
+      if (index.ok() && (*index)->Find(oid).value_or(std::nullopt)) removal = pack.removed;
     }
     // Only a snapshot keeps those packs, and a push has none while its hooks run.
     if (last_prune > std::max(since, removal) && WasPrunedAt(last_prune, oid)) removal = last_prune;

@@ -23,7 +23,7 @@ constexpr int64_t kFreeInodesMin = 48;
 constexpr int64_t kReservedInodes = 192;
 // What the metadata store and a small repack need.
 constexpr int64_t kWorkingBytes = 4 << 20;
-// Twice as many as waiting packs can take with the default bound.
+// Twice as many as PackKeeper can hold back with the default bound.
 constexpr int64_t kPlentyInodes = 32 << 10;
 // About what a request with a Git process needs.
 constexpr size_t kProbeDescriptors = 16;

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "objects/format/git_path.h"
 #include "objects/format/size_thresholds.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
@@ -31,19 +32,19 @@ class NeedsOfBorrower {
     REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, HoldBorrower(txn_, borrower->id()));
     storage::FileSystem& fs = txn_.fs();
     const storage::StorePath objects = borrower->directory() / "objects";
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, ListPacks(txn_.committed(), borrower->id()));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, txn_.packs().NewestNames(borrower->id()));
     watched->live = borrower;
     watched->packs.insert(packs.begin(), packs.end());
     watched->refs_seen = txn_.snapshot_lsn();
     objects::ObjectPackingOptions options = PackingOptions(txn_.committed(), borrower->format(), txn_.limit());
     if (how.skips_staged_removals && txn_.Find(borrower->id()) != nullptr) {
-      options.is_condemned = OrStagedRemoval(std::move(options.is_condemned), txn_.changes());
-      std::erase_if(packs, [&](const std::string& name) {
-        return options.is_condemned(layout::PackFile(borrower->id(), name, objects::PathKind::kPack));
-      });
+      options.list_packs = WithoutStagedRemovals(std::move(options.list_packs), txn_.changes());
+      for (const storage::StorePath& file : StagedPackRemovals(txn_.changes())) {
+        if (file.IsWithin(objects)) std::erase(packs, objects::ClassifyInPacks(file.Name()).pack);
+      }
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto theirs,
-                             objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.is_condemned));
+                             objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.list_packs));
     // Its table takes longer to set up than a small fork to read.
     std::optional<objects::RecentIds> recent;
     if (objects::Reaches(theirs->count(), objects::Threshold::kLargeBorrowerObjects)) recent.emplace();

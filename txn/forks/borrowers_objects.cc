@@ -24,10 +24,9 @@ absl::Status DropObjectsOf(ActiveTransaction& txn, const RepositoryId& id, Objec
   } else {
     REPOTXN_ASSIGN_OR_RETURN(hold, HoldBorrower(txn, id));
   }
-  const auto is_removed =
-      OrStagedRemoval(PackingOptions(txn.committed(), format).is_condemned, txn.changes());
+  const auto list_packs = WithoutStagedRemovals(txn.packs().Lister(), txn.changes());
   REPOTXN_ASSIGN_OR_RETURN(const auto own,
-                           objects::ObjectSet::Open(txn.fs(), directories, format, is_removed));
+                           objects::ObjectSet::Open(txn.fs(), directories, format, list_packs));
   std::vector<ObjectId> others;
   for (const ObjectId& oid : *objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));

@@ -215,8 +215,7 @@ class LossSearch {
       for (storage::StorePath& each : listing->Directories())
         directories.push_back(std::move(each));
     }
-    const auto lookup = LookupOver(txn_.committed(), directories, format_,
-                                   PackingOptions(txn_.committed(), format_).is_condemned);
+    const auto lookup = LookupOver(txn_.committed(), directories, format_, txn_.packs().Lister());
     for (const ObjectId& commit : unlisted) {
       REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
       REPOTXN_ASSIGN_OR_RETURN(const bool is_visible, after.Has(commit));

@@ -14,7 +14,7 @@
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
@@ -35,7 +35,7 @@ class ObjectLinker {
         txn_(txn),
         request_(request),
         to_(to),
-        is_removed_(request.with_staged ? RemovedInTransaction(txn) : RemovedAtSnapshot(txn)) {}
+        list_packs_(request.with_staged ? PacksInTransaction(txn) : PacksAtSnapshot(txn)) {}
 
   absl::Status Run() {
     REPOTXN_ASSIGN_OR_RETURN(excepted_, LastingDirectories(txn_, request_.except));
@@ -80,15 +80,14 @@ class ObjectLinker {
   }
 
   absl::StatusOr<std::vector<std::string>> ListPacksIn(const storage::StorePath& packs) const {
-    return objects::ListPackNames(fs_, packs, [&](absl::string_view name) {
-      return is_removed_(packs / objects::PackFileName(name, objects::PathKind::kPack));
-    });
+    REPOTXN_ASSIGN_OR_RETURN(const objects::SharedPackSet set, list_packs_(packs.Parent()));
+    return set->Names();
   }
 
   absl::StatusOr<bool> IsHeld(const ObjectId& oid) {
     if (held_ == nullptr) {
       REPOTXN_ASSIGN_OR_RETURN(
-          held_, objects::ObjectSet::Open(fs_, excepted_, to_->format(), is_removed_));
+          held_, objects::ObjectSet::Open(fs_, excepted_, to_->format(), list_packs_));
     }
     return held_->Holds(oid);
   }
@@ -168,14 +167,11 @@ class ObjectLinker {
   }
 
   bool NeedsDownload(const RepositoryId& id) const {
-    const storage::StorePath packs = layout::RepositoryDirectory(id) / objects::kPackDirectory;
-    return txn_.committed().gate() != nullptr &&
-           absl::c_any_of(ListPacks(txn_.committed(), id).value_or(std::vector<std::string>()),
-                          [&](const std::string& name) {
-                            return !fs_.OpenForRead(packs / objects::PackFileName(
-                                                                name, objects::PathKind::kPack))
-                                        .ok();
-                          });
+    if (txn_.committed().gate() == nullptr) return false;
+    const auto set = txn_.packs().Newest(id);
+    return set.ok() && absl::c_any_of((*set)->packs, [this](const auto& pack) {
+             return !fs_.OpenForRead(pack->file).ok();
+           });
   }
 
   absl::Status ChooseCopiesOfSiblings() {
@@ -200,7 +196,7 @@ class ObjectLinker {
     if (unlinked_.empty()) return absl::OkStatus();
     std::vector<ObjectId> wanted(unlinked_.begin(), unlinked_.end());
     absl::c_sort(wanted);
-    const auto lookup = LookupOver(txn_.committed(), sources_, to_->format(), is_removed_);
+    const auto lookup = LookupOver(txn_.committed(), sources_, to_->format(), list_packs_);
     objects::PendingObjects few;
     for (const ObjectId& oid : wanted) {
       auto object = lookup->ReadAtMost(oid, kPlainCopyBytesMax);
@@ -312,7 +308,7 @@ class ObjectLinker {
   ActiveTransaction& txn_;
   const LinkedObjects& request_;
   StagedRepository* const to_;
-  const objects::ObjectLookup::CondemnedPredicate is_removed_;
+  const objects::PackLister list_packs_;
   std::vector<storage::StorePath> sources_, excepted_;
   absl::flat_hash_set<ObjectId> unlinked_;    // Those of `only` that no chosen pack has.
   std::unique_ptr<objects::ObjectSet> held_;  // Those of `excepted_`, opened on demand.

@@ -8,7 +8,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/read/pack_links.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "objects/repack/borrowed_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -59,8 +59,8 @@ absl::Status MemberCopier::AddLinksOfPacks(const StagedRepository& user,
   // A directory of taken packs or spare objects has no pack of its own name.
   std::vector<std::string> names = {staging.pack_name()};
   if (!staging.has_pack()) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        names, objects::ListPackNames(fs, packs, [](absl::string_view) { return false; }));
+    REPOTXN_ASSIGN_OR_RETURN(const auto listed, objects::ListPackSet(fs, packs.Parent()));
+    names = listed->Names();
   }
   for (const std::string& name : names) {
     REPOTXN_RETURN_IF_ERROR(
@@ -146,7 +146,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> MemberCopier::MakeDirectory() {
 objects::ObjectPackingOptions MemberCopier::Options() const {
   auto options = PackingOptions(txn_.committed(), member_.format(), txn_.limit());
   // A pack that an earlier call has given to the pool is no longer the member's own.
-  options.is_condemned = OrStagedRemoval(options.is_condemned, txn_.changes());
+  options.list_packs = WithoutStagedRemovals(options.list_packs, txn_.changes());
   return options;
 }
 
@@ -155,14 +155,11 @@ absl::StatusOr<objects::PackedObjects> MemberCopier::PackReached(
     const objects::ObjectPackingOptions& options) const {
   REPOTXN_DCHECK(!into.has_pack());
   storage::FileSystem& fs = txn_.fs();
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto stored, objects::ObjectSet::Open(fs, kept, options.format, options.is_condemned));
+  REPOTXN_ASSIGN_OR_RETURN(const auto stored,
+                           objects::ObjectSet::Open(fs, kept, options.format, options.list_packs));
   // The empty directory stands in for the member's, whose own objects need no second reading.
-  const objects::BorrowedObjects request{into.directory(),
-                                         into.directory() / "objects",
-                                         {},
-                                         {tips.begin(), tips.end()},
-                                         std::move(kept)};
+  const objects::BorrowedObjects request{
+      into.directory(), into.directory() / "objects", {tips.begin(), tips.end()}, std::move(kept)};
   std::set<ObjectId> held;
   REPOTXN_RETURN_IF_ERROR(AddThoseIn(*stored, request.tips, &held));
   return held == tips ? objects::PackedObjects()

@@ -342,7 +342,7 @@ absl::StatusOr<std::vector<std::string>> NetworkStaging::MovablePacks(
     const objects::PathKind kind = objects::ClassifyInPacks(entry.name).kind;
     if (kind == objects::PathKind::kKeep || kind == objects::PathKind::kMultiPackChain) return none;
   }
-  return ListPacksAt(txn_.committed(), *member.live, txn_.snapshot_lsn());
+  return txn_.packs().NamesAt(member.id, txn_.snapshot_lsn());
 }
 
 absl::StatusOr<int64_t> NetworkStaging::Share(const RepositoryId& id) {

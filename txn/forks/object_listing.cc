@@ -42,7 +42,7 @@ absl::Status ObjectListing::ListCommitted(const StagedRepository* staged) {
       if (const auto* pack = std::get_if<wal::RemovePack>(&operation)) removed.insert(pack->name);
     }
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacks(txn_.committed(), id_));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, txn_.packs().NewestNames(id_));
   for (const std::string& name : names) {
     REPOTXN_RETURN_IF_ERROR(
         AddPack(objects_, name, removed.contains(name) ? Fate::kRemoved : Fate::kKept));
@@ -101,8 +101,7 @@ absl::StatusOr<std::set<std::string>> ObjectListing::PackChecksums(Moment moment
   std::optional<std::vector<std::string>> old;
   REPOTXN_ASSIGN_OR_RETURN(const auto row, txn_.RowOf(id_));
   if (row && moment == Moment::kBefore) {
-    auto listed =
-        ListPacksAt(txn_.committed(), *txn_.committed().OpenState(id_, *row), txn_.snapshot_lsn());
+    auto listed = txn_.packs().NamesAt(id_, txn_.snapshot_lsn());
     // After a merge, a newer pack may have objects of the snapshot.
     if (!absl::IsAborted(listed.status())) REPOTXN_RETURN_IF_ERROR(listed.status());
     if (listed.ok()) old = *std::move(listed);

@@ -132,18 +132,18 @@ absl::StatusOr<UsedObjects> FindUsedObjects(ActiveTransaction& txn, const Histor
   open.insert(open.end(), boundary.roots.begin(), boundary.roots.end());
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_ASSIGN_OR_RETURN(auto offered,
-                           objects::ObjectSet::Open(fs, sources, format, RemovedAtSnapshot(txn)));
+                           objects::ObjectSet::Open(fs, sources, format, PacksAtSnapshot(txn)));
   const BorrowerScan scan{.keepers = borrowers, .stops_at_shallow_commits = true};
   REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(txn, users, *offered, scan, &unused, &open));
 
   // The snapshot may have advanced, and the walk must find each object where the listing has it.
-  const auto is_removed = RemovedAtSnapshot(txn);
+  const auto list_packs = PacksAtSnapshot(txn);
   REPOTXN_ASSIGN_OR_RETURN(auto directories, LastingDirectories(txn, request.except));
   REPOTXN_ASSIGN_OR_RETURN(const auto kept,
-                           objects::ObjectSet::Open(fs, directories, format, is_removed));
-  REPOTXN_ASSIGN_OR_RETURN(offered, objects::ObjectSet::Open(fs, sources, format, is_removed));
+                           objects::ObjectSet::Open(fs, directories, format, list_packs));
+  REPOTXN_ASSIGN_OR_RETURN(offered, objects::ObjectSet::Open(fs, sources, format, list_packs));
   directories.insert(directories.end(), sources.begin(), sources.end());
-  const auto lookup = LookupOver(txn.committed(), directories, format, is_removed);
+  const auto lookup = LookupOver(txn.committed(), directories, format, list_packs);
   REPOTXN_RETURN_IF_ERROR(AddParentsOfCuts(txn, request.except, boundary.cuts, *lookup, &open));
 
   UseWalk walk(*offered, *kept, boundary.cuts, *lookup, format, txn.limit());

@@ -55,8 +55,8 @@ std::string RemovedKey(int64_t removed_at_ns, const RepositoryId& id) {
   return absl::StrCat("d/", BigEndian(static_cast<uint64_t>(removed_at_ns)), id.bytes());
 }
 std::string KeyPrefixOfRepository(const RepositoryId& id) { return absl::StrCat("r", id.bytes()); }
-std::string CondemnedKey(const RepositoryId& id, absl::string_view pack) {
-  return absl::StrCat(kCondemnedPrefix, id.bytes(), pack);
+std::string RemovedPackKey(const RepositoryId& id, absl::string_view pack) {
+  return absl::StrCat(kRemovedPackPrefix, id.bytes(), pack);
 }
 std::optional<OwnedKey> SplitLoggedKey(absl::string_view logged) {
   if (absl::ConsumePrefix(&logged, kKeyPrefixOfPartition)) return OwnedKey{std::nullopt, std::string(logged)};
@@ -201,9 +201,9 @@ absl::StatusOr<LinkRow> DecodeLinkRow(absl::string_view key, absl::string_view v
   return row;
 }
 
-absl::StatusOr<CondemnedRow> DecodeCondemnedKey(absl::string_view key) {
-  if (!absl::ConsumePrefix(&key, kCondemnedPrefix) || key.size() <= RepositoryId::kBytes) return Damaged("condemned pack");
-  CondemnedRow row;
+absl::StatusOr<RemovedPackRow> DecodeRemovedPackKey(absl::string_view key) {
+  if (!absl::ConsumePrefix(&key, kRemovedPackPrefix) || key.size() <= RepositoryId::kBytes) return Damaged("removed pack");
+  RemovedPackRow row;
   REPOTXN_ASSIGN_OR_RETURN(row.id, RepositoryId::FromBytes(key.substr(0, RepositoryId::kBytes)));
   row.pack = std::string(key.substr(RepositoryId::kBytes));
   return row;
@@ -235,7 +235,7 @@ class CatalogueBuilder {
       Erase(LinkKey(unlink->pool, unlink->member));
       PutAlternates(unlink->member, unlink->alternates);
     } else if (const auto* pack = std::get_if<wal::RemovePack>(&operation)) {
-      Put(CondemnedKey(pack->id, pack->name), "");
+      Put(RemovedPackKey(pack->id, pack->name), "");
     } else if (const auto* key = std::get_if<wal::DeleteKey>(&operation)) {
       Erase(KeyOfKeySpace(key->partition, key->key));
     }

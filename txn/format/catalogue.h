@@ -97,14 +97,14 @@ std::string AlternatesKey(const RepositoryId& id);
 std::string LinkKey(const RepositoryId& pool, const RepositoryId& member);
 std::string LinksToPoolPrefix(const RepositoryId& pool);
 std::string RemovedKey(int64_t removed_at_ns, const RepositoryId& id);
-// A pack that was removed and is still at its place (txn/state/condemned_files.h); the LSN is the row's.
-inline constexpr absl::string_view kCondemnedPrefix = "c/";
-std::string CondemnedKey(const RepositoryId& id, absl::string_view pack);
-struct CondemnedRow {
+// A pack that was removed and is still at its place (txn/packs/repository_packs.h); the LSN is the row's.
+inline constexpr absl::string_view kRemovedPackPrefix = "c/";
+std::string RemovedPackKey(const RepositoryId& id, absl::string_view pack);
+struct RemovedPackRow {
   RepositoryId id;
   std::string pack;
 };
-absl::StatusOr<CondemnedRow> DecodeCondemnedKey(absl::string_view key);
+absl::StatusOr<RemovedPackRow> DecodeRemovedPackKey(absl::string_view key);
 // Of the key space, of a repository's and of a partition's own keys. In KeyOfKeySpace `key` has the prefix, and may be
 // empty: the first of the partition.
 std::string KeyPrefixOfRepository(const RepositoryId& id);

@@ -70,7 +70,7 @@ struct EntryEffects {
   // In the order in which they are done, whatever the manifest's (objects/format/derived_path.h).
   std::vector<wal::ReplaceDerived> derived;
   std::vector<ChangedAlternates> alternates;
-  // Condemned when the entry is published; no directory work.
+  // They leave when the entry is published; no directory work.
   std::vector<wal::RemovePack> removed_packs;
   // Repositories that have lost objects, whose packs are among those removed.
   std::vector<RepositoryId> objects_removed;

@@ -208,7 +208,7 @@ std::vector<InventoryChange> InventoryChanges(const wal::Manifest& manifest) {
       AddItemChanges(operation, &changes);
     }
   }
-  // Publication condemns packs after it has added the others, whatever the manifest's order.
+  // Publication removes packs after it has added the others, whatever the manifest's order.
   for (const wal::RemovePack* pack : removed_packs) {
     for (const objects::PathKind kind : objects::kPackFiles) {
       InventoryChangeOf(pack->id, &changes)

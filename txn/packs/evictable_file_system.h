@@ -24,8 +24,8 @@
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
-#include "txn/format/bundle.h"
 #include "txn/disk/leftovers.h"
+#include "txn/format/bundle.h"
 
 namespace repotxn::txn {
 

@@ -1,6 +1,7 @@
 #include "txn/packs/pack_keeper.h"
 
 #include <algorithm>
+#include <set>
 #include <tuple>
 
 #include "absl/strings/str_cat.h"
@@ -11,6 +12,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/packs/waiting_file_system.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
@@ -40,7 +42,7 @@ storage::StorePath TemporaryOf(const WaitingPack& pack) {
   return layout::Staging() / absl::StrCat("waiting-", pack.number);
 }
 
-void SortByAge(WaitingPacks::Packs* packs) {
+void SortByAge(PackKeeper::Packs* packs) {
   std::ranges::sort(*packs, {}, [](const auto& pack) { return std::tie(pack->first, pack->name); });
 }
 
@@ -55,7 +57,7 @@ absl::Status AsFailureToWrite(const WaitingPack& pack, const absl::Status& cause
 
 }  // namespace
 
-class WaitingPacks::Share {
+class PackKeeper::Share {
  public:
   Share(std::shared_ptr<Totals> totals, int64_t bytes)
       : totals_(std::move(totals)),
@@ -78,10 +80,20 @@ class WaitingPacks::Share {
   const PackRoom::Size sum_;
 };
 
-WaitingPacks::Claim WaitingPacks::TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space) {
+PackKeeper::PackKeeper(storage::FileSystem* disk, DiskSpace* space, Leftovers* leftovers,
+                       int64_t bytes_max, bool holds_room)
+    : disk_(disk),
+      with_waiting_(std::make_unique<WaitingFileSystem>(disk, this)),
+      space_(space),
+      leftovers_(leftovers),
+      bytes_max_(bytes_max),
+      holds_room_(holds_room),
+      room_(disk) {}
+
+PackKeeper::Claim PackKeeper::TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space) {
   REPOTXN_DCHECK(sizes.size() == kWaitingFiles.size());
   // A commit that writes its files itself notices a repository that cannot take them.
-  if (has_failure() || !surroundings_.has_plenty()) return nullptr;
+  if (has_failure() || !space_->has_plenty()) return nullptr;
   int64_t bytes = 0;
   for (const int64_t size : sizes) bytes += InWholeBlocks(size);
   auto claim = std::make_shared<const Share>(claimed_, bytes);
@@ -90,7 +102,7 @@ WaitingPacks::Claim WaitingPacks::TryClaim(absl::Span<const int64_t> sizes, bool
   return claim;
 }
 
-bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
+bool PackKeeper::Add(std::shared_ptr<WaitingPack> pack) {
   REPOTXN_DCHECK(pack->sources.empty() || pack->sources.size() == kWaitingFiles.size());
   const storage::MutexLock lock(&mutex_);
   Repository& repository = repositories_[pack->id];
@@ -105,35 +117,35 @@ bool WaitingPacks::Add(std::shared_ptr<WaitingPack> pack) {
   return true;
 }
 
-bool WaitingPacks::IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const {
+bool PackKeeper::IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const {
   const std::shared_ptr<WaitingPack> pack = Find(id, name);
   if (pack == nullptr) return false;
   const storage::MutexLock lock(&mutex_);
   return !pack->has_left.load() && !pack->is_being_written && pack->wanted == 0;
 }
 
-absl::Status WaitingPacks::WriteOut(absl::Span<const RepositoryId> ids) {
+absl::Status PackKeeper::WriteOut(absl::Span<const RepositoryId> ids) {
   return WriteWanted(ids, /*persists=*/true);
 }
 
-absl::Status WaitingPacks::Settle(const RepositoryId& id) {
+absl::Status PackKeeper::Settle(const RepositoryId& id) {
   return WriteWanted({id}, /*persists=*/false);
 }
 
-absl::Status WaitingPacks::WriteOutWithPools(const RepositoryId& id) {
+absl::Status PackKeeper::WriteOutWithPools(const RepositoryId& id) {
   if (empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, surroundings_.chain_of(id));
   return WriteOut(chain);
 }
 
-absl::Status WaitingPacks::WriteOutAll() {
+absl::Status PackKeeper::WriteOutAll() {
   absl::Status status;
   for (const RepositoryId& id : ListByIdleness()) status.Update(WriteOutWithPools(id));
   return status;
 }
 
-absl::Status WaitingPacks::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
-                                          absl::FunctionRef<bool(const WaitingPack&)> is_replaced) {
+absl::Status PackKeeper::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
+                                        absl::FunctionRef<bool(const WaitingPack&)> is_replaced) {
   if (empty() || REPOTXN_PLANT("txn.overtake_waiting_packs")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> pools, surroundings_.chain_of(id));
   std::erase(pools, id);
@@ -154,15 +166,27 @@ absl::Status WaitingPacks::WriteOutBefore(const RepositoryId& id, wal::Lsn last,
   return absl::OkStatus();
 }
 
-absl::Status WaitingPacks::WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed) {
+absl::Status PackKeeper::WriteOutBeforeChanges(const EntryEffects& effects) {
+  if (empty() || REPOTXN_PLANT("waiting.change_before_packs")) return absl::OkStatus();
+  std::set<RepositoryId> ids;
+  for (const wal::ReplaceDerived& derived : effects.derived) ids.insert(derived.id);
+  for (const ChangedAlternates& changed : effects.alternates) {
+    ids.insert(changed.id);
+    ids.insert(changed.alternates.begin(), changed.alternates.end());
+  }
+  for (const RepositoryId& id : ids) REPOTXN_RETURN_IF_ERROR(WriteOutWithPools(id));
+  return absl::OkStatus();
+}
+
+absl::Status PackKeeper::WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed) {
   // A merge has put all objects into one pack, which is on the disk already.
   if (removed.value() > repacked_at_.load() || REPOTXN_PLANT("txn.delete_before_waiting_packs"))
     return absl::OkStatus();
   return WriteOutWithPools(id);
 }
 
-absl::Status WaitingPacks::WriteOutWhatIsDue(absl::Duration now) {
-  if (!surroundings_.has_plenty()) {
+absl::Status PackKeeper::WriteOutWhatIsDue(absl::Duration now) {
+  if (!space_->has_plenty()) {
     REPOTXN_RETURN_IF_ERROR(WriteOutAll());
     if (bytes() == 0) room_.Clear();
   }
@@ -179,7 +203,7 @@ absl::Status WaitingPacks::WriteOutWhatIsDue(absl::Duration now) {
   return status;
 }
 
-std::vector<RepositoryId> WaitingPacks::ListByIdleness(absl::Duration until) const {
+std::vector<RepositoryId> PackKeeper::ListByIdleness(absl::Duration until) const {
   std::vector<std::pair<wal::Lsn, RepositoryId>> sorted;
   {
     const storage::MutexLock lock(&mutex_);
@@ -193,7 +217,7 @@ std::vector<RepositoryId> WaitingPacks::ListByIdleness(absl::Duration until) con
   return ids;
 }
 
-absl::Status WaitingPacks::WriteWanted(absl::Span<const RepositoryId> ids, bool persists) {
+absl::Status PackKeeper::WriteWanted(absl::Span<const RepositoryId> ids, bool persists) {
   if (empty()) return absl::OkStatus();
   Packs packs;
   {
@@ -218,17 +242,17 @@ absl::Status WaitingPacks::WriteWanted(absl::Span<const RepositoryId> ids, bool 
   return status;
 }
 
-absl::Status WaitingPacks::WritePersistently(const std::shared_ptr<WaitingPack>& pack) {
+absl::Status PackKeeper::WritePersistently(const std::shared_ptr<WaitingPack>& pack) {
   if (pack->has_left.load()) return absl::OkStatus();
   const PackRoom::Size size{BytesOnDisk(*pack), kFilesOfPack};
   // The little that is free then is for reads, deletions and the metadata store.
   const bool is_first = !pack->was_reported.load();
-  if (is_first && !surroundings_.has_plenty()) room_.GiveUp(size);
+  if (is_first && !space_->has_plenty()) room_.GiveUp(size);
   absl::Status status = WriteOnce(pack);
   for (int attempt = 1; attempt < kWriteAttemptsMax && storage::IsOutOfSpace(status); ++attempt) {
     // A pack that fails for good must not use up the room of all others.
     if (is_first) room_.GiveUp(size);
-    if (attempt + 1 == kWriteAttemptsMax) surroundings_.release_reserve(status);
+    if (attempt + 1 == kWriteAttemptsMax) space_->NoteFailure(status);
     status = WriteOnce(pack);
   }
   if (!status.ok() && !storage::IsOutOfSpace(status) && surroundings_.make_directory(pack->id).ok())
@@ -237,7 +261,7 @@ absl::Status WaitingPacks::WritePersistently(const std::shared_ptr<WaitingPack>&
   return status;
 }
 
-absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
+absl::Status PackKeeper::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
   bool may_have_files = false;
   {
     const storage::MutexLock lock(&mutex_);
@@ -259,11 +283,11 @@ absl::Status WaitingPacks::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
     Erase(*pack);
   }
   REPOTXN_PROBE("waiting.written");
-  surroundings_.on_written(*pack);
+  surroundings_.on_written(pack->id, pack->name);
   return absl::OkStatus();
 }
 
-absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_files) {
+absl::Status PackKeeper::WriteFiles(const WaitingPack& pack, bool may_have_files) {
   const storage::StorePath temporary = TemporaryOf(pack);
   // A failed attempt may have been unable to remove it.
   if (may_have_files) REPOTXN_RETURN_IF_ERROR(RemoveIfThere(*disk_, temporary));
@@ -287,8 +311,8 @@ absl::Status WaitingPacks::WriteFiles(const WaitingPack& pack, bool may_have_fil
                        layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes));
 }
 
-absl::Status WaitingPacks::CreateFile(const WaitingPack& pack, size_t file,
-                                      const storage::StorePath& path) {
+absl::Status PackKeeper::CreateFile(const WaitingPack& pack, size_t file,
+                                    const storage::StorePath& path) {
   if (pack.sources.empty() || !disk_->Link(pack.sources[file], path).ok()) {
     REPOTXN_ASSIGN_OR_RETURN(
         const auto opened,
@@ -299,22 +323,22 @@ absl::Status WaitingPacks::CreateFile(const WaitingPack& pack, size_t file,
   return disk_->SetModified(path, pack.modified);
 }
 
-void WaitingPacks::Drop(const RepositoryId& id, absl::string_view name) {
+void PackKeeper::Drop(const RepositoryId& id, absl::string_view name) {
   const std::shared_ptr<WaitingPack> pack = Find(id, name);
   // Whoever wants it on the disk may not know of the pack that has its objects now.
   if (pack != nullptr) Forget(*pack, /*spares_wanted=*/true);
 }
 
-void WaitingPacks::DropAllOf(const RepositoryId& id) {
+void PackKeeper::DropAllOf(const RepositoryId& id) {
   for (const std::shared_ptr<WaitingPack>& pack : PacksOf(id))
     Forget(*pack, /*spares_wanted=*/false);
 }
 
-void WaitingPacks::DropAll() {
+void PackKeeper::DropAll() {
   for (const RepositoryId& id : ListByIdleness()) DropAllOf(id);
 }
 
-void WaitingPacks::Forget(WaitingPack& pack, bool spares_wanted) {
+void PackKeeper::Forget(WaitingPack& pack, bool spares_wanted) {
   {
     const storage::MutexLock lock(&mutex_);
     while (!pack.has_left.load() && (pack.is_being_written || (spares_wanted && pack.wanted > 0)))
@@ -324,10 +348,10 @@ void WaitingPacks::Forget(WaitingPack& pack, bool spares_wanted) {
     if (pack.failure.ok()) return;
   }
   // No further attempt will remove what the last one has left.
-  surroundings_.remove_temporary(TemporaryOf(pack));
+  RemoveTemporary(*disk_, TemporaryOf(pack), leftovers_);
 }
 
-void WaitingPacks::Erase(WaitingPack& pack) {
+void PackKeeper::Erase(WaitingPack& pack) {
   const auto repository = repositories_.find(pack.id);
   REPOTXN_DCHECK(repository != repositories_.end() && !pack.is_being_written);
   [[maybe_unused]] const size_t erased = repository->second.packs.erase(pack.name);
@@ -340,8 +364,8 @@ void WaitingPacks::Erase(WaitingPack& pack) {
   count_.fetch_sub(1);
 }
 
-std::shared_ptr<WaitingPack> WaitingPacks::Find(const RepositoryId& id,
-                                                absl::string_view name) const {
+std::shared_ptr<WaitingPack> PackKeeper::Find(const RepositoryId& id,
+                                              absl::string_view name) const {
   if (empty()) return nullptr;
   const storage::MutexLock lock(&mutex_);
   const auto repository = repositories_.find(id);
@@ -350,13 +374,13 @@ std::shared_ptr<WaitingPack> WaitingPacks::Find(const RepositoryId& id,
   return pack == repository->second.packs.end() ? nullptr : pack->second;
 }
 
-bool WaitingPacks::HasPacksOf(const RepositoryId& id) const {
-  if (empty()) return false;
+bool PackKeeper::IsWrittenOut(const RepositoryId& id) const {
+  if (empty()) return true;
   const storage::MutexLock lock(&mutex_);
-  return repositories_.contains(id);
+  return !repositories_.contains(id);
 }
 
-wal::Lsn WaitingPacks::WrittenUpTo() const {
+wal::Lsn PackKeeper::WrittenUpTo() const {
   wal::Lsn written = wal::Lsn::Max();
   if (empty()) return written;
   const storage::MutexLock lock(&mutex_);
@@ -367,7 +391,7 @@ wal::Lsn WaitingPacks::WrittenUpTo() const {
   return written;
 }
 
-std::map<RepositoryId, absl::Status> WaitingPacks::Failures() const {
+std::map<RepositoryId, absl::Status> PackKeeper::Failures() const {
   std::map<RepositoryId, absl::Status> failures;
   if (!has_failure()) return failures;
   const storage::MutexLock lock(&mutex_);
@@ -379,7 +403,7 @@ std::map<RepositoryId, absl::Status> WaitingPacks::Failures() const {
   return failures;
 }
 
-WaitingPacks::Packs WaitingPacks::PacksOf(const RepositoryId& id) const {
+PackKeeper::Packs PackKeeper::PacksOf(const RepositoryId& id) const {
   Packs packs;
   const storage::MutexLock lock(&mutex_);
   if (const auto repository = repositories_.find(id); repository != repositories_.end()) {

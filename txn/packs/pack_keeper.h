@@ -1,9 +1,9 @@
-// Committed small packs that are not on the disk yet. Private to the library.
+// Decides when committed packs come to the disk. Private to the library.
 //
-// Until a checkpoint, the log has the only durable copy of such a pack anyway. So it stays in
+// Until a checkpoint, the log has the only durable copy of a small pack anyway. So it *waits* in
 // memory, where a merge usually replaces it before anybody has needed its files. This process reads
-// it through txn/packs/waiting_file_system.h. Whatever else reads the disk calls WriteOut()
-// first.
+// it through txn/packs/waiting_file_system.h. Whatever else reads the disk calls WriteOut() first,
+// and need not know whether anything was left to write.
 //
 // The directory is a sound repository all the while, for a running Git and for whoever finds it
 // after a kill. A pack comes to the disk after those that it refers to, and before a ref, a derived
@@ -34,6 +34,9 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
+#include "txn/disk/disk_space.h"
+#include "txn/disk/leftovers.h"
+#include "txn/format/entry_effects.h"
 #include "txn/packs/pack_room.h"
 #include "wal/lsn.h"
 
@@ -71,7 +74,7 @@ struct WaitingPack {
   std::atomic<bool> has_left{false};      // It has been written or dropped.
 };
 
-class WaitingPacks {
+class PackKeeper {
  public:
   // A share of the bound. It may outlive the table.
   using Claim = std::shared_ptr<const void>;
@@ -79,65 +82,45 @@ class WaitingPacks {
 
   // What the table needs of the objects above it.
   struct Surroundings {
-    // Whether the disk is far from full.
-    std::function<bool()> has_plenty;
-    // Releases the store's reserve, after a write has failed for lack of space.
-    std::function<void(const absl::Status&)> release_reserve;
     // Makes objects/pack of a repository, whatever stands in the way.
     std::function<absl::Status(const RepositoryId&)> make_directory;
     // The repository and all that it borrows from.
     std::function<absl::StatusOr<std::vector<RepositoryId>>(const RepositoryId&)> chain_of;
     // Readers that have the pack open would keep its memory.
-    std::function<void(const WaitingPack&)> on_written;
-    // Removes a temporary file, later if that fails now.
-    std::function<void(const storage::StorePath&)> remove_temporary;
+    std::function<void(const RepositoryId&, absl::string_view name)> on_written;
   };
 
-  // `disk` must outlive it. With `holds_room`, a claim is backed by space on it.
-  WaitingPacks(storage::FileSystem* disk, int64_t bytes_max, bool holds_room)
-      : disk_(disk), bytes_max_(bytes_max), holds_room_(holds_room), room_(disk) {}
+  // The pointers must outlive it. With `holds_room`, a claim is backed by space on the disk.
+  PackKeeper(storage::FileSystem* disk, DiskSpace* space, Leftovers* leftovers, int64_t bytes_max,
+             bool holds_room);
+  // The disk as this process sees it, with all committed packs at their places.
+  storage::FileSystem* file_system() const { return with_waiting_.get(); }
   // Call it before the first claim.
   void set_surroundings(Surroundings surroundings) { surroundings_ = std::move(surroundings); }
 
   // Room for a pack with files of these sizes. Null if it has to go to the disk at once: the bound
   // is reached, the disk is nearly full, or some waiting pack cannot be written.
   Claim TryClaim(absl::Span<const int64_t> sizes, bool needs_disk_space);
-  // Takes the pack of a durable entry, whatever the bound. False if one of that name waits already.
-  bool Add(std::shared_ptr<WaitingPack> pack);
-  // Whether the pack waits, and nobody has asked for its files.
-  bool IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const;
 
   // These return once the packs that waited at the call are on the disk. They are not synced. A
   // pack that cannot be written goes on waiting, and the first error is returned.
   absl::Status WriteOut(absl::Span<const RepositoryId> ids);
   absl::Status WriteOutWithPools(const RepositoryId& id);
   absl::Status WriteOutAll();
-  // Writes what a pack of `id` may refer to whose objects are not newer than the entry `last`.
-  absl::Status WriteOutBefore(const RepositoryId& id, wal::Lsn last,
-                              absl::FunctionRef<bool(const WaitingPack&)> is_replaced);
-  // The entry at `lsn` removes packs and is not known to be a merge, so any pack may have the
-  // objects now. Entries come in order.
-  void NoteRepack(wal::Lsn lsn) { repacked_at_.store(lsn.value()); }
-  // Call it before deleting the files of a pack that the entry at `removed` has removed.
-  absl::Status WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed);
+  // Call it before an entry replaces derived files or changes links. Git sees those at once, and
+  // then looks for the packs on the disk.
+  absl::Status WriteOutBeforeChanges(const EntryEffects& effects);
   // For the background: writes the packs of idle repositories and what has to go for lack of memory
   // or disk space, and tries again what has failed. `now` is monotonic.
   absl::Status WriteOutWhatIsDue(absl::Duration now);
-  // WriteOut() for a caller that may hold a leaf mutex. It makes no room and clears no way.
-  absl::Status Settle(const RepositoryId& id);
 
-  // Forgets a removed pack, if it waits. The disk may have files of that name all the same.
-  void Drop(const RepositoryId& id, absl::string_view name);
   // For a purge, and for a store that gives up its lock.
   void DropAllOf(const RepositoryId& id);
   void DropAll();
   // Gives the disk space back: at a close, and before recovery writes what had been waiting.
   void ClearRoom() { room_.Clear(); }
 
-  // Null unless it waits.
-  std::shared_ptr<WaitingPack> Find(const RepositoryId& id, absl::string_view name) const;
-  Packs PacksOf(const RepositoryId& id) const;
-  bool HasPacksOf(const RepositoryId& id) const;
+  bool IsWrittenOut(const RepositoryId& id) const;
   // No entry up to this one has objects that are only in memory.
   wal::Lsn WrittenUpTo() const;
   bool empty() const { return count_.load() == 0; }
@@ -149,6 +132,30 @@ class WaitingPacks {
   std::map<RepositoryId, absl::Status> Failures() const;
 
  private:
+  friend class PackPlacer;
+  friend class StorePacks;
+  friend class WaitingFileSystem;
+
+  // Takes the pack of a durable entry, whatever the bound. False if one of that name waits already.
+  bool Add(std::shared_ptr<WaitingPack> pack);
+  // Whether the pack waits, and nobody has asked for its files.
+  bool IsOnlyInMemory(const RepositoryId& id, absl::string_view name) const;
+  // Null unless it waits.
+  std::shared_ptr<WaitingPack> Find(const RepositoryId& id, absl::string_view name) const;
+  Packs PacksOf(const RepositoryId& id) const;
+  // Writes what a pack of `id` may refer to whose objects are not newer than the entry `last`.
+  absl::Status WriteOutBefore(const RepositoryId& id, wal::Lsn last,
+                              absl::FunctionRef<bool(const WaitingPack&)> is_replaced);
+  // The entry at `lsn` removes packs and is not known to be a merge, so any pack may have the
+  // objects now. Entries come in order.
+  void NoteRepack(wal::Lsn lsn) { repacked_at_.store(lsn.value()); }
+  // Call it before deleting the files of a pack that the entry at `removed` has removed.
+  absl::Status WriteOutBeforeDeletion(const RepositoryId& id, wal::Lsn removed);
+  // WriteOut() for a caller that may hold a leaf mutex. It makes no room and clears no way.
+  absl::Status Settle(const RepositoryId& id);
+  // Forgets a removed pack, if it waits. The disk may have files of that name all the same.
+  void Drop(const RepositoryId& id, absl::string_view name);
+
   // Of the waiting packs and the claims.
   struct Totals {
     std::atomic<int64_t> bytes{0}, files{0};
@@ -174,6 +181,9 @@ class WaitingPacks {
   void Erase(WaitingPack& pack) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const disk_;
+  const std::unique_ptr<storage::FileSystem> with_waiting_;
+  DiskSpace* const space_;
+  Leftovers* const leftovers_;
   const int64_t bytes_max_;
   const bool holds_room_;
   PackRoom room_;

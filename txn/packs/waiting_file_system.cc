@@ -50,7 +50,7 @@ std::optional<WaitingFileSystem::File> WaitingFileSystem::FindFile(const StorePa
   return std::nullopt;
 }
 
-WaitingPacks::Packs WaitingFileSystem::PacksBelow(const StorePath& directory) const {
+PackKeeper::Packs WaitingFileSystem::PacksBelow(const StorePath& directory) const {
   if (packs_->empty()) return {};
   for (const auto& [end, rest] :
        {std::pair(".git/objects/pack", "x"), std::pair(".git/objects", "pack/x"),
@@ -68,7 +68,7 @@ absl::Status WaitingFileSystem::SettleFile(const StorePath& path) {
 }
 
 absl::Status WaitingFileSystem::SettleDirectory(const StorePath& path) {
-  const WaitingPacks::Packs packs = PacksBelow(path);
+  const PackKeeper::Packs packs = PacksBelow(path);
   if (packs.empty()) return absl::OkStatus();
   // Something else at that path is moved away just so that the packs can be written.
   const auto info = disk_->Stat(path);
@@ -105,7 +105,7 @@ absl::StatusOr<std::vector<storage::DirectoryEntry>> WaitingFileSystem::List(
     const StorePath& path) {
   if (!absl::EndsWith(path.text(), "/objects/pack")) return disk_->List(path);
   // In this order, a pack that is written meanwhile is seen twice, instead of not at all.
-  const WaitingPacks::Packs packs = PacksBelow(path);
+  const PackKeeper::Packs packs = PacksBelow(path);
   auto listed = disk_->List(path);
   if (packs.empty() || REPOTXN_PLANT("waiting.unlisted")) return listed;
   if (!storage::HasVanished(listed.status())) REPOTXN_RETURN_IF_ERROR(listed.status());

@@ -29,7 +29,7 @@ class WaitingFileSystem final : public storage::FileSystem {
   using Readable = absl::StatusOr<std::unique_ptr<storage::ReadableFile>>;
   using Writable = absl::StatusOr<std::unique_ptr<storage::WritableFile>>;
 
-  WaitingFileSystem(storage::FileSystem* disk, WaitingPacks* packs) : disk_(disk), packs_(packs) {}
+  WaitingFileSystem(storage::FileSystem* disk, PackKeeper* packs) : disk_(disk), packs_(packs) {}
 
   Readable OpenForRead(const StorePath& path) override;
   Readable OpenPastCache(const StorePath& path) override;
@@ -78,12 +78,12 @@ class WaitingFileSystem final : public storage::FileSystem {
 
   std::optional<File> FindFile(const StorePath& path) const;
   // The packs that wait in `directory` or below it, if that is within a repository.
-  WaitingPacks::Packs PacksBelow(const StorePath& directory) const;
+  PackKeeper::Packs PacksBelow(const StorePath& directory) const;
   absl::Status SettleFile(const StorePath& path);
   absl::Status SettleDirectory(const StorePath& path);
 
   storage::FileSystem* const disk_;
-  WaitingPacks* const packs_;
+  PackKeeper* const packs_;
 };
 
 }  // namespace repotxn::txn

@@ -10,8 +10,8 @@
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
-#include "txn/retention/log_holds.h"
 #include "txn/packs/pack_keeper.h"
+#include "txn/retention/log_holds.h"
 #include "wal/log/payload_journal.h"
 
 namespace repotxn::txn {
@@ -47,7 +47,7 @@ Checkpointer::Checkpointer(StoreRoot* root, CommittedState* state, NodeRole* rol
 
 absl::Status Checkpointer::Materialize() {
   const wal::Lsn target = state_->committed_lsn();
-  const absl::Status packs = root_->waiting()->WriteOutAll();
+  const absl::Status packs = root_->keeper()->WriteOutAll();
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind, MaterializeTo(target, Materializer::Try::kAll));
   return behind.empty() ? packs : behind.front()->fault();
 }
@@ -105,7 +105,7 @@ absl::Status Checkpointer::Checkpoint() {
   if (root_->space()->NoteFailure(status, root_->options().segment_bytes)) status = TryCheckpoint();
   // Deferred work and a failed cleanup do not keep other repositories from taking writes.
   const bool is_local = !applier_->deferred()->empty() ||
-                        (root_->waiting()->has_failure() && !storage::IsOutOfSpace(status));
+                        (root_->keeper()->has_failure() && !storage::IsOutOfSpace(status));
   checkpoint_failure_ = !is_local && checkpoints_.load() == completed ? status : absl::OkStatus();
   return status;
 }
@@ -120,7 +120,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   const wal::LogPosition position = state_->publisher()->committed_position();
   REPOTXN_RETURN_IF_ERROR(applier_->deferred()->Retry(Materializer::Try::kAll));
   if (!REPOTXN_PLANT("waiting.left_by_checkpoint"))
-    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOutAll());
+    REPOTXN_RETURN_IF_ERROR(root_->keeper()->WriteOutAll());
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind,
                            MaterializeTo(position.lsn, Materializer::Try::kAll));
   REPOTXN_RETURN_IF_ERROR(pipeline_->poison());

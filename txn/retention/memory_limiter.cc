@@ -80,6 +80,7 @@ void MemoryLimiter::CloseUnusedRepositories() {
     storage::LogWarning(absl::StrCat("repositories stay open until their inventories are stored: ", stored.message()));
   }
   state_->repositories()->CloseUnused();
+  state_->packs().CloseUnused(state_->registry()->OldestReader());
 }
 
 void MemoryLimiter::SlowAdmission(int64_t overlay_bytes) {
@@ -125,7 +126,7 @@ void MemoryLimiter::EndOldestTransactionsBeyondBounds() {
 
 void MemoryLimiter::RunRound() {
   EndIdleTransactions();
-  if (state_->condemned().size() > kPacksBehindJobsMax) {
+  if (state_->packs().removed_count() > kPacksBehindJobsMax) {
     for (const auto& snapshot : state_->registry()->Movable()) {
       if (!snapshot->keeps_files()) snapshot->Advance();
     }

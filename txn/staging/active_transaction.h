@@ -135,6 +135,7 @@ class ActiveTransaction {
 
   CommittedState& committed() const { return *context_.committed; }
   storage::FileSystem& fs() const { return *committed().file_system(); }
+  StorePacks& packs() const { return committed().packs(); }
   EntryApplier& applier() const { return *context_.applier; }
   CommitPipeline& pipeline() const { return *context_.pipeline; }
   OutcomeTable& outcomes() const { return *context_.outcomes; }

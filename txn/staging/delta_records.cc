@@ -63,7 +63,7 @@ PackDeltas DeltasOf(CommittedState& committed, const RepositoryState& live,
 
 absl::StatusOr<std::vector<PackDeltas>> DeltasOfAll(CommittedState& committed,
                                                     const RepositoryState& live) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksFrom(committed, live, wal::Lsn::Max()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, committed.packs().NewestNames(live.id()));
   std::vector<PackDeltas> packs;
   packs.reserve(names.size());
   for (const std::string& name : names) packs.push_back(DeltasOf(committed, live, name));

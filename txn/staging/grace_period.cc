@@ -42,16 +42,15 @@ absl::Status StageRenewal(const ActiveTransaction& txn, StagedRepository* reposi
 
 // False if neither the repository nor one that it borrows from has a cruft pack.
 bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) {
-  if (live->MayHaveCruftPack()) return true;
+  const auto has_cruft = [&committed](const RepositoryId& id) {
+    const auto set = committed.packs().Newest(id);
+    return !set.ok() || std::ranges::any_of((*set)->packs, &objects::ListedPack::is_cruft);
+  };
   const auto alternates = committed.AlternatesOf(live, at);
-  if (!alternates.ok()) return true;
-  if (alternates->empty()) return false;
+  if (alternates.ok() && alternates->empty()) return has_cruft(live->id());
   absl::Status failure;
-  for (const RepositoryId& id : committed.ChainOf(live->id(), at, &failure)) {
-    const auto state = committed.StateOf(id, at);
-    if (!state.ok() || (*state)->MayHaveCruftPack()) return true;
-  }
-  return !failure.ok();
+  return std::ranges::any_of(committed.ChainOf(live->id(), at, &failure), has_cruft) ||
+         !failure.ok();
 }
 
 absl::Status RenewTipsOf(const ActiveTransaction& txn, StagedRepository* repository) {

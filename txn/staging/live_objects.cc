@@ -6,10 +6,8 @@
 #include "objects/child/pack_threads.h"
 #include "objects/config/parsed_config.h"
 #include "objects/format/git_path.h"
-#include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/format/lost_race.h"
 #include "txn/staging/delta_records.h"
 #include "txn/state/committed_state.h"
 
@@ -18,7 +16,7 @@ objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, Ob
                                              const storage::WaitLimit& limit) {
   objects::ObjectPackingOptions options;
   options.format = format;
-  options.is_condemned = [&committed](const storage::StorePath& file) { return committed.condemned().Contains(file); };
+  options.list_packs = committed.packs().Lister();
   options.lock_fd = committed.root().lock_descriptor();
   options.cancellation = limit.cancellation;
   return options;
@@ -42,38 +40,6 @@ int64_t OwnPackThreadsAt(RepositoryState& live, wal::Lsn at) {
     const auto text = live.ReadFile(name, at).value_or(FileState()).content;
     return text != nullptr ? *text : std::string();
   });
-}
-
-absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id) {
-  return objects::ListPackNames(*committed.file_system(), layout::RepositoryDirectory(id) / objects::kPackDirectory,
-                                [&](absl::string_view name) { return committed.condemned().Contains(id, name); });
-}
-
-absl::StatusOr<std::vector<std::string>> ListPacksFrom(const CommittedState& committed, const RepositoryState& live,
-                                                       wal::Lsn at) {
-  return objects::ListPackNames(*committed.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
-    const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
-    return removed > wal::Lsn::Zero() && removed <= at;
-  }, objects::LaterPacks::kIgnored);
-}
-
-absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live,
-                                                     wal::Lsn at, RemovedPacks removed) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacksFrom(committed, live, at));
-  std::vector<std::string> packs;
-  for (const std::string& name : listed) {
-    if (committed.condemned().Contains(live.id(), name)) {
-      if (removed == RemovedPacks::kLeftOut) continue;
-      return LostToPackChange("packs of the repository were removed concurrently", live.id(), name);
-    }
-    const absl::StatusOr<bool> was_there = live.HadPackAt(name, at);
-    if (!was_there.ok()) return LostToPackChange(was_there.status().message(), live.id(), name);
-    if (*was_there) packs.push_back(name);
-  }
-  if (const std::string gone = committed.condemned().UnlinkedAfter(live.id(), at); !gone.empty() && removed == RemovedPacks::kAbort) {
-    return LostToPackChange("packs of the repository were removed concurrently", live.id(), gone);
-  }
-  return packs;
 }
 
 absl::StatusOr<bool> PacksOf::Contains(const ObjectId& oid) {

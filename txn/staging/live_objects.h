@@ -33,19 +33,6 @@ absl::Status FollowDeltaSettings(RepositoryState& live, wal::Lsn at, const Stage
 // objects::OwnPackThreads() at `at`, a snapshot in use. These reads are not declared either.
 int64_t OwnPackThreadsAt(RepositoryState& live, wal::Lsn at);
 
-// Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/read/pack_list.h). Removed ones are left out.
-absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id);
-
-// All packs of `at`, a snapshot in use, even if they were removed since, and perhaps later ones. Pushes and merges do not disturb it.
-absl::StatusOr<std::vector<std::string>> ListPacksFrom(const CommittedState& committed, const RepositoryState& live, wal::Lsn at);
-
-enum class RemovedPacks : bool { kAbort, kLeftOut };
-
-// The packs as they were at `at`, a snapshot in use. kAborted when one of them was removed since: whoever packs them anew, or
-// names them, would only lose at the commit.
-absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live, wal::Lsn at,
-                                                     RemovedPacks removed = RemovedPacks::kAbort);
-
 // Answers from the indexes of some packs of one repository, opened at the first question.
 class PacksOf {
  public:

@@ -257,7 +257,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(txn_, repository->id));
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowed,
                            objects::ObjectSet::Open(fs, pools, repository->format(),
-                                                    PackingOptions(txn_.committed(), repository->format()).is_condemned));
+                                                    txn_.packs().Lister()));
   for (const ObjectId& oid : repository->given_up_objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, borrowed->Holds(oid));
     if (!is_there) return lost(Gone(oid));
@@ -286,7 +286,7 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
     if (watched.live == nullptr) continue;  // purged
     const bool is_new = new_ids.contains(id);
     if (!is_new && id != removal->id &&
-        std::max(watched.live->changed_lsn(), watched.live->packs_changed()) <= watched.refs_seen) {
+        std::max(watched.live->changed_lsn(), watched.live->packs().changed()) <= watched.refs_seen) {
       continue;
     }
     const absl::Status looked = LookAtUser(id, is_new, removal, at);
@@ -310,14 +310,14 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
                      locks::LockKey::Subtree(id, ""));
   }
   REPOTXN_RETURN_IF_ERROR(hold.status());
-  // In a flood the directory never stands still. Any change to its own packs after `at` brings another round.
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, id == removal->id
-                                                                      ? ListPacksFrom(txn_.committed(), *watched.live, at)
-                                                                      : ListPacks(txn_.committed(), id));
+  // Any change to its own packs after `at` brings another round.
+  const wal::Lsn since = id == removal->id ? at : wal::Lsn::Max();
+  REPOTXN_ASSIGN_OR_RETURN(const objects::SharedPackSet set, txn_.packs().Readable(id, since, since));
+  const std::vector<std::string> listed = set->Names();
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);
   // A borrower that has packed anew may have given up what it had of its own. A merge keeps every object.
-  const bool has_packed_anew = id != removal->id && watched.live->objects_given_up() > watched.refs_seen;
+  const bool has_packed_anew = id != removal->id && watched.live->packs().objects_given_up() > watched.refs_seen;
   if (has_packed_anew) to_read = packs;
   const std::set<std::string> left = id == removal->id ? Without(packs, removal->removed_packs) : packs;
   PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));
@@ -333,16 +333,16 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
         objects::WithDetail(absl::AbortedError("an object that would be removed is referenced again"), "oid", oid.ToHex());
     // A ref that has left the object again matters only to the ref history.
     const wal::Lsn since = txn_.first_snapshot_lsn();
-    if (const auto ref = is_in_history ? watched.live->FindRefSetTo(oid, since) : watched.live->FindRefKeptAt(oid, since, at)) {
+    if (const auto ref = watched.live->FindRefSetTo(oid, since, is_in_history ? std::nullopt : std::optional(at))) {
       return LostToUse(used, *removal, locks::LockKey::Ref(id, ref->first), ref->second);
     }
-    if (!in_pack.empty() && !watched.live->HadPackAt(in_pack, txn_.first_snapshot_lsn()).value_or(false)) {
+    if (!in_pack.empty() && !txn_.packs().HadPackAt(id, in_pack, txn_.first_snapshot_lsn())) {
       return LostToUse(used, *removal, locks::LockKey::Entry(id, objects::PackFilePath(in_pack, objects::PathKind::kPack)));
     }
     // The use is an old one. Either the repository has begun to borrow, or it has given up its own copy.
     if (is_new) return LostToUse(used, *removal, link);
     if (has_packed_anew) {
-      return LostToUse(used, *removal, locks::LockKey::Children(id, objects::kPackDirectory), watched.live->objects_given_up());
+      return LostToUse(used, *removal, locks::LockKey::Children(id, objects::kPackDirectory), watched.live->packs().objects_given_up());
     }
     return WithLostRace(used, {.rule = locks::ConflictRule::kObjectUsed, .key = locks::LockKey::Objects(removal->id), .is_winner_unknown = true});
   };

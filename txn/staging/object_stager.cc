@@ -74,7 +74,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
   if (live != nullptr) {
     // A transaction has already counted as the use.
     const PackUse use = owner == HoldOwner::kPush ? PackUse::kClient : PackUse::kUpkeep;
-    // The waiting packs are written when the staging gets a directory for Git.
+    // The committed packs are written out when the staging gets a directory for Git.
     HoldRequest request{.owner = owner, .download = {use, options.limit}, .is_in_process = true};
     if (!options.keeps_replaced_packs) request.since = kCurrentFiles;
     REPOTXN_ASSIGN_OR_RETURN(FileHold hold, state_->Hold({live->id()}, request));

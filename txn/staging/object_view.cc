@@ -38,12 +38,9 @@ absl::Status ObjectView::Open(KeptView* kept) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<objects::CachedReader*> ObjectView::AtSnapshot() {
-  if (at_snapshot_ != nullptr) return at_snapshot_.get();
-  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn_, chain_));
-  at_snapshot_ = std::make_unique<objects::CachedReader>(
-      LookupOver(txn_.committed(), directories, format(), RemovedInTransaction(txn_)));
-  return at_snapshot_.get();
+objects::CachedReader& ObjectView::AtSnapshot() {
+  if (!at_snapshot_) at_snapshot_.emplace(CommittedObjectsAtSnapshot(txn_, chain_, format()));
+  return *at_snapshot_;
 }
 
 template <typename T, typename Query>
@@ -51,10 +48,8 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
   REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
   if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
   absl::StatusOr<T> found = query(*current_);
-  if (absl::IsNotFound(found.status()) && !REPOTXN_PLANT("check.prune_under_reader")) {
-    REPOTXN_ASSIGN_OR_RETURN(objects::CachedReader* const older, AtSnapshot());
-    found = query(*older);
-  }
+  if (absl::IsNotFound(found.status()) && !REPOTXN_PLANT("check.prune_under_reader"))
+    found = query(AtSnapshot());
   if (!absl::IsNotFound(found.status())) return found;
   REPOTXN_RETURN_IF_ERROR(CheckNoneWasPurged(txn_, chain_));
   REPOTXN_RETURN_IF_ERROR(CheckNotLeftToPool(txn_, *repository_, oid));
@@ -104,14 +99,14 @@ absl::Status ObjectView::ReadShallow() {
   const wal::Lsn snapshot = txn_.snapshot_lsn();
   const auto live =
       txn_.is_read_only() ? txn_.committed().repositories()->Find(repository_->id) : nullptr;
-  const wal::Lsn without(live != nullptr ? live->without_shallow_at().load() : 0);
+  const wal::Lsn without(live != nullptr ? live->seen_at().without_shallow.load() : 0);
   if (without > wal::Lsn::Zero() && live->changed_lsn() <= std::min(without, snapshot)) {
     shallow_.emplace();
     return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string text,
                            ReadContentOrEmpty(txn_, repository_->id, "shallow"));
-  if (live != nullptr && text.empty()) live->without_shallow_at().store(snapshot.value());
+  if (live != nullptr && text.empty()) live->seen_at().without_shallow.store(snapshot.value());
   shallow_.emplace();
   for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
     if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_->insert(*oid);

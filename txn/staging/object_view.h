@@ -58,7 +58,7 @@ class ObjectView final : public objects::ObjectSource {
  private:
   template <typename T, typename Query>
   absl::StatusOr<T> Find(const ObjectId& oid, Query query);
-  absl::StatusOr<objects::CachedReader*> AtSnapshot();
+  objects::CachedReader& AtSnapshot();
   absl::Status ReadShallow();
 
   ActiveTransaction& txn_;
@@ -66,7 +66,7 @@ class ObjectView final : public objects::ObjectSource {
   KeptView* kept_ = nullptr;
   std::vector<RepositoryId> chain_;
   std::optional<objects::CachedReader> current_;
-  std::unique_ptr<objects::CachedReader> at_snapshot_;  // opened at the first miss
+  std::optional<objects::CachedReader> at_snapshot_;  // opened at the first miss
   std::optional<objects::ShallowCommits> shallow_;
 };
 

@@ -118,7 +118,7 @@ absl::Status RequireParentsHeld(ActiveTransaction& txn, const StagedRepository& 
   REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(txn, {member.id, pool}));
   REPOTXN_ASSIGN_OR_RETURN(
       const auto held,
-      objects::ObjectSet::Open(txn.fs(), directories, member.format(), RemovedInTransaction(txn)));
+      objects::ObjectSet::Open(txn.fs(), directories, member.format(), PacksInTransaction(txn)));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
     if (is_held) continue;

@@ -51,10 +51,10 @@ absl::string_view HeldFile(const objects::IndexedPack& pack, objects::PathKind k
 }
 
 // Null if the files of the pack have to be written before the commit.
-WaitingPacks::Claim ClaimMemory(const CommittedState* state, TransactionPayload& payload, const objects::IndexedPack& pack) {
+PackKeeper::Claim ClaimMemory(const CommittedState* state, TransactionPayload& payload, const objects::IndexedPack& pack) {
   const int64_t sizes[] = {std::ssize(pack.pack), std::ssize(pack.reverse_index), std::ssize(pack.index)};
   if (state == nullptr || !payload.FitsInEntry(sizes[0] + sizes[1] + sizes[2])) return nullptr;
-  return state->root().waiting()->TryClaim(sizes, /*needs_disk_space=*/true);
+  return state->root().keeper()->TryClaim(sizes, /*needs_disk_space=*/true);
 }
 
 }  // namespace
@@ -92,14 +92,14 @@ absl::Status StagedObjects::UnlessPurged(absl::Status status) const {
   return status;
 }
 
-absl::Status StagedObjects::WriteWaitingPacks() const {
+absl::Status StagedObjects::WriteOutCommittedPacks() const {
   if (!is_directory_made_ || live_ == nullptr || context_.state == nullptr) return absl::OkStatus();
-  return UnlessPurged(context_.state->root().waiting()->WriteOutWithPools(live_->id()));
+  return UnlessPurged(context_.state->root().keeper()->WriteOutWithPools(live_->id()));
 }
 
 absl::Status StagedObjects::MakeDirectory() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
-  if (is_directory_made_) return WriteWaitingPacks();
+  if (is_directory_made_) return WriteOutCommittedPacks();
   REPOTXN_RETURN_IF_ERROR(WritePack());
   may_have_files_ = true;
   objects::ObjectSnapshotOptions options;
@@ -163,7 +163,7 @@ absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& 
     REPOTXN_ASSIGN_OR_RETURN(head, ReadUpTo(source, context_.small_pack_bytes_max + 1));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(known, head, options));
     if (is_indexed) {
-      REPOTXN_RETURN_IF_ERROR(WriteWaitingPacks());
+      REPOTXN_RETURN_IF_ERROR(WriteOutCommittedPacks());
       return CopyPackForHooks();
     }
   }
@@ -196,7 +196,7 @@ absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& 
   REPOTXN_ASSIGN_OR_RETURN(const std::string name,
                            objects::IndexPushedPack(*context_.fs, directory_, format_, whole, indexer, stored));
   if (name.empty()) return absl::OkStatus();
-  pack_name_ = name;
+  UsePack(name);
   return CopyPackForHooks();
 }
 
@@ -276,7 +276,7 @@ absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::strin
                                              absl::string_view reverse_index) {
   REPOTXN_RETURN_IF_ERROR(WritePack());
   REPOTXN_RETURN_IF_ERROR(WritePackFiles(name, pack, index, reverse_index));
-  pack_name_ = std::string(name.data(), name.size());
+  UsePack(std::string(name));
   return absl::OkStatus();
 }
 
@@ -309,7 +309,7 @@ absl::Status StagedObjects::CompleteWithRefs() {
   if (live_ == nullptr) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(UnlessPurged(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status()));
   // These refs may be newer than the directory.
-  REPOTXN_RETURN_IF_ERROR(WriteWaitingPacks());
+  REPOTXN_RETURN_IF_ERROR(WriteOutCommittedPacks());
   return BreakHardLinks(fs, *hook_directory_);
 }
 
@@ -318,11 +318,11 @@ absl::Status StagedObjects::Seal() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   payload_ = context_.payloads->Of(id_);
   operation_.name = pack_name_;
-  const WaitingPacks::Claim claim = held_ ? ClaimMemory(context_.state, *payload_, held_->files) : nullptr;
+  const PackKeeper::Claim claim = held_ ? ClaimMemory(context_.state, *payload_, held_->files) : nullptr;
   const auto add = [&](objects::PathKind kind) {
     if (!held_) return payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind));
     const absl::string_view content = HeldFile(held_->files, kind);
-    return claim != nullptr ? payload_->AddWaitingFile(content, claim) : payload_->AddPackFile(content);
+    return claim != nullptr ? payload_->AddClaimedFile(content, claim) : payload_->AddPackFile(content);
   };
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     if (kind == objects::PathKind::kCruftTimes && !is_cruft_) continue;

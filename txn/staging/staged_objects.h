@@ -159,7 +159,7 @@ class StagedObjects final : public ObjectStaging {
   absl::StatusOr<bool> IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
                                  const IndexPackOptions& options);
   // Lets Git, in a directory that is already made, find what has been committed since.
-  absl::Status WriteWaitingPacks() const;
+  absl::Status WriteOutCommittedPacks() const;
 
   StagedObjects(const Context& context, const TransactionId& id, std::shared_ptr<RepositoryState> live,
                 ObjectFormat format);

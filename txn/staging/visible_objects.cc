@@ -9,17 +9,17 @@
 #include "objects/error_detail.h"
 #include "objects/read/object_links.h"
 #include "objects/read/outer_links.h"
-#include "objects/read/pack_list.h"
+#include "objects/read/pack_set.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/format/layout.h"
 #include "txn/format/lost_race.h"
+#include "txn/packs/pack_keeper.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
 #include "txn/state/usability.h"
-#include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 namespace {
@@ -52,7 +52,9 @@ bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
   return staged == nullptr || !staged->created;
 }
 
-using Condemned = objects::ObjectLookup::CondemnedPredicate;
+storage::StorePath ObjectsPath(const RepositoryId& id) {
+  return layout::RepositoryDirectory(id) / "objects";
+}
 
 // Otherwise its directory and its alternates file show just the objects that it keeps.
 bool DiffersFromDisk(const StagedRepository* staged) {
@@ -60,7 +62,7 @@ bool DiffersFromDisk(const StagedRepository* staged) {
          (staged->alternates || staged->created || !staged->removed_objects.empty());
 }
 
-// The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
+// The committed objects of `chain`. A repository's cached lookup follows the committed links, so
 // it can serve only a part of the chain in which no link or prune is staged.
 absl::StatusOr<Lookup> CommittedObjects(ActiveTransaction& txn,
                                         const std::vector<RepositoryId>& chain,
@@ -80,19 +82,14 @@ absl::StatusOr<Lookup> CommittedObjects(ActiveTransaction& txn,
     covered = std::move(part);
     break;
   }
+  std::vector<storage::StorePath> others;
   for (const RepositoryId& id : chain) {
-    if (!IsOnDisk(txn.changes(), id) || absl::c_linear_search(covered, id)) continue;
-    lookup = objects::ObjectLookup::WithQuarantine(
-        std::move(lookup), &txn.fs(), layout::RepositoryDirectory(id) / "objects",
-        {.format = format,
-         .open_packs = txn.committed().repositories()->open_packs(),
-         .is_condemned =
-             OrStagedRemoval(PackingOptions(txn.committed(), format).is_condemned, txn.changes()),
-         .leaves_packs_open = true,
-         .check_replaced =
-             std::bind_front(&CondemnedFiles::CheckReplaced, &txn.committed().condemned())});
+    if (IsOnDisk(txn.changes(), id) && !absl::c_linear_search(covered, id))
+      others.push_back(ObjectsPath(id));
   }
-  return lookup;
+  if (others.empty()) return lookup;
+  return LookupOver(txn.committed(), others, format,
+                    WithoutStagedRemovals(txn.packs().Lister(), txn.changes()), std::move(lookup));
 }
 
 using VisibleIds = absl::InlinedVector<RepositoryId, 4>;
@@ -110,7 +107,7 @@ absl::StatusOr<VisibleIds> ListVisible(const ActiveTransaction& txn,
     const RepositoryId id = visible[next++];
     const StagedRepository* const staged = txn.Find(id);
     if (staged != nullptr && staged->alternates) add(*staged->alternates);
-    // Lookups and Git follow the alternates files, which may be newer than the snapshot.
+    // Lookups and Git follow the newest links.
     for (const wal::Lsn at : {txn.snapshot_lsn(), txn.committed().committed_lsn()}) {
       REPOTXN_ASSIGN_OR_RETURN(const auto pools,
                                staged != nullptr && staged->live != nullptr
@@ -146,9 +143,9 @@ std::set<RepositoryId> LendersOf(const ActiveTransaction& txn, const RepositoryI
 absl::Status HoldPacksOf(const ActiveTransaction& txn, absl::Span<const RepositoryId> ids,
                          PackReader reader) {
   REPOTXN_ASSIGN_OR_RETURN(const VisibleIds visible, ListVisible(txn, ids));
-  txn.committed().registry()->HoldForCall(&txn.life(), visible, txn.snapshot_lsn());
+  txn.committed().registry()->HoldForCall(&txn.life(), visible);
   if (reader == PackReader::kGit)
-    REPOTXN_RETURN_IF_ERROR(txn.committed().root().waiting()->WriteOut(visible));
+    REPOTXN_RETURN_IF_ERROR(txn.committed().root().keeper()->WriteOut(visible));
   if (txn.committed().gate() == nullptr) return absl::OkStatus();
   std::map<RepositoryId, PackHold>& holds = txn.attempt().pack_holds;
   std::vector wanted(visible.begin(), visible.end());
@@ -170,8 +167,7 @@ absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& id : ids) {
     REPOTXN_DCHECK(!IsOnDisk(txn.changes(), id) || txn.life().Holds(id));
-    if (IsOnDisk(txn.changes(), id))
-      directories.push_back(layout::RepositoryDirectory(id) / "objects");
+    if (IsOnDisk(txn.changes(), id)) directories.push_back(ObjectsPath(id));
     for (const StagedObjects* staging : StagingDirectories(txn.Find(id))) {
       REPOTXN_RETURN_IF_ERROR(staging->WritePack());
       directories.push_back(staging->directory() / "objects");
@@ -196,7 +192,7 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& each : chain) {
     REPOTXN_DCHECK(txn.life().Holds(each));
-    if (each != id) directories.push_back(layout::RepositoryDirectory(each) / "objects");
+    if (each != id) directories.push_back(ObjectsPath(each));
   }
   return directories;
 }
@@ -220,18 +216,27 @@ absl::StatusOr<Lookup> ObjectsOf(ActiveTransaction& txn, const StagedRepository&
   return lookup;
 }
 
+Lookup CommittedObjectsAtSnapshot(const ActiveTransaction& txn,
+                                  const std::vector<RepositoryId>& chain, ObjectFormat format) {
+  std::vector<storage::StorePath> directories;
+  for (const RepositoryId& id : chain) {
+    if (IsOnDisk(txn.changes(), id)) directories.push_back(ObjectsPath(id));
+  }
+  return LookupOver(txn.committed(), directories, format, PacksInTransaction(txn));
+}
+
 Lookup LookupOver(CommittedState& committed, const std::vector<storage::StorePath>& directories,
-                  ObjectFormat format, const Condemned& is_condemned) {
-  Lookup lookup = objects::ObjectLookup::WithPending(nullptr, nullptr, format);
+                  ObjectFormat format, const objects::PackLister& list_packs, Lookup behind) {
+  Lookup lookup = behind != nullptr ? std::move(behind)
+                                    : objects::ObjectLookup::WithPending(nullptr, nullptr, format);
   for (const storage::StorePath& directory : directories) {
     // Nothing would close the packs of a temporary directory among those of the store.
     const bool is_live = !SplitRepositoryFile(directory).name.empty();
     lookup = objects::ObjectLookup::WithQuarantine(
         std::move(lookup), committed.file_system(), directory,
         {.format = format,
-         .open_packs = is_live ? committed.repositories()->open_packs() : nullptr,
-         .is_condemned = is_condemned,
-         .leaves_packs_open = is_live});
+         .open_packs = is_live ? committed.packs().open_packs() : nullptr,
+         .list_packs = list_packs});
   }
   return lookup;
 }
@@ -262,13 +267,11 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
   return missing;
 }
 
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const ActiveTransaction& txn) {
-  return [condemned = &txn.committed().condemned(), at = txn.snapshot_lsn(),
-          life = &txn.life()](const storage::StorePath& file) {
-    REPOTXN_DCHECK(SplitRepositoryFile(file).name.empty() ||
-                   life->Holds(SplitRepositoryFile(file).id));
-    return condemned->IsGoneFor(file, at, life->merged_lsn());
-  };
+objects::PackLister PacksAtSnapshot(const ActiveTransaction& txn) {
+  return txn.packs().Lister(txn.snapshot_lsn(), [life = &txn.life()](const RepositoryId& id) {
+    REPOTXN_DCHECK(life->Holds(id));
+    return life->HeldSince(id);
+  });
 }
 
 std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes) {
@@ -286,21 +289,18 @@ std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes)
   return files;
 }
 
-Condemned OrStagedRemoval(Condemned is_condemned, const StagedChanges& changes) {
-  const auto stem = [](const storage::StorePath& file) {
-    return file.text().substr(0, file.text().rfind('.'));
-  };
-  std::set<std::string> removed;
-  for (const storage::StorePath& file : StagedPackRemovals(changes)) removed.insert(stem(file));
-  if (removed.empty()) return is_condemned;
-  return [stem, is_condemned = std::move(is_condemned),
-          removed = std::move(removed)](const storage::StorePath& file) {
-    return is_condemned(file) || removed.contains(stem(file));
-  };
+objects::PackLister WithoutStagedRemovals(objects::PackLister list_packs,
+                                          const StagedChanges& changes) {
+  const std::vector<storage::StorePath> files = StagedPackRemovals(changes);
+  if (files.empty()) return list_packs;
+  return objects::Hiding(std::move(list_packs),
+                         [removed = std::set(files.begin(), files.end())](const auto& pack) {
+                           return removed.contains(pack.file);
+                         });
 }
 
-Condemned RemovedInTransaction(const ActiveTransaction& txn) {
-  return OrStagedRemoval(RemovedAtSnapshot(txn), txn.changes());
+objects::PackLister PacksInTransaction(const ActiveTransaction& txn) {
+  return WithoutStagedRemovals(PacksAtSnapshot(txn), txn.changes());
 }
 
 absl::Status CheckDirectoriesAreWhole(const ActiveTransaction& txn, const RepositoryId& id,
@@ -341,7 +341,7 @@ absl::Status CheckNotLeftToPool(ActiveTransaction& txn, const StagedRepository& 
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(txn).Chain(repository.id));
   for (const RepositoryId& id : chain) {
     const auto live = txn.committed().FindState(id);
-    if (live == nullptr || live->objects_given_up() <= txn.first_snapshot_lsn()) continue;
+    if (live == nullptr || live->packs().objects_given_up() <= txn.first_snapshot_lsn()) continue;
     if (!oid.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
       REPOTXN_ASSIGN_OR_RETURN(const bool is_in_pool, lookup->Exists(oid));
@@ -349,7 +349,7 @@ absl::Status CheckNotLeftToPool(ActiveTransaction& txn, const StagedRepository& 
     }
     LostRace race{locks::ConflictRule::kObjectRemoved, locks::LockKey::Objects(repository.id)};
     race.written = locks::LockKey::Objects(id);
-    race.winner = live->objects_given_up();
+    race.winner = live->packs().objects_given_up();
     return WithLostRace(
         absl::AbortedError("objects were left to a pool that the transaction unlinks"), race);
   }

@@ -18,7 +18,7 @@ namespace repotxn::txn {
 absl::StatusOr<std::vector<RepositoryId>> WithVisiblePools(const ActiveTransaction& txn,
                                                            absl::Span<const RepositoryId> ids);
 
-// Packs that wait in memory are written for Git.
+// Git needs the committed packs on the disk (txn/packs/pack_keeper.h).
 enum class PackReader : bool { kGit, kThisProcess };
 
 // Holds the files of those until the call under way ends. A call must do so before it opens or
@@ -42,10 +42,15 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
     ActiveTransaction& txn, const StagedRepository& repository);
 
+// A lookup over the committed packs of `chain` in PacksInTransaction().
+std::shared_ptr<objects::ObjectLookup> CommittedObjectsAtSnapshot(
+    const ActiveTransaction& txn, const std::vector<RepositoryId>& chain, ObjectFormat format);
+
 // A lookup over just these object directories. Their alternates files are not followed.
 std::shared_ptr<objects::ObjectLookup> LookupOver(
     CommittedState& committed, const std::vector<storage::StorePath>& directories,
-    ObjectFormat format, const objects::ObjectLookup::CondemnedPredicate& is_condemned);
+    ObjectFormat format, const objects::PackLister& list_packs,
+    std::shared_ptr<objects::ObjectLookup> behind = nullptr);
 
 // An object that the staged pack refers to and neither it nor `lookup` has, if there is one. The
 // shallow commits are those that the pack was indexed with, and `more_shallow`.
@@ -53,18 +58,17 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(
     storage::FileSystem& fs, const StagedObjects& staging, objects::ObjectLookup& lookup,
     const storage::WaitLimit& limit, const std::set<ObjectId>& more_shallow = {});
 
-// Hides the packs that were removed at or before the snapshot, and those that were merged while the
-// transaction waited for a stream. All others stay in place during a call, so a listing misses no
-// object of the snapshot.
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const ActiveTransaction& txn);
+// The newest packs, and the removed ones that the snapshot needs. All stay in place until the call
+// ends, which must hold each repository that it asks about.
+objects::PackLister PacksAtSnapshot(const ActiveTransaction& txn);
 // The `.pack` files that the transaction removes and no longer reads. Whatever stays of their
 // objects is in a staged pack or in a pool.
 std::vector<storage::StorePath> StagedPackRemovals(const StagedChanges& changes);
-// Adds those packs to `is_condemned`.
-objects::ObjectLookup::CondemnedPredicate OrStagedRemoval(
-    objects::ObjectLookup::CondemnedPredicate is_condemned, const StagedChanges& changes);
+// Hides those packs.
+objects::PackLister WithoutStagedRemovals(objects::PackLister list_packs,
+                                          const StagedChanges& changes);
 // Both of the above. It goes with ObjectDirectories().
-objects::ObjectLookup::CondemnedPredicate RemovedInTransaction(const ActiveTransaction& txn);
+objects::PackLister PacksInTransaction(const ActiveTransaction& txn);
 
 // A purge does not wait for snapshots. After one in `chain`, a missing object means kAborted.
 absl::Status CheckNoneWasPurged(const ActiveTransaction& txn, absl::Span<const RepositoryId> chain);

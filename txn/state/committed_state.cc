@@ -16,8 +16,8 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/not_found.h"
-#include "txn/state/recent_outcomes.h"
 #include "txn/packs/pack_keeper.h"
+#include "txn/state/recent_outcomes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -42,8 +42,11 @@ void CommittedState::Start(const wal::LogTail& tail) {
   REPOTXN_DCHECK(publisher_ == nullptr);
   objects::OpenPacks::Limits limits = objects::OpenPacks::LimitsOfProcess();
   limits.cached_object_bytes = root_->options().object_cache_bytes;
+  packs_ = std::make_unique<StorePacks>(
+      root_->file_system(), root_->keeper(),
+      [this](const RepositoryId& id) { return AlternatesOf(id, wal::Lsn::Max()); }, limits);
   repositories_ =
-      std::make_unique<RepositoryTable>(root_->file_system(), &condemned_, &inventories_, limits);
+      std::make_unique<RepositoryTable>(root_->file_system(), packs_.get(), &inventories_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
       [this](PendingCommit& commit) {
@@ -125,17 +128,17 @@ bool CommittedState::IsCatalogueSame(uint64_t seen, wal::Lsn at) const {
 std::shared_ptr<RepositoryState> CommittedState::FindLiveState(const RepositoryId& id,
                                                                wal::Lsn at) {
   std::shared_ptr<RepositoryState> state = repositories_->Find(id);
-  if (state != nullptr && !IsCatalogueSame(state->live_at().load(), at)) state.reset();
+  if (state != nullptr && !IsCatalogueSame(state->seen_at().live.load(), at)) state.reset();
   return state;
 }
 
 absl::StatusOr<std::vector<RepositoryId>> CommittedState::AlternatesOf(RepositoryState* state,
                                                                        wal::Lsn at) {
-  if (IsCatalogueSame(state->without_alternates_at().load(), at))
+  if (IsCatalogueSame(state->seen_at().without_alternates.load(), at))
     return std::vector<RepositoryId>();
   auto alternates = AlternatesOf(state->id(), at);
   if (alternates.ok() && alternates->empty() && at <= committed_lsn())
-    state->without_alternates_at().store(at.value());
+    state->seen_at().without_alternates.store(at.value());
   return alternates;
 }
 
@@ -181,7 +184,7 @@ absl::StatusOr<std::set<RepositoryId>> CommittedState::BorrowersOf(const Reposit
 }
 
 bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
-  if (condemned_.size() == 0) return false;
+  if (packs_->removed_count() == 0) return false;
   absl::Status failure;
   const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
   // What cannot be read is looked at again at the commit.
@@ -198,7 +201,7 @@ bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
     last_loss = std::max(last_loss, state->objects_removed());
   }
   return std::ranges::any_of(
-      chain, [&](const RepositoryId& each) { return condemned_.HasRemovedUpTo(each, last_loss); });
+      chain, [&](const RepositoryId& each) { return packs_->HasRemovedUpTo(each, last_loss); });
 }
 
 absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since) {
@@ -259,18 +262,19 @@ absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> CommittedState::Op
   return states;
 }
 
-absl::Status CommittedState::LoadCondemned() {
+absl::Status CommittedState::LoadRemovedPacks() {
   absl::Status damage;
-  REPOTXN_RETURN_IF_ERROR(
-      metadata_->Scan(kCondemnedPrefix, storage::PrefixEnd(kCondemnedPrefix),
-                      [&](absl::string_view key, absl::string_view value) {
-                        const auto row = DecodeCondemnedKey(key);
-                        const auto split = SplitVersion(value);
-                        damage.Update(row.status());
-                        damage.Update(split.status());
-                        if (damage.ok()) condemned_.Condemn({row->id, row->pack, split->first});
-                        return damage.ok();
-                      }));
+  REPOTXN_RETURN_IF_ERROR(metadata_->Scan(kRemovedPackPrefix,
+                                          storage::PrefixEnd(kRemovedPackPrefix),
+                                          [&](absl::string_view key, absl::string_view value) {
+                                            const auto row = DecodeRemovedPackKey(key);
+                                            const auto split = SplitVersion(value);
+                                            damage.Update(row.status());
+                                            damage.Update(split.status());
+                                            if (damage.ok())
+                                              packs_->LoadRemoval(row->id, row->pack, split->first);
+                                            return damage.ok();
+                                          }));
   return damage;
 }
 
@@ -285,6 +289,28 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
     if (on_network_founded_ && locks::IsNetworkPool(created.id, created.path))
       on_network_founded_(created.id);
+  }
+  for (const RepositoryId& id : effects.objects_removed) {
+    std::shared_ptr<RepositoryState> state = repositories_->Find(id);
+    if (state == nullptr) {
+      // Only in recovery; no row: purged by a later entry.
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, lsn));
+      if (!row) continue;
+      state = repositories_->Get(id, *row);
+    }
+    state->NoteObjectsRemoved(lsn);
+  }
+  // This follows NoteObjectsRemoved(), so that a lookup that misses an object can tell why. It
+  // precedes the refs, so that even a reader of the newest version finds their objects.
+  for (const wal::AddPack* const restored : packs_->Publish(effects, lsn))
+    bytes += rows_->Publish({{RemovedPackKey(restored->id, restored->name), std::nullopt}}, lsn);
+  if (effects.has_unlink) NoteUnlink();
+  // An unlink copies only the objects that are needed. Git still finds the others in a removed pack
+  // that awaits deletion, and would accept a push that builds on them, as it would after a prune.
+  if (effects.has_unlink && packs_->removed_count() > 0) {
+    for (const ChangedAlternates& member : effects.alternates) {
+      if (const auto state = repositories_->Find(member.id)) state->NoteObjectsRemoved(lsn);
+    }
   }
   // Both lists are sorted by id. An inventory changes in the same step as the refs that it covers.
   auto inventory = effects.inventories.cbegin();
@@ -309,47 +335,10 @@ absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
       // OpenStatesOf() skipped it, because the row was absent before this entry wrote it again.
       REPOTXN_RETURN_IF_ERROR(state->LoadInventory());
     }
-    bytes += state->Publish(changed, change, lsn);
+    bytes += state->Publish(changed, lsn, change);
     repositories_->MarkDirty(changed.id);
   }
   publish_inventories_before(nullptr);
-  for (const wal::AddPack& pack : effects.packs) {
-    if (!condemned_.Settle(pack.id, pack.name)) continue;
-    bytes += rows_->Publish({{CondemnedKey(pack.id, pack.name), std::nullopt}}, lsn);
-  }
-  for (const RepositoryId& id : effects.objects_removed) {
-    std::shared_ptr<RepositoryState> state = repositories_->Find(id);
-    if (state == nullptr) {
-      // Only in recovery; no row: purged by a later entry.
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, lsn));
-      if (!row) continue;
-      state = repositories_->Get(id, *row);
-    }
-    state->NoteObjectsRemoved(lsn);
-  }
-  for (const ChangedAlternates& changed : effects.alternates) {
-    if (std::ranges::count(effects.created, changed.id, &wal::CreateRepository::id) == 0)
-      condemned_.NoteRelinked(changed.id, lsn);
-  }
-  // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
-  for (const wal::RemovePack& pack : effects.removed_packs) {
-    const std::shared_ptr<RepositoryState> state = repositories_->Find(pack.id);
-    // This comes first, so that a prune that misses the pack knows why.
-    if (state != nullptr && !effects.only_merges_packs) state->NoteObjectsGivenUp(lsn);
-    const bool is_prune = !effects.objects_removed.empty();
-    const bool is_merge = effects.only_merges_packs && !is_prune;
-    if (!is_merge) root_->waiting()->NoteRepack(lsn);
-    condemned_.Condemn({pack.id, pack.name, lsn, is_merge ? wal::Lsn() : lsn});
-    if (!is_merge && !is_prune) condemned_.NoteKeptInChain({pack.id, pack.name, lsn});
-    if (state != nullptr) state->NotePacksChanged(lsn);
-  }
-  // An unlink copies only the objects that are needed. Git still finds the others in a removed pack
-  // that awaits deletion, and would accept a push that builds on them, as it would after a prune.
-  if (effects.has_unlink && condemned_.size() > 0) {
-    for (const ChangedAlternates& member : effects.alternates) {
-      if (const auto state = repositories_->Find(member.id)) state->NoteObjectsRemoved(lsn);
-    }
-  }
   for (const RepositoryId& id : effects.purged) {
     repositories_->Remove(id);
     inventories_.NotePurged(id);
@@ -408,7 +397,7 @@ absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids
     // Writing or downloading takes long, and must not hold the whole store.
     newest.reset();
     if (!request.is_in_process)
-      REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut(wider.repositories()));
+      REPOTXN_RETURN_IF_ERROR(root_->keeper()->WriteOut(wider.repositories()));
     if (gate() == nullptr) return wider;
     REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(wider.repositories(), request.download));
     wider.SetPin(std::move(pin));
@@ -422,7 +411,7 @@ absl::StatusOr<FileHold> CommittedState::HoldOnly(std::vector<RepositoryId> ids,
                 {request.owner, request.strength, request.since.value_or(kCurrentFiles)});
   if (request.strength != HoldStrength::kOnDisk) return hold;
   if (!request.is_in_process)
-    REPOTXN_RETURN_IF_ERROR(root_->waiting()->WriteOut(hold.repositories()));
+    REPOTXN_RETURN_IF_ERROR(root_->keeper()->WriteOut(hold.repositories()));
   if (gate() == nullptr) return hold;
   REPOTXN_ASSIGN_OR_RETURN(PackHold pin, gate()->Hold(hold.repositories(), request.download));
   hold.SetPin(std::move(pin));
@@ -436,8 +425,8 @@ FileRemoval CommittedState::DeletionOfPack(const RepositoryId& id, wal::Lsn remo
           .objects_removed = state != nullptr ? state->objects_removed() : wal::Lsn::Max()};
 }
 
-FileRemoval CommittedState::DeletionOf(const CondemnedFiles::Pack& pack) const {
-  FileRemoval removal = DeletionOfPack(pack.id, pack.lsn);
+FileRemoval CommittedState::DeletionOf(const PackRecord& pack) const {
+  FileRemoval removal = DeletionOfPack(pack.id, pack.removed);
   removal.redundant_since = pack.redundant_since;
   return removal;
 }

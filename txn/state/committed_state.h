@@ -14,10 +14,10 @@
 
 #include "absl/status/statusor.h"
 #include "storage/kv/metadata_store.h"
-#include "txn/state/condemned_files.h"
+#include "txn/packs/pack_gate.h"
+#include "txn/packs/store_packs.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/inventory_table.h"
-#include "txn/packs/pack_gate.h"
 #include "txn/state/publisher.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"
@@ -32,7 +32,7 @@ struct HoldRequest {
   HoldStrength strength = HoldStrength::kOnDisk;
   // kCurrentFiles, or an LSN that is not older than a snapshot of the caller. Unset: the newest.
   std::optional<wal::Lsn> since{};
-  // No other process reads the files under this hold, so packs that wait in memory may stay there.
+  // No other process reads the files under this hold, so they need not be written out.
   bool is_in_process = false;
 };
 
@@ -47,7 +47,7 @@ class CommittedState {
   // before this call.
   void Start(const wal::LogTail& tail);
   // Reads which packs await deletion.
-  absl::Status LoadCondemned();
+  absl::Status LoadRemovedPacks();
 
   absl::StatusOr<std::optional<PathRow>> LookUpPath(absl::string_view path, wal::Lsn at);
   // The repository at `path` now; kNotFound.
@@ -72,7 +72,9 @@ class CommittedState {
   // The state of a repository that is known to be live at `at` without reading its row; else null.
   std::shared_ptr<RepositoryState> FindLiveState(const RepositoryId& id, wal::Lsn at);
   // The caller has read the row at `at`, and the repository is not deleted.
-  static void NoteLive(RepositoryState* state, wal::Lsn at) { state->live_at().store(at.value()); }
+  static void NoteLive(RepositoryState* state, wal::Lsn at) {
+    state->seen_at().live.store(at.value());
+  }
 
   absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const RepositoryId& id, wal::Lsn at);
   // The same, and usually reads no row if there are none.
@@ -86,7 +88,7 @@ class CommittedState {
   bool HasRemovedObjectsOnDisk(const RepositoryId& id);
   // kFailedPrecondition if so, or if the chain lost objects after `since`.
   absl::Status CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since);
-  // The number of entries that removed a link since the store was opened.
+  // Rises when an entry removes a link from the disk, and again when it is published.
   uint64_t unlinks() const { return unlinks_.load(); }
   void NoteUnlink() { unlinks_.fetch_add(1); }
 
@@ -121,7 +123,7 @@ class CommittedState {
   absl::StatusOr<FileHold> HoldOnly(std::vector<RepositoryId> ids, const HoldRequest& request);
   // The deletion of a pack that the entry at `removed` has replaced.
   FileRemoval DeletionOfPack(const RepositoryId& id, wal::Lsn removed) const;
-  FileRemoval DeletionOf(const CondemnedFiles::Pack& pack) const;
+  FileRemoval DeletionOf(const PackRecord& pack) const;
   // Null unless the store uses a bucket.
   PackGate* gate() const { return gate_.load(std::memory_order_acquire); }
   void set_gate(PackGate* gate) { gate_.store(gate); }
@@ -135,8 +137,7 @@ class CommittedState {
   InventoryTable* inventories() { return &inventories_; }
   // Writes the inventories that have changed to the metadata store, without a sync.
   absl::Status StoreInventories() { return inventories_.Store(repositories_->All()); }
-  CondemnedFiles& condemned() { return condemned_; }
-  const CondemnedFiles& condemned() const { return condemned_; }
+  StorePacks& packs() const { return *packs_; }
   RepositoryTable* repositories() { return repositories_.get(); }
   Publisher* publisher() { return publisher_.get(); }
   SnapshotRegistry* registry() { return registry_.get(); }
@@ -154,7 +155,7 @@ class CommittedState {
   std::function<void(const RepositoryId&)> on_network_founded_;
   const std::unique_ptr<storage::MetadataStore> metadata_;
   const std::unique_ptr<RowSpace> rows_;
-  CondemnedFiles condemned_;
+  std::unique_ptr<StorePacks> packs_;
   InventoryTable inventories_{metadata_.get(), root_->clock()};
   std::unique_ptr<RepositoryTable> repositories_;
   std::unique_ptr<Publisher> publisher_;

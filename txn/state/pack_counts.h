@@ -15,6 +15,7 @@ class PackCounts {
  public:
   // Packs that were linked into the live object directory since a merge last looked at all packs.
   int packs_added() const { return packs_added_.load(std::memory_order_relaxed); }
+  void CountAddedPack() { packs_added_.fetch_add(1, std::memory_order_relaxed); }
   void NotePacksMerged() { packs_added_.store(0, std::memory_order_relaxed); }
   // Packs that were there before the store was opened are not among packs_added(). This says
   // whether somebody has counted all packs since.
@@ -51,7 +52,6 @@ class PackCounts {
   PackCounts(int added, bool were_counted)
       : packs_added_(added), were_packs_counted_(were_counted) {}
   ~PackCounts() = default;
-  void CountAddedPack() { packs_added_.fetch_add(1, std::memory_order_relaxed); }
   void SetDirtyRefs(int64_t count) { dirty_refs_.store(count, std::memory_order_relaxed); }
   void SetPackedBytes(size_t bytes) {
     packed_bytes_.store(static_cast<int64_t>(bytes), std::memory_order_relaxed);

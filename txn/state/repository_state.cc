@@ -6,7 +6,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_walk.h"
 #include "storage/fs/tree_walk.h"
@@ -29,16 +28,35 @@ namespace {
 // Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
 constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
 
+absl::StatusOr<FileState> ReadFileOnDisk(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view path,
+                                         storage::FileInfo* seen = nullptr) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, directory.Child(path));
+  const auto info = fs.Stat(file);
+  if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) return FileState{};
+  if (!info.ok()) return info.status();
+  if (info->kind == storage::FileKind::kDirectory) {
+    return FileState{FileState::Kind::kDirectory, 0755, nullptr};
+  }
+  if (info->kind != storage::FileKind::kRegular) {
+    return absl::InvalidArgumentError("symlink or special file in a repository");
+  }
+  if (seen != nullptr) *seen = *info;
+  auto content = storage::ReadFile(fs, file);
+  if (absl::IsNotFound(content.status())) return FileState{};
+  if (!content.ok()) return content.status();
+  return FileState{FileState::Kind::kFile, info->mode,
+                   std::make_shared<const std::string>(*std::move(content))};
+}
+
 }  // namespace
 
-RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
-                                 std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
+RepositoryState::RepositoryState(storage::FileSystem* fs, StorePacks* packs, const RepositoryId& id,
                                  const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count,
                                  InventoryTable* inventories)
     : PackCounts(closed.packs_added, closed.were_packs_counted),
       fs_(fs),
-      condemned_(condemned),
-      open_packs_(std::move(open_packs)),
+      packs_(packs),
+      own_packs_(packs->Pin(id)),
       id_(id),
       partition_(closed.partition),
       format_(closed.format),
@@ -209,7 +227,11 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
   const bool is_conclusive = inventories_ == nullptr || inventories_->is_caught_up();
   const uint64_t starts = Lock(&inventory_)->starts();
   const std::optional<ExpectedDirectory> expected = Expected();
-  if (!expected) return std::vector<FileDamage>();
+  // A comparison is how the store learns that an operator has put files back.
+  if (!expected) {
+    packs_->Relist(id_);
+    return std::vector<FileDamage>();
+  }
   const KnownRefs known = [this] {
     const storage::MutexLock lock(&mutex_);
     return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch()};
@@ -218,6 +240,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
                              return inventories_->options().changed_ref_files(id_);
                            }));
   if (!found.damage.empty() && !is_conclusive) return NotCaughtUpError();
+  packs_->Relist(id_);
   const storage::MutexLock lock(&mutex_);
   // What was found says nothing about an inventory that came meanwhile.
   if (starts != inventory_.starts()) return std::vector<FileDamage>();
@@ -426,25 +449,6 @@ std::optional<FileState> RepositoryState::RecallFile(absl::string_view path) {
   return std::move(known.state);
 }
 
-absl::StatusOr<FileState> RepositoryState::ReadFileOnDisk(absl::string_view path, storage::FileInfo* seen) {
-  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, directory_.Child(path));
-  const auto info = fs_->Stat(file);
-  if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) return FileState{};
-  if (!info.ok()) return info.status();
-  if (info->kind == storage::FileKind::kDirectory) {
-    return FileState{FileState::Kind::kDirectory, 0755, nullptr};
-  }
-  if (info->kind != storage::FileKind::kRegular) {
-    return absl::InvalidArgumentError("symlink or special file in a repository");
-  }
-  if (seen != nullptr) *seen = *info;
-  auto content = storage::ReadFile(*fs_, file);
-  if (absl::IsNotFound(content.status())) return FileState{};
-  if (!content.ok()) return content.status();
-  return FileState{FileState::Kind::kFile, info->mode,
-                   std::make_shared<const std::string>(*std::move(content))};
-}
-
 absl::StatusOr<const refs::RefBackend*> RepositoryState::BackendOnDisk() {
   if (const auto disk = disk_refs()) return &disk->backend();
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
@@ -469,7 +473,7 @@ absl::StatusOr<bool> RepositoryState::HoldsRefStorage(absl::string_view path, wa
 
 absl::StatusOr<FileState> RepositoryState::ReadFileUnlessRefStorage(absl::string_view path, wal::Lsn at) {
   REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(path, at));
-  return is_hidden ? FileState{} : ReadFileOnDisk(path);
+  return is_hidden ? FileState{} : ReadFileOnDisk(*fs_, directory_, path);
 }
 
 absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal::Lsn at) {
@@ -484,7 +488,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   absl::StatusOr<FileState> on_disk;
   storage::FileInfo info;
   if (refs::RefBackend::OwnerOf(path) == nullptr) {
-    on_disk = ReadFileOnDisk(path, &info);
+    on_disk = ReadFileOnDisk(*fs_, directory_, path, &info);
   } else {
     const storage::MutexLock latch(&latch_);
     on_disk = ReadFileUnlessRefStorage(path, at);
@@ -556,62 +560,20 @@ std::vector<std::string> RepositoryState::CompleteListing(absl::string_view path
 
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
-  uint64_t dropped = 0;
+  const uint64_t unlinks = packs_->unlinks();
   {
     const storage::MutexLock lock(&mutex_);
     if (set_aside_.owes_directory_work()) return MarkUnusable(Unusable::kDeferred, set_aside_.fault());
-    if (objects_ != nullptr) return objects_;
-    dropped = lookups_dropped_;
+    if (objects_ != nullptr && unlinks_seen_ >= unlinks) return objects_;
   }
-  objects::ObjectLookup::Options options;
-  options.format = format_;
-  options.open_packs = open_packs_;
-  options.is_condemned = [condemned = condemned_](const storage::StorePath& file) { return condemned->Contains(file); };
-  options.check_replaced = std::bind_front(&CondemnedFiles::CheckReplaced, condemned_);
-  auto opened = objects::ObjectLookup::Open(fs_, directory_ / "objects", options);
+  auto opened = packs_->OpenLookup(id_, format_);
   if (!opened.ok()) return is_purged_.load() ? CheckNotPurged() : opened.status();
   const storage::MutexLock lock(&mutex_);
-  // It may have read the chain before an unlink. That suits this caller, whose snapshot is older, but no later one.
-  if (dropped != lookups_dropped_) return opened;
-  if (objects_ == nullptr) objects_ = *std::move(opened);
-  return objects_;
-}
-
-void RepositoryState::DropObjectLookup() {
-  std::shared_ptr<objects::ObjectLookup> dropped;  // closes its packs after the mutex is released
-  const storage::MutexLock lock(&mutex_);
-  dropped.swap(objects_);
-  ++lookups_dropped_;
-  SetCruft(Cruft::kUnknown);
-}
-
-void RepositoryState::SetCruft(Cruft cruft) {
-  cruft_.store(cruft);
-  ++cruft_changes_;
-}
-
-bool RepositoryState::MayHaveCruftPack() {
-  if (const Cruft known = cruft_.load(); known != Cruft::kUnknown) return known == Cruft::kSome;
-  uint64_t changes = 0;
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (set_aside_.owes_directory_work()) return true;
-    changes = cruft_changes_;
+  if (objects_ == nullptr || unlinks_seen_ < unlinks) {
+    objects_.swap(*opened);
+    unlinks_seen_ = unlinks;
   }
-  const auto entries = fs_->List(directory_ / "objects/pack");
-  if (!entries.ok()) return true;
-  const bool has_cruft = std::any_of(entries->begin(), entries->end(), [](const storage::DirectoryEntry& entry) {
-    return objects::ClassifyInPacks(entry.name).kind == objects::PathKind::kCruftTimes;
-  });
-  const storage::MutexLock lock(&mutex_);
-  if (changes != cruft_changes_) return true;
-  cruft_.store(has_cruft ? Cruft::kSome : Cruft::kNone);
-  return has_cruft;
-}
-
-void RepositoryState::NoteCruftPackAdded() {
-  const storage::MutexLock lock(&mutex_);
-  SetCruft(Cruft::kSome);
+  return objects_;
 }
 
 absl::Status RepositoryState::CheckCreated() const {
@@ -642,72 +604,13 @@ absl::Status RepositoryState::CheckObjectsAreInPlace() const {
 void RepositoryState::NotePurged() {
   is_purged_.store(true);
   Lock(&set_aside_)->StopCounting();
-  if (open_packs_ != nullptr) open_packs_->DropBelow(directory_);
+  packs_->SetFault(id_, absl::OkStatus());
+  packs_->Reload(id_);
 }
 
 absl::Status RepositoryState::CheckNotPurged() const {
   if (!is_purged_.load()) return absl::OkStatus();
   return MarkUnusable(Unusable::kPurged, LostToPurge("repository was purged after the snapshot of the transaction", id()));
-}
-
-void RepositoryState::NotePacksChanged(wal::Lsn lsn) {
-  // Entries do their directory work in any order.
-  uint64_t known = packs_changed_.load();
-  while (known < lsn.value() && !packs_changed_.compare_exchange_weak(known, lsn.value())) continue;
-}
-
-void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) {
-  NotePacksChanged(lsn);
-  CountAddedPack();
-  Lock(&versions_)->AddPack(name, lsn, before);
-}
-
-void RepositoryState::NotePackRestored(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) {
-  NotePacksChanged(lsn);
-  CountAddedPack();
-  Lock(&versions_)->RestorePack(name, lsn, removal);
-}
-
-bool RepositoryState::MayHavePack(absl::string_view name) const {
-  return Lock(&inventory_)->MayHave(objects::PackFilePath(name, objects::PathKind::kPack));
-}
-
-void RepositoryState::NotePackInPlace(const wal::AddPack& pack) {
-  std::shared_ptr<objects::ObjectLookup> objects;
-  {
-    const storage::MutexLock lock(&mutex_);
-    objects = objects_;
-  }
-  if (objects == nullptr) return;
-  if (pack.index.is_inline() && open_packs_ != nullptr) {
-    // The next push will ask this index. After an error, it opens the pack itself.
-    const storage::StorePath packs = directory_ / objects::kPackDirectory;
-    auto open = objects::Pack::OpenWithIndex(*fs_, packs, pack.name, format_, pack.index.inline_bytes);
-    if (open.ok()) open_packs_->Keep(packs / pack.name, *std::move(open));
-  }
-  objects->NotePackAdded(pack.name);
-}
-
-std::shared_ptr<const objects::Pack> RepositoryState::FindOpenPack(absl::string_view name) const {
-  return open_packs_ == nullptr ? nullptr : open_packs_->Find(directory_ / objects::kPackDirectory / name);
-}
-
-void RepositoryState::NotePackRemoved(absl::string_view name) {
-  std::shared_ptr<objects::ObjectLookup> objects;
-  {
-    const storage::MutexLock lock(&mutex_);
-    versions_.RemovePack(name);
-    if (cruft_.load() == Cruft::kSome) SetCruft(Cruft::kUnknown);
-    objects = objects_;
-  }
-  if (objects != nullptr) objects->NotePackRemoved(name);
-  ClosePack(name);
-}
-
-void RepositoryState::ClosePack(absl::string_view name) {
-  // A borrower may have opened the pack while this repository has no lookup.
-  const auto stem = directory_.Child(absl::StrCat("objects/pack/", name));
-  if (stem.ok() && open_packs_ != nullptr) open_packs_->Drop(*stem);
 }
 
 void RepositoryState::ApplyToInventory(const InventoryChange& change, wal::Lsn lsn) {
@@ -723,7 +626,7 @@ void RepositoryState::PublishInventory(const InventoryChange& change, wal::Lsn l
   ApplyToInventory(change, lsn);
 }
 
-int64_t RepositoryState::Publish(const RepositoryEffects& effects, const InventoryChange* change, wal::Lsn lsn) {
+int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn, const InventoryChange* change) {
   const storage::MutexLock lock(&mutex_);
   if (change != nullptr) ApplyToInventory(*change, lsn);
   const int64_t bytes = versions_.Publish(effects, lsn, [&](const std::string& path) {
@@ -776,10 +679,10 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   return refs;
 }
 
-bool RepositoryState::ShouldPostponeBatch(absl::Duration now, bool has_waiting_packs) const {
+bool RepositoryState::ShouldPostponeBatch(absl::Duration now, bool lacks_packs) const {
   const storage::MutexLock lock(&mutex_);
   return set_aside_.fault().ok() && !versions_.has_unfinished_batch() && versions_.has_only_dirty_refs() &&
-         (has_waiting_packs || (pacing_.IsDelayed(now) && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size())));
+         (lacks_packs || (pacing_.IsDelayed(now) && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size())));
 }
 
 void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {
@@ -789,7 +692,7 @@ void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {
 void RepositoryState::SetOwesDirectoryWork(bool owes, bool changes_objects) {
   const storage::MutexLock lock(&mutex_);
   set_aside_.SetOwesDirectoryWork(owes, versions_.has_dirty(), changes_objects);
-  SetCruft(Cruft::kUnknown);
+  packs_->SetFault(id_, set_aside_.may_lack_objects() ? MarkUnusable(Unusable::kDeferred, set_aside_.fault()) : absl::OkStatus());
 }
 
 }  // namespace repotxn::txn

@@ -38,8 +38,8 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/entry_effects.h"
+#include "txn/packs/store_packs.h"
 #include "txn/state/batch_pacing.h"
-#include "txn/state/condemned_files.h"
 #include "txn/state/inventory_state.h"
 #include "txn/state/pack_counts.h"
 #include "txn/state/repository_versions.h"
@@ -79,15 +79,13 @@ class RepositoryState : public PackCounts {
  public:
   using Changes = RepositoryVersions::Changes;
   using Batch = RepositoryVersions::Batch;
-  using PackBefore = RepositoryVersions::PackBefore;
 
-  // `fs`, `condemned` and `inventories`, which may be null, must outlive it.
+  // `fs`, `packs` and `inventories`, which may be null, must outlive it.
   // It adds one to `*set_aside_count` while it is set aside.
-  RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
-                  std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
+  RepositoryState(storage::FileSystem* fs, StorePacks* packs, const RepositoryId& id,
                   const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count = nullptr,
                   InventoryTable* inventories = nullptr);
-  // Nothing while it holds more: versions, young packs, a fault, objects that somebody reads.
+  // Nothing while it holds more: versions, a fault, objects that somebody reads.
   std::optional<ClosedRepository> AsClosed() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   const RepositoryId& id() const { return id_; }
@@ -152,67 +150,31 @@ class RepositoryState : public PackCounts {
 
   // Objects of the repository and its alternates; opened at first use.
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Objects() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Only its members that need no lock are for the caller. StorePacks has the rest.
+  const RepositoryPacks& packs() const { return *own_packs_; }
 
-  // A link was removed somewhere: the next call of Objects() resolves the chain again.
-  void DropObjectLookup() ABSL_LOCKS_EXCLUDED(mutex_);
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
   void NotePurged() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotPurged() const;
-  // A pack is about to be linked into the live object directory. `lsn`: of the entry, which may not be published yet.
-  void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same for a pack that the entry at `removal` has condemned.
-  void NotePackRestored(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) ABSL_LOCKS_EXCLUDED(mutex_);
-  // False if the inventory is loaded and has no pack of that name.
-  bool MayHavePack(absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Its files are there.
-  void NotePackInPlace(const wal::AddPack& pack) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Null unless a reader has left the pack open.
-  std::shared_ptr<const objects::Pack> FindOpenPack(absl::string_view name) const;
-  // Whether a pack that lies in the directory was there at `at`, a snapshot in use [hard case A7]. kAborted: it may have been,
-  // and was removed and added again since.
-  absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_) {
-    return Lock(&versions_)->HadPackAt(name, at);
-  }
-  // A pack was unlinked there.
-  void NotePackRemoved(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The files of a pack were unlinked or replaced, and an open descriptor would keep their space.
-  void ClosePack(absl::string_view name);
 
-  // False if the pack directory holds no cruft pack. Lists the directory only when that is not known.
-  bool MayHaveCruftPack() ABSL_LOCKS_EXCLUDED(mutex_);
-  // Called after the files are linked and before the entry is published.
-  void NoteCruftPackAdded() ABSL_LOCKS_EXCLUDED(mutex_);
-
-  // A snapshot at which the catalogue showed the repository as live, and one at which it showed no alternates. Zero if
-  // none is known. Kept by CommittedState.
-  std::atomic<uint64_t>& live_at() { return live_at_; }
-  std::atomic<uint64_t>& without_alternates_at() { return without_alternates_at_; }
-  // The same for a snapshot at which it had no shallow commits. Kept by ObjectView.
-  std::atomic<uint64_t>& without_shallow_at() { return without_shallow_at_; }
+  // For each fact, a snapshot at which it was seen to hold, or zero. Those who check the fact keep them.
+  struct SeenAt {
+    std::atomic<uint64_t> live{0}, without_alternates{0}, without_shallow{0};
+  };
+  SeenAt& seen_at() { return seen_at_; }
 
   // Newest published entry that removed objects, since the store was opened; zero: none.
   wal::Lsn objects_removed() const { return wal::Lsn(objects_removed_.load(std::memory_order_relaxed)); }
-  // The newest entry that added or removed a pack while this object existed. It may not be published yet.
-  wal::Lsn packs_changed() const { return wal::Lsn(packs_changed_.load()); }
-  void NotePacksChanged(wal::Lsn lsn);
-  // The same for entries that removed a pack other than by a merge. The repository may rely on its pools for more since.
-  wal::Lsn objects_given_up() const { return wal::Lsn(objects_given_up_.load()); }
-  void NoteObjectsGivenUp(wal::Lsn lsn) { objects_given_up_.store(lsn.value()); }
   // See RepositoryVersions.
-  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid, wal::Lsn after) const ABSL_LOCKS_EXCLUDED(mutex_) {
-    return Lock(&versions_)->FindRefSetTo(oid, after);
-  }
-  // The same for a ref that still has that value at `at`.
-  std::optional<std::pair<std::string, wal::Lsn>> FindRefKeptAt(const ObjectId& oid, wal::Lsn after, wal::Lsn at) const
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid, wal::Lsn after, std::optional<wal::Lsn> kept_at) const
       ABSL_LOCKS_EXCLUDED(mutex_) {
-    return Lock(&versions_)->FindRefKeptAt(oid, after, at);
+    return Lock(&versions_)->FindRefSetTo(oid, after, kept_at);
   }
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
 
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.
-  int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn) { return Publish(effects, nullptr, lsn); }
-  // The same together with the entry's change of the inventory, which may be null.
-  int64_t Publish(const RepositoryEffects& effects, const InventoryChange* change, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  // `change` is the entry's change of the inventory, if it has one.
+  int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn, const InventoryChange* change = nullptr) ABSL_LOCKS_EXCLUDED(mutex_);
   // For an entry that adds no versions here.
   void PublishInventory(const InventoryChange& change, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -249,8 +211,8 @@ class RepositoryState : public PackCounts {
 
   // Whether a background round should leave the changes in memory for now. A batch may rewrite the bulk of the refs, so a
   // large one is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
-  // Refs also stay with packs that wait in memory, which a batch would have to write before they can be merged.
-  bool ShouldPostponeBatch(absl::Duration now, bool has_waiting_packs) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Refs also stay while the disk `lacks_packs`, which a batch would have to write before they can be merged.
+  bool ShouldPostponeBatch(absl::Duration now, bool lacks_packs) const ABSL_LOCKS_EXCLUDED(mutex_);
   // A background round has written `bytes` of the bulk.
   void NoteBulkWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // The refs on disk; null until they are read.
@@ -267,8 +229,6 @@ class RepositoryState : public PackCounts {
   // See VersionTable::DropReplaced().
   int64_t DropReplacedVersions() ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->DropReplacedFiles(); }
   bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->has_dirty(); }
-  // Whether a later Trim() may find something.
-  bool keeps_versions() const ABSL_LOCKS_EXCLUDED(mutex_) { return !Lock(&versions_)->empty(); }
   // Unless something is dirty, Trim() has nothing to do for an `oldest` below this.
   wal::Lsn next_trim() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->next_trim(); }
   int64_t overlay_bytes() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->bytes(); }
@@ -279,7 +239,6 @@ class RepositoryState : public PackCounts {
   wal::Lsn materialized_lsn() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->materialized_lsn(); }
 
  private:
-  enum class Cruft : uint8_t { kUnknown, kNone, kSome };
   enum class Allowed : uint8_t { kNothing, kReads, kWrites };
 
   absl::Status CheckAccess(Allowed wanted) ABSL_LOCKS_EXCLUDED(mutex_, latch_);
@@ -299,8 +258,6 @@ class RepositoryState : public PackCounts {
   absl::Status LoadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<refs::RefValue> ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void SetCruft(Cruft cruft) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path, storage::FileInfo* seen = nullptr);
   // What an earlier read found, if neither a commit nor anybody else has changed the file since.
   std::optional<FileState> RecallFile(absl::string_view path) ABSL_LOCKS_EXCLUDED(mutex_);
   bool HasFileVersionsBelow(absl::string_view prefix) const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -316,8 +273,8 @@ class RepositoryState : public PackCounts {
 
   // Constant after construction.
   storage::FileSystem* const fs_;
-  const CondemnedFiles* const condemned_;
-  const std::shared_ptr<objects::OpenPacks> open_packs_;
+  StorePacks* const packs_;
+  const std::shared_ptr<const RepositoryPacks> own_packs_;
   const RepositoryId id_;
   const wal::PartitionId partition_;
   const ObjectFormat format_;
@@ -328,10 +285,7 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> recoveries_ = 0;
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
-  std::atomic<uint64_t> packs_changed_{0};
-  std::atomic<uint64_t> objects_given_up_{0};
-  std::atomic<uint64_t> live_at_{0};
-  std::atomic<uint64_t> without_alternates_at_{0}, without_shallow_at_{0};
+  SeenAt seen_at_;
   std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
 
@@ -344,10 +298,7 @@ class RepositoryState : public PackCounts {
   SetAsideState set_aside_ ABSL_GUARDED_BY(mutex_);
   BatchPacing pacing_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<objects::ObjectLookup> objects_ ABSL_GUARDED_BY(mutex_);
-  uint64_t lookups_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::atomic<Cruft> cruft_{Cruft::kUnknown};  // written under mutex_
-  // Counts the events after which a listing that began earlier may be out of date.
-  uint64_t cruft_changes_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t unlinks_seen_ ABSL_GUARDED_BY(mutex_) = 0;  // Before objects_ was opened.
 };
 
 }  // namespace repotxn::txn

@@ -6,7 +6,7 @@
 namespace repotxn::txn {
 
 std::shared_ptr<RepositoryState> RepositoryTable::OpenLocked(const RepositoryId& id, const ClosedRepository& closed) {
-  Open open{std::make_shared<RepositoryState>(fs_, condemned_, open_packs_, id, closed, set_aside_count_, inventories_), true};
+  Open open{std::make_shared<RepositoryState>(fs_, packs_, id, closed, set_aside_count_, inventories_), true};
   return open_.emplace(id, std::move(open)).first->second.state;
 }
 
@@ -76,7 +76,7 @@ void RepositoryTable::CloseIfAtRest(const std::shared_ptr<RepositoryState>& stat
 }
 
 void RepositoryTable::Remove(const RepositoryId& id) {
-  std::shared_ptr<RepositoryState> removed;  // ends after the latch is released: it lets go of open packs
+  std::shared_ptr<RepositoryState> removed;  // ends after the latch is released
   const storage::MutexLock lock(&mutex_);
   const auto it = open_.find(id);
   if (it != open_.end()) {
@@ -92,11 +92,6 @@ void RepositoryTable::Remove(const RepositoryId& id) {
 void RepositoryTable::MarkDirty(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
   dirty_.insert(id);
-  keeping_.insert(id);
-}
-
-void RepositoryTable::MarkKeeping(const RepositoryId& id) {
-  const storage::MutexLock lock(&mutex_);
   keeping_.insert(id);
 }
 
@@ -117,11 +112,6 @@ std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::Dirty() const {
 std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::TakeDirty() {
   const storage::MutexLock lock(&mutex_);
   return StatesOf(std::exchange(dirty_, {}));
-}
-
-std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::TakeKeeping() {
-  const storage::MutexLock lock(&mutex_);
-  return StatesOf(std::exchange(keeping_, {}));
 }
 
 std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::All() const {
@@ -154,11 +144,12 @@ void RepositoryTable::Account(Open* open, wal::Lsn next_trim, int64_t bytes) {
 
 RepositoryTable::Trimmed RepositoryTable::Trim(wal::Lsn oldest) {
   const storage::MutexLock trimming(&trim_mutex_);
+  std::vector<std::shared_ptr<RepositoryState>> due;
   {
     const storage::MutexLock lock(&mutex_);
     for (auto it = trim_at_.begin(); it != trim_at_.end() && it->first <= oldest; ++it) keeping_.insert(it->second);
+    due = StatesOf(std::exchange(keeping_, {}));
   }
-  const std::vector<std::shared_ptr<RepositoryState>> due = TakeKeeping();
   for (const std::shared_ptr<RepositoryState>& state : due) {
     // Asked first: the materializer changes a dirty repository's versions without marking it.
     const bool is_dirty = state->has_dirty();

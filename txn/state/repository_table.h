@@ -17,11 +17,10 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
-#include "objects/read/open_packs.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/catalogue.h"
-#include "txn/state/condemned_files.h"
+#include "txn/packs/store_packs.h"
 #include "txn/state/repository_state.h"
 
 namespace repotxn::txn {
@@ -29,12 +28,8 @@ namespace repotxn::txn {
 class RepositoryTable {
  public:
   // All must outlive the table. Without `inventories` no repository has one.
-  RepositoryTable(storage::FileSystem* fs, const CondemnedFiles* condemned, InventoryTable* inventories = nullptr,
-                  const objects::OpenPacks::Limits& limits = objects::OpenPacks::LimitsOfProcess())
-      : fs_(fs),
-        condemned_(condemned),
-        inventories_(inventories),
-        open_packs_(std::make_shared<objects::OpenPacks>(limits)) {}
+  RepositoryTable(storage::FileSystem* fs, StorePacks* packs, InventoryTable* inventories = nullptr)
+      : fs_(fs), packs_(packs), inventories_(inventories) {}
 
   // The state of a repository, made from its row when it is not open yet.
   std::shared_ptr<RepositoryState> Get(const RepositoryId& id, const RepositoryRow& row)
@@ -58,9 +53,6 @@ class RepositoryTable {
   std::vector<std::shared_ptr<RepositoryState>> Dirty() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The same, and clears the marks.
   std::vector<std::shared_ptr<RepositoryState>> TakeDirty() ABSL_LOCKS_EXCLUDED(mutex_);
-  // Those that may keep versions or young packs: marked, by MarkDirty() too, since the last call.
-  void MarkKeeping(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
-  std::vector<std::shared_ptr<RepositoryState>> TakeKeeping() ABSL_LOCKS_EXCLUDED(mutex_);
   // All that are open.
   std::vector<std::shared_ptr<RepositoryState>> All() const ABSL_LOCKS_EXCLUDED(mutex_);
   int64_t open_count() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -73,8 +65,6 @@ class RepositoryTable {
     int64_t visited = 0;
   };
   Trimmed Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
-
-  const std::shared_ptr<objects::OpenPacks>& open_packs() const { return open_packs_; }
 
  private:
   struct Open {
@@ -96,9 +86,8 @@ class RepositoryTable {
   void Account(Open* open, wal::Lsn next_trim, int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const fs_;
-  const CondemnedFiles* const condemned_;
+  StorePacks* const packs_;
   InventoryTable* const inventories_;
-  const std::shared_ptr<objects::OpenPacks> open_packs_;  // of all repositories
   const std::shared_ptr<std::atomic<int64_t>> set_aside_count_ = std::make_shared<std::atomic<int64_t>>(0);
   storage::Mutex trim_mutex_{storage::MutexRank::kSnapshot};  // one Trim() at a time
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};

@@ -40,40 +40,20 @@ std::map<std::string, refs::RefValue> RepositoryVersions::NewestLooseRefs() {
 }
 
 std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefSetTo(
-    const ObjectId& oid, wal::Lsn after) const {
-  for (const auto& [name, chain] : refs_.chains()) {
-    for (const auto& version : chain) {
-      const refs::RefValue& value = version.state.value;
-      if (version.lsn > after && value.is_object() && value.oid() == oid)
-        return std::pair(name, version.lsn);
-    }
-  }
-  return std::nullopt;
-}
-
-std::optional<std::pair<std::string, wal::Lsn>> RepositoryVersions::FindRefKeptAt(
-    const ObjectId& oid, wal::Lsn after, wal::Lsn at) const {
+    const ObjectId& oid, wal::Lsn after, std::optional<wal::Lsn> kept_at) const {
   for (const auto& [name, chain] : refs_.chains()) {
     // A packing writes the same value again, so the first version of the last run has set it.
     std::optional<wal::Lsn> set_at;
     for (const auto& version : chain) {
-      if (version.lsn > at) break;
+      if (kept_at && version.lsn > *kept_at) break;
       const refs::RefValue& value = version.state.value;
       set_at = value.is_object() && value.oid() == oid ? std::optional(set_at.value_or(version.lsn))
                                                        : std::nullopt;
+      if (!kept_at && set_at && version.lsn > after) return std::pair(name, version.lsn);
     }
     if (set_at && *set_at > after) return std::pair(name, *set_at);
   }
   return std::nullopt;
-}
-
-absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
-  const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
-  if (young == young_packs_.end() || young->second.lsn <= at) return true;
-  if (young->second.absent_since > at) {
-    return absl::AbortedError("a pack was removed and added again concurrently");
-  }
-  return false;
 }
 
 RepositoryVersions::Changes RepositoryVersions::DirtyAt(wal::Lsn target,
@@ -130,13 +110,10 @@ void RepositoryVersions::Trim(wal::Lsn oldest, BeforeName before_ref) {
   refs_.TrimClean(oldest, before_ref);
   files_.TrimClean(oldest);
   formats_.TrimClean(oldest);
-  std::erase_if(young_packs_, [oldest](const auto& pack) { return pack.second.lsn <= oldest; });
 }
 
 wal::Lsn RepositoryVersions::next_trim() const {
-  wal::Lsn next = std::min({refs_.next_trim(), files_.next_trim(), formats_.next_trim()});
-  for (const auto& [name, pack] : young_packs_) next = std::min(next, pack.lsn);
-  return next;
+  return std::min({refs_.next_trim(), files_.next_trim(), formats_.next_trim()});
 }
 
 }  // namespace repotxn::txn

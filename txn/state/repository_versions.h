@@ -1,4 +1,4 @@
-// The versions of one repository's refs, files, ref format and packs, over the image of the refs on
+// The versions of one repository's refs, files and ref format, over the image of the refs on
 // disk, and how far the disk has caught up with them. Does no I/O.
 //
 // Externally synchronised by the owner's mutex. References that it returns are valid until the
@@ -6,7 +6,6 @@
 #ifndef REPOTXN_TXN_STATE_REPOSITORY_VERSIONS_H_
 #define REPOTXN_TXN_STATE_REPOSITORY_VERSIONS_H_
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -16,8 +15,6 @@
 #include <vector>
 
 #include "absl/base/attributes.h"
-#include "absl/status/statusor.h"
-#include "absl/strings/string_view.h"
 #include "refs/ref_image.h"
 #include "txn/format/entry_effects.h"
 #include "txn/state/version_table.h"
@@ -49,20 +46,16 @@ class RepositoryVersions {
     // there already.
     bool is_rewrite = false;
   };
-  // What stood in the pack directory under the name of a pack that is added.
-  enum class PackBefore : uint8_t { kNone, kLive, kCondemned };
 
   RepositoryVersions(wal::Lsn changed, wal::Lsn materialized)
       : changed_lsn_(changed), materialized_lsn_(materialized) {}
 
   const VersionTable<RefState>& refs() const { return refs_; }
-  // A ref that an entry after `after` has set to `oid`, and that entry. It searches all versions
-  // in memory, so it is only for explaining a conflict.
-  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(const ObjectId& oid,
-                                                               wal::Lsn after) const;
-  // The same for a ref that still has that value at `at`.
-  std::optional<std::pair<std::string, wal::Lsn>> FindRefKeptAt(const ObjectId& oid, wal::Lsn after,
-                                                                wal::Lsn at) const;
+  // A ref that an entry after `after` has set to `oid`, and that entry. With `kept_at`, the ref
+  // still has that value then. It searches all versions in memory, so it is only for explaining a
+  // conflict.
+  std::optional<std::pair<std::string, wal::Lsn>> FindRefSetTo(
+      const ObjectId& oid, wal::Lsn after, std::optional<wal::Lsn> kept_at) const;
   const VersionTable<FileState>& files() const { return files_; }
   // Null until the refs are read.
   const std::shared_ptr<const refs::RefImage>& disk() const { return disk_; }
@@ -80,8 +73,8 @@ class RepositoryVersions {
   int64_t loose_refs_bound() const { return loose_refs_bound_; }
 
   // Adds the versions of an entry and returns the bytes that they take. Entries come in LSN order.
-  // Calls `on_file(path)` before it adds the version of a file. This and AddPack() are always
-  // inlined because they are on the commit path.
+  // Calls `on_file(path)` before it adds the version of a file. It is always inlined because
+  // it is on the commit path.
   template <typename OnFile>
   ABSL_ATTRIBUTE_ALWAYS_INLINE int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn,
                                                const OnFile& on_file) {
@@ -107,26 +100,6 @@ class RepositoryVersions {
     return bytes() - before;
   }
 
-  ABSL_ATTRIBUTE_ALWAYS_INLINE void AddPack(absl::string_view name, wal::Lsn lsn,
-                                            PackBefore before) {
-    const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
-    if (young != young_packs_.end() && before != PackBefore::kCondemned) {
-      // Two entries that add the same pack may do their directory work in either order.
-      young->second.lsn = std::min(young->second.lsn, lsn);
-    } else if (before != PackBefore::kLive) {
-      young_packs_.insert_or_assign(
-          std::string(name.data(), name.size()),
-          YoungPack{lsn, before == PackBefore::kCondemned ? lsn : wal::Lsn::Zero()});
-    }
-  }
-  // The entry at `lsn` adds a pack again that the entry at `removal` has removed.
-  void RestorePack(absl::string_view name, wal::Lsn lsn, wal::Lsn removal) {
-    young_packs_.insert_or_assign(std::string(name), YoungPack{lsn, removal});
-  }
-  void RemovePack(absl::string_view name) { young_packs_.erase(std::string(name)); }
-  // kAborted: the pack may have been there, and was removed and added again since.
-  absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const;
-
   Changes DirtyAt(wal::Lsn target, BeforeName before_ref = KeepMutex) const;
   // The steps of a batch, in their order. `oldest` is the oldest snapshot in use.
   Batch BeginBatch(wal::Lsn target, BeforeName before_ref = KeepMutex);
@@ -141,9 +114,7 @@ class RepositoryVersions {
   void Trim(wal::Lsn oldest, BeforeName before_ref = KeepMutex);
   int64_t DropReplacedFiles() { return files_.DropReplaced(); }
   wal::Lsn next_trim() const;
-  bool empty() const {
-    return refs_.empty() && files_.empty() && formats_.empty() && young_packs_.empty();
-  }
+  bool empty() const { return refs_.empty() && files_.empty() && formats_.empty(); }
   bool has_dirty() const { return refs_.has_dirty() || files_.has_dirty() || formats_.has_dirty(); }
   bool has_only_dirty_refs() const {
     return !files_.has_dirty() && !formats_.has_dirty() && refs_.has_dirty();
@@ -164,18 +135,12 @@ class RepositoryVersions {
 
   static constexpr const char* kFormatName = "";  // The only name in formats_.
   static constexpr int64_t kLooseRefsUnknown = INT32_MAX;
-  struct YoungPack {
-    wal::Lsn lsn;
-    wal::Lsn absent_since;  // Before this, a pack of the same name may have been there.
-  };
 
   std::shared_ptr<const refs::RefImage> disk_;
   VersionTable<RefState> refs_;
   VersionTable<FileState> files_;
   // A new format always comes with a version of `config` or with an adoption.
   VersionTable<RefFormatState> formats_;
-  // Packs added after the oldest snapshot in use.
-  std::map<std::string, YoungPack, std::less<>> young_packs_;
   wal::Lsn converted_lsn_;      // That of the newest version of formats_ that is on disk.
   wal::Lsn migrated_lsn_;       // That of the newest entry that changed the ref format.
   bool is_converting_ = false;  // A conversion has begun and its batch has not finished.

@@ -123,12 +123,6 @@ std::shared_ptr<TransactionRecord> SnapshotRegistry::RecordOfGitWait(const Trans
   return nullptr;
 }
 
-wal::Lsn SnapshotRegistry::RaiseMergedLsn(wal::Lsn newest) {
-  const storage::MutexLock lock(&mutex_);
-  merged_lsn_.store(std::max(merged_lsn_.load(), newest.value()));
-  return std::min(newest, OldestOfAllFiles());
-}
-
 void SnapshotRegistry::Unlink(TransactionLife* life) {
   spare_.splice(spare_.begin(), open_, life->place_);
   if (spare_.size() > kSpareNodesMax) spare_.pop_back();

@@ -72,12 +72,9 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   bool Close(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives the transaction the LSN of `snapshot` in place of its own.
   void Move(TransactionLife* life, const ScopedSnapshot& snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
-  // A transaction holds only objects. This adds the files of `ids` until its call under way ends, apart from those that
-  // TransactionLife::merged_lsn() then gives up. It takes no shared mutex, because nearly every call needs it.
-  void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids, wal::Lsn snapshot) const { life->Hold(ids, snapshot, merged_lsn_); }
-  // Tells later calls that the packs which were replaced up to `newest` may go. Call it before HolderOf() allows that. Returns the
-  // LSN up to which any pack may go.
-  wal::Lsn RaiseMergedLsn(wal::Lsn newest) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A transaction holds only objects. This adds the current files of `ids` until its call under way ends. It takes no shared mutex,
+  // because nearly every call needs it.
+  void HoldForCall(TransactionLife* life, absl::Span<const RepositoryId> ids) const { life->Hold(ids, *committed_); }
 
   // A wait for Git or for a step may outlast its transaction's snapshot. It must still be listed, and an abort must reach it.
   struct GitWait {
@@ -168,7 +165,6 @@ class SnapshotRegistry : public std::enable_shared_from_this<SnapshotRegistry> {
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   // The short snapshots outside of transactions. They are apart from holds_, because they are frequent.
   Counts readers_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<uint64_t> merged_lsn_{0};  // It rises under the mutex.
   std::vector<std::shared_ptr<GitWait>> git_waits_ ABSL_GUARDED_BY(mutex_);
   std::map<HoldKey, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::map<BoundKey, BoundHold> bound_holds_ ABSL_GUARDED_BY(mutex_);  // They are counted in holds_.

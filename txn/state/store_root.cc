@@ -16,7 +16,6 @@
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
-#include "txn/packs/waiting_file_system.h"
 #include "wal/format/era.h"
 
 namespace repotxn::txn {
@@ -43,10 +42,10 @@ absl::Status MakeTopDirectory(storage::FileSystem& fs, const storage::StorePath&
 StoreRoot::StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
                      const StoreOptions& options)
     : owned_file_system_(std::move(owned)),
-      waiting_(std::make_unique<WaitingPacks>(
-          environment.file_system, options.overlay_bytes_high / 4, options.reserve_bytes > 0)),
-      with_waiting_(std::make_unique<WaitingFileSystem>(environment.file_system, waiting_.get())),
-      evictable_(with_waiting_.get(),
+      keeper_(std::make_unique<PackKeeper>(environment.file_system, &space_, &leftovers_,
+                                           options.overlay_bytes_high / 4,
+                                           options.reserve_bytes > 0)),
+      evictable_(keeper_->file_system(),
                  !options.bucket.url.empty() || options.bucket.bucket != nullptr ||
                      options.bucket.cache_bytes > 0,
                  &leftovers_),

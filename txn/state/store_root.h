@@ -11,8 +11,8 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "txn/disk/disk_space.h"
-#include "txn/packs/evictable_file_system.h"
 #include "txn/disk/leftovers.h"
+#include "txn/packs/evictable_file_system.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
@@ -32,7 +32,7 @@ struct Replication {
       false;  // The directory was copied from another node, and has not been open since.
 };
 
-class WaitingPacks;
+class PackKeeper;
 
 class StoreRoot {
  public:
@@ -69,7 +69,7 @@ class StoreRoot {
 
   storage::FileSystem* file_system() const { return fs_; }
   EvictableFileSystem* evictable() { return &evictable_; }
-  WaitingPacks* waiting() const { return waiting_.get(); }
+  PackKeeper* keeper() const { return keeper_.get(); }
   storage::Clock* clock() const { return clock_; }
   storage::Random* random() const { return random_; }
   const StoreOptions& options() const { return options_; }
@@ -97,8 +97,7 @@ class StoreRoot {
   absl::Status WriteCleanMarker(const wal::LogPosition& position);
 
   const std::shared_ptr<storage::FileSystem> owned_file_system_;
-  const std::unique_ptr<WaitingPacks> waiting_;
-  const std::unique_ptr<storage::FileSystem> with_waiting_;
+  const std::unique_ptr<PackKeeper> keeper_;
   EvictableFileSystem evictable_;
   storage::FileSystem* const fs_;
   storage::Clock* const clock_;

@@ -60,13 +60,13 @@ bool TransactionLife::EndIfFailed() {
   return true;
 }
 
-void TransactionLife::Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& merged) {
+void TransactionLife::Hold(absl::Span<const RepositoryId> ids, const std::atomic<uint64_t>& committed) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(calls_ > waits_);
-  // Whoever deletes a pack first raises `merged`, and then looks at the holds under this mutex. So one sees the other.
-  merged_lsn_.store(merged.load(), std::memory_order_relaxed);
+  // Whoever deletes a pack has seen its removal committed, and then looks at the holds under this mutex. So one sees the other.
+  const wal::Lsn now(committed.load());
   for (const RepositoryId& id : ids) {
-    if (std::ranges::count(holds_, id, &CallHold::id) == 0) holds_.push_back({id, std::max(snapshot, merged_lsn()), waits_});
+    if (std::ranges::count(holds_, id, &CallHold::id) == 0) holds_.push_back({id, now, now, waits_});
   }
 }
 
@@ -75,7 +75,11 @@ TransactionLife::CallHolds TransactionLife::call_holds() const {
   return holds_;
 }
 
-bool TransactionLife::Holds(const RepositoryId& id) const { return std::ranges::count(call_holds(), id, &CallHold::id) > 0; }
+wal::Lsn TransactionLife::HeldSince(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto hold = std::ranges::find(holds_, id, &CallHold::id);
+  return hold == holds_.end() ? wal::Lsn::Max() : hold->whole_since;
+}
 
 void TransactionLife::WidenHolds(wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
@@ -84,7 +88,7 @@ void TransactionLife::WidenHolds(wal::Lsn lsn) {
 
 void TransactionLife::AdvanceHolds(wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
-  for (CallHold& hold : holds_) hold.since = std::max(hold.since, lsn);
+  for (CallHold& hold : holds_) hold.since = hold.whole_since = std::max(hold.whole_since, lsn);
 }
 
 void TransactionLife::EndFor(const absl::Status& why) {

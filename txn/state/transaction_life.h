@@ -67,12 +67,12 @@ class TransactionLife {
   [[nodiscard]] bool EndIfFailed() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Whether a call under way holds the files of `id` (SnapshotRegistry::HoldForCall()).
-  bool Holds(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool Holds(const RepositoryId& id) const { return HeldSince(id) != wal::Lsn::Max(); }
+  // All packs of `id` that were removed after the result are still there. Max() if it is not held.
+  wal::Lsn HeldSince(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes those holds keep at least, or at most, what was replaced after `lsn`.
   void WidenHolds(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
   void AdvanceHolds(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The packs that were replaced up to this LSN without a loss of objects may be gone. It rises when a call takes a hold.
-  wal::Lsn merged_lsn() const { return wal::Lsn(merged_lsn_.load()); }
 
   // Ends the transaction for `why` (not OK). True: it has ended now, and its snapshot may be let go. False: it had ended
   // before, or ends with the call that is under way.
@@ -100,10 +100,11 @@ class TransactionLife {
   struct CallHold {
     RepositoryId id;
     wal::Lsn since;
+    wal::Lsn whole_since;  // Widening a hold brings no deleted pack back.
     int waits = 0;  // Tells the calls of a callback from the call that waits for it.
   };
   using CallHolds = absl::InlinedVector<CallHold, 2>;
-  void Hold(absl::Span<const RepositoryId> ids, wal::Lsn snapshot, const std::atomic<uint64_t>& merged) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Hold(absl::Span<const RepositoryId> ids, const std::atomic<uint64_t>& committed) ABSL_LOCKS_EXCLUDED(mutex_);
   CallHolds call_holds() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::shared_ptr<const void> store_;
@@ -122,7 +123,6 @@ class TransactionLife {
   int waits_ ABSL_GUARDED_BY(mutex_) = 0;        // at most one for each call
   int waits_needing_snapshot_ ABSL_GUARDED_BY(mutex_) = 0;
   CallHolds holds_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<uint64_t> merged_lsn_{0};
   storage::ChildScope* scope_outside_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
 

@@ -86,6 +86,7 @@ class WaitingRaceLister {
       Add(any, "waiting packs in use", absl::StrCat(kWithFork, "; ", story), needs_git);
     };
     for (const char* story : kPausesAmongWaitingPacks) add(story);
+    add("push A c2 thin; scrub; has-object B c2");
     for (const char* story : kChangesOfObjects) add(absl::StrCat("option follower; ", story), true);
     // A pack that is committed between the hold and the listing is linked while it waits.
     Add(any, "waiting packs in use",

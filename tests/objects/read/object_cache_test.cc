@@ -9,6 +9,7 @@
 
 #include "objects/read/cached_reader.h"
 #include "objects/write/small_pack.h"
+#include "tests/objects/following_lookup.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_file_system.h"
@@ -27,14 +28,11 @@ class ObjectCacheTest : public ::testing::Test {
   std::shared_ptr<ObjectLookup> Open(const std::string& name) {
     const auto objects = storage::StorePath::Literal(name + "/objects");
     EXPECT_TRUE(storage::MakeDirectories(fs_, objects / "pack").ok());
-    return *ObjectLookup::Open(
-        &fs_, objects,
-        {.open_packs = packs_, .is_condemned = [this](const auto&) { return is_condemned_; }});
+    return repotxn::testing::FollowingLookup(&fs_, objects, {.open_packs = packs_}, &is_removed_);
   }
   void Link(ObjectLookup& lookup, const std::string& pack, const std::string& index) {
     EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.pack", pack).ok());
     EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.idx", index).ok());
-    lookup.NotePackAdded("pack-1");
   }
   static ObjectId IdOf(const std::string& blob) {
     return repotxn::testing::OidOf(ObjectType::kBlob, blob, kSha1);
@@ -56,7 +54,7 @@ class ObjectCacheTest : public ::testing::Test {
   repotxn::testing::MemoryFileSystem memory_;
   repotxn::testing::FaultFileSystem fs_{&memory_};
   std::shared_ptr<OpenPacks> packs_ = std::make_shared<OpenPacks>(OpenPacks::Limits());
-  bool is_condemned_ = false;
+  bool is_removed_ = false;
 };
 
 TEST_F(ObjectCacheTest, DropsTheLeastRecentlyUsed) {
@@ -120,7 +118,7 @@ TEST_F(ObjectCacheTest, ReadersInAnyOrderGetWhatTheDiskHas) {
     ASSERT_EQ(reader.Info(IdOf(blob)).value(), (ObjectInfo{ObjectType::kBlob, 5}));
     if (step % 3 == 0) continue;
     ASSERT_EQ(step % 3 == 1 ? reader.Read(IdOf(blob), 100).value().content
-                            : *lookup->ReadCached(IdOf(blob), 100, false).value().content,
+                            : *lookup->ReadCached(IdOf(blob), 100).value().content,
               blob);
   }
 }
@@ -139,9 +137,9 @@ TEST_F(ObjectCacheTest, MakesNoObjectPresent) {
   Link(*lookup, Versions(0, 1).Pack(), Versions(0, 1).Index());
   expect(lookup, true);
   expect(Open("b"), false);
-  is_condemned_ = true;
+  is_removed_ = true;
   expect(lookup, false);
-  is_condemned_ = false;
+  is_removed_ = false;
   ASSERT_TRUE(fs_.Remove(lookup->directory() / "pack/pack-1.pack").ok());
   expect(lookup, false);
 }
@@ -173,15 +171,14 @@ TEST_F(ObjectCacheTest, ReadsTheLongestChainInLinearTime) {
   }
   EXPECT_LT(reads(), kDeltaDepthMax / 4);
   for (int i = 0; i < kDeltaDepthMax; i += 9) {
-    ASSERT_OK_AND_ASSIGN(const CachedObject object,
-                         lookup->ReadCached(IdOf(Version(i)), 100, false));
+    ASSERT_OK_AND_ASSIGN(const CachedObject object, lookup->ReadCached(IdOf(Version(i)), 100));
     ASSERT_EQ(*object.content, Version(i));
     ASSERT_LT(reads(), 3 * kDeltaDepthMax);
   }
-  EXPECT_TRUE(absl::IsOutOfRange(lookup->ReadCached(IdOf(Version(0)), 4, false).status()));
+  EXPECT_TRUE(absl::IsOutOfRange(lookup->ReadCached(IdOf(Version(0)), 4).status()));
   const ObjectId too_deep = IdOf(Version(kDeltaDepthMax));
   EXPECT_TRUE(absl::IsDataLoss(lookup->Info(too_deep).status()));
-  EXPECT_TRUE(absl::IsDataLoss(lookup->ReadCached(too_deep, 100, false).status()));
+  EXPECT_TRUE(absl::IsDataLoss(lookup->ReadCached(too_deep, 100).status()));
 }
 
 }  // namespace

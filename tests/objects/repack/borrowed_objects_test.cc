@@ -57,7 +57,7 @@ class BorrowedObjectsTest : public ::testing::TestWithParam<ObjectFormat> {
     request.snapshot = StorePath::Literal("snapshot" + std::to_string(++snapshots_));
     request.objects = StorePath::Literal(name + ".git/objects");
     for (const std::string& pool : still) {
-      request.still_borrowed.push_back(StorePath::Literal(pool + ".git/objects"));
+      request.kept.push_back(StorePath::Literal(pool + ".git/objects"));
     }
     ObjectSnapshotOptions options;
     options.format = GetParam();
@@ -218,7 +218,7 @@ TEST_P(BorrowedObjectsTest, CopiesNothingWhenTheDroppedLinkWasAShortCut) {
   Borrow("middle", {"pool"});
   Borrow("member", {"pool", "middle"});
   git_.Run("git -C member.git update-ref refs/heads/main " + CommitOn("member", "main"));
-  const BorrowedObjects request = Request("member", {"middle"});
+  const BorrowedObjects request = Request("member", {"middle", "pool"});
 
   ASSERT_OK_AND_ASSIGN(const PackedObjects packed, Pack(request));
 
@@ -235,9 +235,9 @@ TEST_P(BorrowedObjectsTest, DoesNotCountCondemnedPacksAsOwn) {
 
   ASSERT_OK_AND_ASSIGN(const PackedObjects with_pack,
                        PackBorrowedObjects(git_.fs(), request, options));
-  options.is_condemned = [](const StorePath& path) {
-    return path.IsWithin(StorePath::Literal("member.git/objects/pack"));
-  };
+  options.list_packs = Hiding(OrDirectory(git_.fs(), nullptr), [](const ListedPack& pack) {
+    return pack.file.IsWithin(StorePath::Literal("member.git/objects/pack"));
+  });
   ASSERT_OK_AND_ASSIGN(const PackedObjects without,
                        PackBorrowedObjects(git_.fs(), request, options));
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "objects/write/small_pack.h"
+#include "tests/objects/following_lookup.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/status_matchers.h"
@@ -30,9 +31,8 @@ class ContentCheckTest : public ::testing::TestWithParam<ObjectFormat> {
     tree_ = Store(ObjectType::kTree, EntryOf("100644", "a", blob_));
     commit_ = Store(ObjectType::kCommit, CommitOf(tree_, {}));
     WriteStored();
-    ASSERT_OK_AND_ASSIGN(live_,
-                         ObjectLookup::Open(&git_.fs(), storage::StorePath::Literal("objects"),
-                                            {.format = GetParam()}));
+    live_ = repotxn::testing::FollowingLookup(&git_.fs(), storage::StorePath::Literal("objects"),
+                                              {.format = GetParam()});
   }
 
   static std::string EntryOf(const std::string& mode, const std::string& name,
@@ -60,8 +60,7 @@ class ContentCheckTest : public ::testing::TestWithParam<ObjectFormat> {
   }
   void WriteStored() {
     git_.Write("input", PackOf(std::exchange(stored_, {})));
-    const std::string printed = git_.Line("git index-pack --stdin < input");
-    if (live_ != nullptr) live_->NotePackAdded("pack-" + printed.substr(printed.find('\t') + 1));
+    git_.Run("git index-pack --stdin < input");
   }
 
   bool TakesPack(const std::string& pack, const Objects& objects) {

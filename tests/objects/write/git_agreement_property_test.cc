@@ -156,7 +156,7 @@ TEST_P(GitAgreementTest, HoldsAcrossTwoLevelsOfAlternates) {
   EXPECT_GT(Compare("c.git"), 300);
   CompareContents("c.git");
   ComparePeeling("c.git");
-  EXPECT_EQ(Open("c.git")->alternates().size(), 2u);
+  EXPECT_EQ(Open("c.git")->sets().size(), 3u);
 }
 
 // A commit-graph remembers commits whose objects are gone; a lookup must not.

@@ -14,6 +14,7 @@
 #include "objects/repack/pack_filter.h"
 #include "objects/write/pack_limits.h"
 #include "objects/write/quarantine.h"
+#include "tests/objects/following_lookup.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/seeded_random.h"
@@ -30,8 +31,8 @@ class PackWalkTest : public ::testing::TestWithParam<ObjectFormat> {
   void SetUp() override {
     git_.Run(
         absl::StrCat("git init -q --bare --object-format=", ObjectFormatName(GetParam()), " live"));
-    live_ = ObjectLookup::Open(&git_.fs(), Path::Literal("live/objects"), {.format = GetParam()})
-                .value();
+    live_ = repotxn::testing::FollowingLookup(&git_.fs(), Path::Literal("live/objects"),
+                                              {.format = GetParam()});
   }
   void Store(const Builder& builder) {
     git_.Write("input", builder.Pack());

@@ -17,6 +17,7 @@
 #include "objects/format/object_hash.h"
 #include "objects/write/pack_indexer.h"
 #include "objects/write/quarantine.h"
+#include "tests/objects/following_lookup.h"
 #include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/runner/labels.h"
@@ -65,9 +66,7 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
     OpenLive();
   }
   void OpenLive() {
-    auto live = ObjectLookup::Open(&git_.fs(), StorePath::Literal("live.git/objects"), {.format = GetParam()});
-    ASSERT_THAT(live, IsOk());
-    live_ = *std::move(live);
+    live_ = repotxn::testing::FollowingLookup(&git_.fs(), StorePath::Literal("live.git/objects"), {.format = GetParam()});
   }
   std::string Packed(const std::string& options, const std::string& revisions) {
     git_.Write("input", revisions + "\n");
@@ -311,12 +310,10 @@ TEST_P(SmallPackTest, LeavesToGitWhatIsBeyondALimit) {
 TEST_P(SmallPackTest, LinksAreAnsweredFromNoCondemnedPack) {
   const std::string pack = Packed("", "main\n^main~5");
   bool is_condemned = false;
-  const auto live = ObjectLookup::Open(&git_.fs(), StorePath::Literal("live.git/objects"),
-                                       {.format = GetParam(), .is_condemned = [&](const StorePath&) { return is_condemned; }});
-  ASSERT_THAT(live, IsOk());
-  EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live->get(), SmallPackLimits()).has_value());
+  const auto live = repotxn::testing::FollowingLookup(&git_.fs(), StorePath::Literal("live.git/objects"), {.format = GetParam()}, &is_condemned);
+  EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live.get(), SmallPackLimits()).has_value());
   is_condemned = true;
-  EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live->get(), SmallPackLimits()).has_value());
+  EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live.get(), SmallPackLimits()).has_value());
 }
 
 TEST_P(SmallPackTest, LooksUpOnlyTheEntriesThatChanged) {
@@ -324,17 +321,15 @@ TEST_P(SmallPackTest, LooksUpOnlyTheEntriesThatChanged) {
   entries[20] = TreeEntry("100755", "file30", Blob("file11"));
   entries.erase(entries.begin() + 5, entries.begin() + 9);
   bool is_condemned = false;
-  const auto live = ObjectLookup::Open(&git_.fs(), StorePath::Literal("live.git/objects"),
-                                       {.format = GetParam(), .is_condemned = [&](const StorePath&) { return is_condemned; }});
-  ASSERT_THAT(live, IsOk());
+  const auto live = repotxn::testing::FollowingLookup(&git_.fs(), StorePath::Literal("live.git/objects"), {.format = GetParam()}, &is_condemned);
   for (const bool is_delta : {true, false}) {
     const std::string pack = PackOfChild(absl::StrJoin(entries, ""), is_delta);
     // The parent, the two trees and the blob.
     const SmallPackLimits limits{.links_max = 4};
     is_condemned = false;
-    EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live->get(), limits).has_value()) << is_delta;
+    EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live.get(), limits).has_value()) << is_delta;
     is_condemned = true;
-    EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live->get(), limits).has_value()) << is_delta;
+    EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live.get(), limits).has_value()) << is_delta;
   }
 }
 

@@ -1,7 +1,7 @@
 #include <memory>
 
 #include "tests/txn/world.h"
-#include "txn/state/condemned_files.h"
+#include "txn/packs/store_packs.h"
 #include "txn/state/repository_table.h"
 
 namespace repotxn::testing {
@@ -81,27 +81,23 @@ TEST_F(UnusedRepositoriesTest, FindsTheConflictWithACommitToOneThatWasClosedSinc
 // What is known of its packs decides about merging and repacking, and is not on disk.
 TEST(RepositoryTableTest, ClosesOnlyWhatNobodyHoldsAndForgetsNoFact) {
   MemoryFileSystem fs;
-  txn::CondemnedFiles condemned;
-  txn::RepositoryTable table(&fs, &condemned);
+  txn::StorePacks packs{&fs};
+  txn::RepositoryTable table(&fs, &packs);
   const RepositoryId id = *RepositoryId::FromHex("0123456789abcdef0123456789abcdef");
   EXPECT_EQ(table.Find(id), nullptr);
   auto held = table.Get(id, txn::RepositoryRow{.path = "a", .partition = 7, .format = ObjectFormat::kSha256});
-  held->NotePackAdded("pack-a", wal::Lsn(4), txn::RepositoryState::PackBefore::kNone);
+  held->CountAddedPack();
   held->NotePacksCounted();
   held->NoteObjectsRemoved(wal::Lsn(5));
   held->Publish({}, wal::Lsn(6));
 
-  // A pack that is younger than a snapshot; then the caller's pointer: each keeps it open.
+  // The caller's pointer keeps it open.
   const txn::RepositoryState* const first = held.get();
   table.CloseUnused();
   table.CloseUnused();
   EXPECT_EQ(table.All().size(), 1);
-  held.reset();
-  table.CloseUnused();
-  EXPECT_EQ(table.All().size(), 1);
   held = table.Find(id);
   EXPECT_EQ(held.get(), first);
-  held->Trim(wal::Lsn(9));
   held.reset();
   table.CloseUnused();
   EXPECT_EQ(table.All().size(), 1) << "asked for since the call before";

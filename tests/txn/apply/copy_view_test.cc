@@ -40,7 +40,8 @@ class ReadHookFileSystem final : public storage::FileSystem {
   explicit ReadHookFileSystem(storage::FileSystem* base) : base_(base) {}
   std::function<void(const StorePath&)> hook;
 
-  // A copy takes a repository without them in one stream, and any other file by file.
+  // A copy takes a repository without them in one stream, and any other file by file. They are
+  // hidden only while `hook` is set, so that the store itself has seen them.
   bool hides_loose_objects = false;
 
   using Path = const StorePath&;
@@ -49,7 +50,7 @@ class ReadHookFileSystem final : public storage::FileSystem {
   absl::StatusOr<storage::FileInfo> Stat(Path path) override { return Before(path)->Stat(path); }
   absl::StatusOr<std::vector<storage::DirectoryEntry>> List(Path path) override {
     auto entries = Before(path)->List(path);
-    if (entries.ok() && hides_loose_objects && !is_inside_ && path.Name() == "objects")
+    if (entries.ok() && hides_loose_objects && hook && !is_inside_ && path.Name() == "objects")
       std::erase_if(*entries, [](const auto& entry) { return objects::IsFanOutName(entry.name); });
     return entries;
   }

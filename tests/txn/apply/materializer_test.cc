@@ -689,8 +689,8 @@ class HalfWrittenBatchTest : public ::testing::TestWithParam<bool> {
   const RepositoryId id_ = *RepositoryId::FromHex(std::string(32, 'a'));
   MemoryFileSystem memory_;
   FaultFileSystem fault_{&memory_};
-  txn::CondemnedFiles condemned_;
-  txn::RepositoryTable table_{&fault_, &condemned_};
+  txn::StorePacks packs_{&fault_};
+  txn::RepositoryTable table_{&fault_, &packs_};
   std::shared_ptr<txn::RepositoryState> state_ = table_.Get(id_, txn::RepositoryRow{"r", 7, ObjectFormat::kSha1, 0});
   std::atomic<uint64_t> committed_{0};
   txn::SnapshotRegistry registry_{&committed_};

@@ -136,9 +136,9 @@ class ConversionProcess {
   storage::FileSystem* const fs_;
   const ConversionLog* const log_;
   std::atomic<uint64_t> committed_;
-  txn::CondemnedFiles condemned_;
+  txn::StorePacks packs_{fs_};
   txn::SnapshotRegistry registry_{&committed_};
-  txn::RepositoryState state_{fs_, &condemned_, nullptr, ConvertedId(), {}};
+  txn::RepositoryState state_{fs_, &packs_, ConvertedId(), {}};
   txn::Materializer materializer_{fs_, nullptr, nullptr, &registry_};
 };
 

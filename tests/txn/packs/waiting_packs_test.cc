@@ -27,9 +27,9 @@
 #include "txn/activity.h"
 #include "txn/fork_network.h"
 #include "txn/git_operations.h"
+#include "txn/packs/pack_room.h"
 #include "txn/repository_objects.h"
 #include "txn/stored_objects.h"
-#include "txn/packs/pack_room.h"
 
 REPOTXN_LABEL("*ReadersBesideMerges*", kThreads);
 

@@ -202,8 +202,8 @@ TEST(BoundedGrowthTest, FreesPartitionsWithoutMissingAConflict) {
 
 TEST(BoundedGrowthTest, TrimsOnlyTheRepositoriesThatAreDue) {
   World world;
-  const txn::CondemnedFiles condemned;
-  txn::RepositoryTable table(&world.fs(), &condemned);
+  txn::StorePacks packs{&world.fs()};
+  txn::RepositoryTable table(&world.fs(), &packs);
   for (uint64_t n = 1; n <= 100; ++n) {
     const auto id = storage::NewId<RepositoryId>(world.random());
     txn::RepositoryState* const state = table.Get(id, {}).get();

@@ -47,8 +47,8 @@ class MutexBreaksTest : public ::testing::Test, private storage::SchedulingHook 
   int TakeBreaks() { return std::exchange(breaks_, 0); }
 
   MemoryFileSystem fs_;
-  txn::CondemnedFiles condemned_;
-  txn::RepositoryTable table_{&fs_, &condemned_};
+  txn::StorePacks packs_{&fs_};
+  txn::RepositoryTable table_{&fs_, &packs_};
   std::shared_ptr<txn::RepositoryState> state_ =
       table_.Get(*RepositoryId::FromHex(std::string(32, 'a')),
                  txn::RepositoryRow{"r", 7, ObjectFormat::kSha1, 0});
@@ -81,7 +81,7 @@ TEST_F(MutexBreaksTest, OnlyMoreThanOnePieceIsInterrupted) {
   Publish(2, kPiece + 1);
   Materialize(2, 2);
   EXPECT_EQ(TakeBreaks(), 2);  // The batch has one as it begins and one as it ends.
-  EXPECT_FALSE(state_->keeps_versions());
+  EXPECT_EQ(state_->overlay_bytes(), 0);
 }
 
 TEST_F(MutexBreaksTest, EverySnapshotIsWholeInEveryBreak) {
@@ -117,7 +117,7 @@ TEST_F(MutexBreaksTest, WhatIsPublishedInABreakGoesIntoTheNextBatch) {
 
   in_break_ = [] {};
   Materialize(3, 3);
-  EXPECT_FALSE(state_->keeps_versions());
+  EXPECT_EQ(state_->overlay_bytes(), 0);
   ExpectSnapshot(3, kPiece + 3);
 }
 

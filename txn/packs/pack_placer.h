@@ -2,18 +2,17 @@
 // (txn/packs/pack_keeper.h), and puts it there. Private to txn/.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
-#ifndef REPOTXN_TXN_APPLY_PACK_PLACER_H_
-#define REPOTXN_TXN_APPLY_PACK_PLACER_H_
+#ifndef REPOTXN_TXN_PACKS_PACK_PLACER_H_
+#define REPOTXN_TXN_PACKS_PACK_PLACER_H_
 
 #include <memory>
 #include <utility>
 
-#include "absl/status/statusor.h"
-#include "txn/apply/materializer.h"
-#include "txn/apply/payload_manager.h"
-#include "txn/state/committed_state.h"
-#include "txn/state/store_root.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "storage/clock.h"
 #include "txn/packs/pack_keeper.h"
+#include "txn/packs/store_packs.h"
 
 namespace repotxn::txn {
 
@@ -23,15 +22,18 @@ class PackPlacer {
     TransactionId id;
     absl::Time created_at;
     wal::Lsn lsn;
-    const EntryEffects* effects = nullptr;  // Null if it removes no packs.
+    const EntryEffects* effects;  // Null if it removes no packs.
+    absl::FunctionRef<absl::Status()> write_files;
   };
 
-  // Connects the store's waiting packs to the other arguments.
-  PackPlacer(StoreRoot* root, CommittedState* state, PayloadManager* payloads,
-             Materializer* materializer, bool is_replica);
+  PackPlacer(storage::FileSystem* fs, storage::Clock* clock, PackKeeper* keeper,
+             const StorePacks* packs, bool is_replica)
+      : fs_(fs), clock_(clock), keeper_(keeper), packs_(packs), is_replica_(is_replica) {}
 
   // For an entry that is about to be published. Only a pack that `is_new` to its repository waits.
-  absl::Status Place(const wal::AddPack& pack, const Entry& entry, bool is_new);
+  // `claim` is the one that a local commit has made, or null.
+  absl::Status Place(const wal::AddPack& pack, const Entry& entry, bool is_new,
+                     const PackKeeper::Claim& claim);
   // Call it once all packs of such an entry are placed.
   absl::Status Finish(const EntryEffects& effects);
   // For recovery and deferred work. The pack waits only if the disk has no room for it just now.
@@ -47,16 +49,15 @@ class PackPlacer {
   // False if a Git process may know a pack that the entry removes. When it misses that pack, it
   // looks for the objects again, so the replacement has to be on the disk.
   bool RemovesOnlyFromMemory(const EntryEffects* effects) const;
-  // `payload` may be null.
-  absl::Status Write(const wal::AddPack& pack, const Entry& entry, TransactionPayload* payload);
+  absl::Status Write(const wal::AddPack& pack, const Entry& entry);
 
-  StoreRoot* const root_;
-  const CondemnedFiles* const condemned_;
-  PayloadManager* const payloads_;
-  Materializer* const materializer_;
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  PackKeeper* const keeper_;
+  const StorePacks* const packs_;
   const bool is_replica_;
 };
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_APPLY_PACK_PLACER_H_
+#endif  // REPOTXN_TXN_PACKS_PACK_PLACER_H_
