@@ -11,6 +11,7 @@
 #include "objects/format/object_hash.h"
 #include "objects/format/zlib_stream.h"
 #include "objects/git_stream.h"
+#include "objects/read/pending_objects.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"

@@ -1,5 +1,7 @@
 #include "txn/staging/long_step.h"
 
+#include "txn/state/file_hold.h"
+
 namespace repotxn::txn {
 
 void MovableSnapshot::Advance() {
