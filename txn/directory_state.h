@@ -20,6 +20,10 @@
 #include "storage/store_path.h"
 #include "txn/capture.h"
 
+namespace repotxn::refs {
+class RefCopy;
+}  // namespace repotxn::refs
+
 namespace repotxn::txn {
 
 struct DirectoryItem {
@@ -45,7 +49,7 @@ absl::StatusOr<DirectoryState> ReadDirectoryState(storage::FileSystem& fs, const
 
 // What differs between two looks at a directory. Whether a replaced file has another content, and a
 // touched ref another value, is for whoever can read them. Paths are taken to be those of the files
-// ref format.
+// ref format, except for those that `refs` claims.
 struct DirectoryDifference {
   std::vector<std::string> put_files, removed_files;               // sorted
   std::vector<std::string> made_directories, removed_directories;  // sorted: parents first
@@ -54,9 +58,10 @@ struct DirectoryDifference {
   std::vector<std::string> loose_objects;  // "aa/bb…", below objects/
   std::vector<std::string> packs;          // stems, below objects/pack/
   std::vector<ForeignChange> foreign;      // without ids
+  std::set<std::string> claimed;           // created, changed or removed; for RefCopy::Compare()
 };
 DirectoryDifference DiffDirectories(const DirectoryState& before, const DirectoryState& after,
-                                    ObjectFormat format);
+                                    ObjectFormat format, const refs::RefCopy* refs = nullptr);
 
 // Values by ref name, HEAD included; absent refs need not be listed.
 using RefValues = std::map<std::string, refs::RefValue>;

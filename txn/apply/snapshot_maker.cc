@@ -15,6 +15,7 @@
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/apply/private_files.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 #include "txn/disk/leftovers.h"
@@ -46,11 +47,7 @@ absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
         REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, target));
         linked = fs.Link(source, target);
       }
-      if (absl::IsResourceExhausted(linked)) {  // EMLINK
-        REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, source));
-        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(source));
-        linked = storage::WriteFile(fs, target, content, info.mode);
-      }
+      if (absl::IsResourceExhausted(linked)) linked = CopyTree(fs, source, target);  // EMLINK
       REPOTXN_RETURN_IF_ERROR(linked);
     }
   }
@@ -107,11 +104,12 @@ SnapshotMaker::SnapshotMaker(storage::FileSystem* fs, Materializer* materializer
 
 SnapshotMaker::~SnapshotMaker() = default;
 
-absl::StatusOr<wal::Lsn> SnapshotMaker::LinkInto(RepositoryState* repository,
-                                                 const storage::StorePath& directory) {
+absl::StatusOr<wal::Lsn> SnapshotMaker::LinkInto(RepositoryState* repository, const storage::StorePath& directory,
+                                                 std::shared_ptr<const refs::RefImage>* image) {
   const storage::MutexLock latch(repository->latch());
   const wal::Lsn target = publisher_->committed_lsn();
   REPOTXN_RETURN_IF_ERROR(LinkAt(repository, target, directory));
+  if (image != nullptr) *image = repository->disk_refs();
   return target;
 }
 

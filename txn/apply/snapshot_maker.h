@@ -47,8 +47,9 @@ class SnapshotMaker {
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Share(RepositoryState* repository)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Links everything of the repository that a snapshot has, except objects/, into an existing directory, replacing
-  // what is there. Returns the LSN that it shows.
-  absl::StatusOr<wal::Lsn> LinkInto(RepositoryState* repository, const storage::StorePath& directory);
+  // what is there. Returns the LSN that it shows, and its refs in `image` unless that is null.
+  absl::StatusOr<wal::Lsn> LinkInto(RepositoryState* repository, const storage::StorePath& directory,
+                                    std::shared_ptr<const refs::RefImage>* image = nullptr);
   // The same for whoever holds the latch already and says which committed LSN the directory is to show.
   absl::Status LinkAt(RepositoryState* repository, wal::Lsn target, const storage::StorePath& directory)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());

@@ -9,11 +9,10 @@
 #include "absl/strings/strip.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
+#include "refs/ref_copy.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
-#include "storage/status_macros.h"
 #include "txn/apply/lent_packs.h"
-#include "txn/calls/capture_copy.h"
 #include "txn/directory_state.h"
 #include "txn/format/entry_effects.h"
 
@@ -39,8 +38,7 @@ bool IsDerivedFile(absl::string_view path) {
 
 class Differ {
  public:
-  Differ(const DirectoryState& before, const DirectoryState& after, ObjectFormat format,
-         const refs::RefCopy* refs = nullptr)
+  Differ(const DirectoryState& before, const DirectoryState& after, ObjectFormat format, const refs::RefCopy* refs)
       : before_(before), after_(after), refs_(refs), format_(format) {}
 
   DirectoryDifference Diff() {
@@ -54,9 +52,6 @@ class Differ {
     TakePacks();
     return std::move(result_);
   }
-
-  // The paths that `refs` claims and that were created, changed or removed.
-  const std::set<std::string>& claimed() const { return claimed_; }
 
  private:
   // A lock file is one wherever it is.
@@ -76,7 +71,7 @@ class Differ {
   void JudgePresent(const std::string& path, const DirectoryItem* old, const DirectoryItem& item) {
     const bool is_directory = item.kind == FileKind::kDirectory;
     const bool is_claimed = IsClaimed(path);
-    if (is_claimed && (old == nullptr || !IsUntouched(*old, item))) claimed_.insert(path);
+    if (is_claimed && (old == nullptr || !IsUntouched(*old, item))) result_.claimed.insert(path);
     if (item.kind == FileKind::kSymlink) return Report(ForeignKind::kSymlink, path);
     if (item.kind == FileKind::kOther) return Report(ForeignKind::kSpecialFile, path);
     if (is_claimed) return;
@@ -146,7 +141,7 @@ class Differ {
   void JudgeRemoved(const std::string& path, const DirectoryItem& item) {
     const bool is_directory = item.kind == FileKind::kDirectory;
     if (IsClaimed(path)) {
-      claimed_.insert(path);
+      result_.claimed.insert(path);
       return;
     }
     // A hook's earlier look may have found the lock of a table that Git was still writing.
@@ -191,7 +186,6 @@ class Differ {
   const DirectoryState& after_;
   const refs::RefCopy* const refs_;  // may be null
   const ObjectFormat format_;
-  std::set<std::string> claimed_;
   std::map<std::string, std::set<PathKind>> pack_files_;  // by stem
   DirectoryDifference result_;
 };
@@ -245,33 +239,8 @@ std::vector<ForeignChange> ForeignChangesOf(const absl::Status& status) {
 }
 
 DirectoryDifference DiffDirectories(const DirectoryState& before, const DirectoryState& after,
-                                    ObjectFormat format) {
-  return Differ(before, after, format).Diff();
-}
-
-absl::StatusOr<CopyDifference> DiffCopy(storage::FileSystem& fs, const storage::StorePath& directory,
-                                        ObjectFormat format, const DirectoryState& before,
-                                        const DirectoryState& after, const refs::RefCopy& refs) {
-  Differ differ(before, after, format, &refs);
-  CopyDifference difference;
-  difference.paths = differ.Diff();
-  REPOTXN_ASSIGN_OR_RETURN(refs::RefCopy::Comparison compared, refs.Compare(fs, directory, differ.claimed()));
-  const auto report = [&difference](ForeignKind kind, const std::vector<refs::RefCopy::Finding>& findings) {
-    for (const auto& [path, reason] : findings) {
-      difference.paths.foreign.push_back({RepositoryId(), kind, path, reason});
-    }
-  };
-  if (!compared.damage.empty()) {
-    difference.paths = {};
-    report(ForeignKind::kUnreadableRef, compared.damage);
-    return difference;
-  }
-  report(ForeignKind::kReservedPath, compared.strays);
-  for (refs::RefCopy::Change& change : compared.changes) {
-    difference.refs.push_back({std::move(change.name), std::move(change.before), std::move(change.after)});
-  }
-  difference.next = std::move(compared.next);
-  return difference;
+                                    ObjectFormat format, const refs::RefCopy* refs) {
+  return Differ(before, after, format, refs).Diff();
 }
 
 std::vector<CapturedRef> DiffRefs(const RefValues& before, const RefValues& after) {

@@ -16,18 +16,16 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_backend.h"
-#include "refs/ref_reader.h"
 #include "storage/base/status_payload.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
-#include "txn/calls/capture_copy.h"
 #include "txn/calls/object_calls.h"
 #include "txn/capture.h"
 #include "txn/commit/lost_objects.h"
 #include "txn/directory_state.h"
 #include "txn/staging/active_transaction.h"
-#include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
+#include "txn/staging/private_copy.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
@@ -37,134 +35,18 @@ namespace {
 
 // One directory as it was found.
 struct FoundChanges {
-  const WriteDirectories::Part* part = nullptr;
-  DirectoryState after;
-  DirectoryDifference difference;
-  std::map<std::string, FileValue> put;  // replaced files, perhaps by the same content
-  CapturedChanges changes;
+  RepositoryId id;
+  const PrivateCopy& copy;
+  CopyChanges changes;
+  std::map<std::string, FileValue> put = {};  // replaced files, perhaps by the same content
 };
-
-bool IsConfiguration(absl::string_view path) { return path == "config" || path == "config.worktree"; }
-
-// Compares the refs that may have changed, by value.
-class RefComparison {
- public:
-  RefComparison(storage::FileSystem& fs, const WriteDirectories::Part& part, wal::Lsn at)
-      : part_(part), at_(at), reader_(fs, part.path, part.format) {}
-
-  absl::StatusOr<std::vector<CapturedRef>> Compare(const DirectoryDifference& difference,
-                                                   std::vector<ForeignChange>* foreign) {
-    RefValues before, after;
-    if (difference.packed_refs_touched) {
-      REPOTXN_RETURN_IF_ERROR(AddAll(difference, &before, &after, foreign));
-    }
-    for (const std::string& text : difference.touched_refs) {
-      if (difference.packed_refs_touched && text != "HEAD") continue;
-      REPOTXN_ASSIGN_OR_RETURN(const refs::RefName name, refs::RefName::Parse(text));
-      REPOTXN_ASSIGN_OR_RETURN(before[text], Before(name));
-      auto value = reader_.Read(name);
-      if (absl::IsDataLoss(value.status()) || (value.ok() && name.IsHead() && value->is_absent())) {
-        foreign->push_back({part_.id, ForeignKind::kUnreadableRef, text});
-        continue;
-      }
-      if (!value.ok()) return value.status();
-      after[text] = *std::move(value);
-    }
-    return DiffRefs(before, after);
-  }
-
- private:
-  absl::StatusOr<refs::RefValue> Before(const refs::RefName& name) {
-    if (const auto staged = part_.staged_refs.find(name.text()); staged != part_.staged_refs.end()) return staged->second;
-    if (part_.live == nullptr) {
-      if (!name.IsHead()) return refs::RefValue::Absent();
-      REPOTXN_ASSIGN_OR_RETURN(refs::RefName target, refs::RefName::Parse(part_.created_head));
-      return refs::RefValue::Symbolic(std::move(target));
-    }
-    auto value = part_.live->ReadRef(name, at_);
-    // A damaged file holds no value: writing the ref is what repairs it.
-    return absl::IsDataLoss(value.status()) ? refs::RefValue::Absent() : value;
-  }
-
-  absl::Status AddAll(const DirectoryDifference& difference, RefValues* before, RefValues* after,
-                      std::vector<ForeignChange>* foreign) {
-    auto listing = reader_.List("refs/");
-    if (absl::IsDataLoss(listing.status())) {
-      foreign->push_back({part_.id, ForeignKind::kUnreadableRef, "packed-refs"});
-      return absl::OkStatus();
-    }
-    if (!listing.ok()) return listing.status();
-    for (const refs::RefFault& fault : listing->faults) {
-      if (difference.touched_refs.count(fault.name) > 0) {
-        foreign->push_back({part_.id, ForeignKind::kUnreadableRef, fault.name});
-      }
-    }
-    for (refs::NamedRef& ref : listing->refs) after->emplace(ref.name.text(), std::move(ref.value));
-    // These come first, so that they hide the committed values.
-    *before = part_.staged_refs;
-    before->erase("HEAD");
-    if (part_.live == nullptr) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(auto old, part_.live->ListRefs("", at_));
-    for (refs::NamedRef& ref : old) before->emplace(ref.name.text(), std::move(ref.value));
-    return absl::OkStatus();
-  }
-
-  const WriteDirectories::Part& part_;
-  const wal::Lsn at_;
-  refs::RefReader reader_;
-};
-
-absl::Status ReadPutFiles(storage::FileSystem& fs, wal::Lsn at, FoundChanges* found,
-                          std::vector<ForeignChange>* foreign) {
-  for (const std::string& path : found->difference.put_files) {
-    const DirectoryItem& item = found->after.at(path);
-    if (item.size > kFileBytesMax) {
-      foreign->push_back({found->part->id, ForeignKind::kTooLarge, path});
-      continue;
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, found->part->path.Child(path));
-    REPOTXN_ASSIGN_OR_RETURN(std::string content, storage::ReadFile(fs, file, kFileBytesMax));
-    if (IsConfiguration(path)) {
-      // Staging the file declares this read.
-      const auto read_old = [&]() -> absl::StatusOr<std::string> {
-        if (found->part->live == nullptr) return "";
-        REPOTXN_ASSIGN_OR_RETURN(const FileState old, found->part->live->ReadFile(path, at));
-        return old.kind == FileState::Kind::kFile ? *old.content : "";
-      };
-      const absl::Status checked =
-          CheckFileWrite(path, content, item.mode, {found->part->format, found->part->refs.format()}, read_old);
-      if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
-      if (!checked.ok()) {
-        foreign->push_back({found->part->id, ForeignKind::kConfiguration, path, std::string(checked.message())});
-      }
-    }
-    found->put.emplace(path, FileValue{std::move(content), item.mode & 0777});
-  }
-  return absl::OkStatus();
-}
-
-// Step 1 for one repository. `at` is the LSN of the directories, whose history is kept until they are captured.
-absl::StatusOr<FoundChanges> Look(storage::FileSystem& fs, const WriteDirectories::Part& part, wal::Lsn at) {
-  FoundChanges found;
-  found.part = &part;
-  found.changes.id = part.id;
-  REPOTXN_ASSIGN_OR_RETURN(found.after, ReadDirectoryState(fs, part.path));
-  REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
-                           DiffCopy(fs, part.path, part.format, part.before, found.after, part.refs));
-  found.difference = std::move(copy.paths);
-  REPOTXN_ASSIGN_OR_RETURN(found.changes.refs,
-                           RefComparison(fs, part, at).Compare(found.difference, &found.difference.foreign));
-  // Only one of the two lists has entries, so the result is sorted.
-  for (CapturedRef& ref : copy.refs) found.changes.refs.push_back(std::move(ref));
-  return found;
-}
 
 // For step 2.
 locks::DeclaredReads Touched(const std::vector<FoundChanges>& all) {
   locks::DeclaredReads reads;
   for (const FoundChanges& found : all) {
-    const RepositoryId& id = found.part->id;
-    const DirectoryDifference& difference = found.difference;
+    const RepositoryId& id = found.id;
+    const DirectoryDifference& difference = found.changes.paths;
     for (const CapturedRef& ref : found.changes.refs) reads.refs.push_back({id, ref.name.text()});
     // A migration, which always writes `config`, may have reserved such a path since.
     const auto may_be_reserved = [](const std::string& path) { return refs::RefBackend::OwnerOf(path) != nullptr; };
@@ -182,49 +64,55 @@ locks::DeclaredReads Touched(const std::vector<FoundChanges>& all) {
 }
 
 // Step 3 for one repository. `at` is the transaction's snapshot.
-absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* found,
-                           std::vector<ForeignChange>* foreign) {
-  for (ForeignChange change : found->difference.foreign) {
-    change.id = found->part->id;
-    foreign->push_back(std::move(change));
+absl::Status ReadPutFiles(wal::Lsn at, FoundChanges* found, std::vector<ForeignChange>* foreign) {
+  const PrivateCopy& copy = found->copy;
+  for (const ForeignChange& change : found->changes.paths.foreign) foreign->emplace_back(change).id = found->id;
+  for (const std::string& path : found->changes.paths.put_files) {
+    if (found->changes.state.at(path).size > kFileBytesMax) {
+      foreign->push_back({found->id, ForeignKind::kTooLarge, path});
+      continue;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(FileValue file, copy.ReadFile(path));
+    if (path == "config" || path == "config.worktree") {
+      // Staging the file declares this read.
+      const auto read_old = [&]() -> absl::StatusOr<std::string> {
+        if (copy.live() == nullptr) return "";
+        REPOTXN_ASSIGN_OR_RETURN(const FileState old, copy.live()->ReadFile(path, at));
+        return old.kind == FileState::Kind::kFile ? *old.content : "";
+      };
+      const absl::Status checked = CheckFileWrite(path, file.content, file.mode, {copy.format(), copy.ref_format()}, read_old);
+      if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
+      if (!checked.ok()) foreign->push_back({found->id, ForeignKind::kConfiguration, path, std::string(checked.message())});
+    }
+    found->put.emplace(path, std::move(file));
   }
-  REPOTXN_RETURN_IF_ERROR(ReadPutFiles(fs, at, found, foreign));
-  found->changes.removed_files = found->difference.removed_files;
-  found->changes.made_directories = found->difference.made_directories;
-  found->changes.removed_directories = found->difference.removed_directories;
   return absl::OkStatus();
 }
 
 // Step 4 for one repository.
 class Stager {
  public:
-  Stager(ActiveTransaction& txn, const WriteDirectories& directories, FoundChanges* found)
-      : txn_(txn), directories_(directories), found_(found), id_(found->part->id) {}
+  Stager(ActiveTransaction& txn, FoundChanges* found) : txn_(txn), found_(found), paths_(found->changes.paths), id_(found->id) {}
 
-  absl::Status Stage() {
+  absl::StatusOr<CapturedChanges> Stage() {
     REPOTXN_ASSIGN_OR_RETURN(const StagedObjects* const pack, StageObjects());
     REPOTXN_RETURN_IF_ERROR(StageRefs(true));
     REPOTXN_RETURN_IF_ERROR(StageRefs(false));
     REPOTXN_RETURN_IF_ERROR(StageFiles());
-    return pack == nullptr ? absl::OkStatus() : CheckWrittenPackIsWhole(txn_, &txn_.changes().repositories.at(id_), *pack);
+    if (pack != nullptr) REPOTXN_RETURN_IF_ERROR(CheckWrittenPackIsWhole(txn_, &txn_.changes().repositories.at(id_), *pack));
+    return CapturedChanges{id_, found_->changes.refs, std::move(put_files_), paths_.removed_files, paths_.made_directories,
+                           paths_.removed_directories, new_objects_};
   }
 
  private:
-  absl::StatusOr<std::string> Shallow() {
-    return storage::ReadOrEmpty(txn_.fs(), found_->part->path / "shallow");
-  }
-
   // Null if there are none.
   absl::StatusOr<StagedObjects*> StageObjects() {
-    NewObjects objects{found_->difference.loose_objects, found_->difference.packs};
-    if (objects.empty()) return nullptr;
-    REPOTXN_RETURN_IF_ERROR(txn_.TouchToChange(id_).status());
-    StagedRepository& repository = txn_.changes().repositories.at(id_);
-    REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
-    REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&txn_.fs(), found_->part->path, repository.format(),
-                                                                           objects, directories_.Command(id_, {}), txn_.limit()));
-    found_->changes.new_objects = packed.count;
-    auto added = AddWrittenPack(txn_, &repository, packed.pack, std::move(shallow));
+    if (paths_.loose_objects.empty() && paths_.packs.empty()) return nullptr;
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository* const repository, txn_.TouchToChange(id_));
+    REPOTXN_ASSIGN_OR_RETURN(std::string shallow, storage::ReadOrEmpty(txn_.fs(), found_->copy.path() / "shallow"));
+    REPOTXN_ASSIGN_OR_RETURN(const auto pack, found_->copy.PackObjects(paths_.loose_objects, paths_.packs, {}, txn_.limit()));
+    new_objects_ = pack.object_count;
+    auto added = AddWrittenPack(txn_, repository, pack.bytes, std::move(shallow));
     if (added.ok() || !ObjectNamedBy(added.status())) return added;
     // Git may have left out an object that was pruned after the snapshot. The next attempt writes it.
     return ConflictOr(txn_, id_, added.status());
@@ -245,30 +133,31 @@ class Stager {
   }
 
   absl::Status StageFiles() {
-    CapturedChanges& changes = found_->changes;
-    for (const std::string& path : changes.removed_files) {
+    for (const std::string& path : paths_.removed_files) {
       REPOTXN_RETURN_IF_ERROR(txn_.handle().RemoveFile(id_, path));
     }
-    for (auto path = changes.removed_directories.rbegin(); path != changes.removed_directories.rend(); ++path) {
+    for (auto path = paths_.removed_directories.rbegin(); path != paths_.removed_directories.rend(); ++path) {
       REPOTXN_RETURN_IF_ERROR(txn_.handle().RemoveDirectory(id_, *path));
     }
-    for (const std::string& path : changes.made_directories) {
+    for (const std::string& path : paths_.made_directories) {
       REPOTXN_RETURN_IF_ERROR(txn_.handle().MakeDirectory(id_, path));
     }
     for (auto& [path, value] : found_->put) {
       const auto before = txn_.handle().ReadFile(id_, path);
       if (!before.ok() && !absl::IsNotFound(before.status())) return before.status();
       if (before.ok() && *before == value) continue;
-      changes.put_files.push_back(path);
+      put_files_.push_back(path);
       REPOTXN_RETURN_IF_ERROR(txn_.handle().PutFile(id_, path, std::move(value)));
     }
     return absl::OkStatus();
   }
 
   ActiveTransaction& txn_;
-  const WriteDirectories& directories_;
   FoundChanges* const found_;
+  const DirectoryDifference& paths_;
   const RepositoryId id_;
+  std::vector<std::string> put_files_;  // without those that are as they were
+  int64_t new_objects_ = 0;
 };
 
 // What the embedder holds. The directories go when the transaction ends, and this stays until the transaction is destroyed.
@@ -276,7 +165,7 @@ class WriteSnapshotHandle final : public WriteSnapshot {
  public:
   WriteSnapshotHandle(const ActiveTransaction& txn, WriteDirectories* directories)
       : txn_(txn), directories_(directories), lsn_(directories->lsn()), ids_(directories->repositories()) {
-    for (const WriteDirectories::Part& part : directories->parts()) paths_[part.id] = {part.path, part.absolute_path};
+    for (const RepositoryId& id : ids_) paths_[id] = {directories->copy(id).path(), directories->absolute_path(id)};
   }
 
   wal::Lsn lsn() const override { return lsn_; }
@@ -366,19 +255,16 @@ absl::Status Transaction::Discard(WriteSnapshot* snapshot) {
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(ActiveTransaction& txn, WriteDirectories* directories) {
-  storage::FileSystem& fs = txn.fs();
   std::vector<FoundChanges> all;
-  for (const WriteDirectories::Part& part : directories->parts()) {
-    REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part, directories->lsn()));
-    all.push_back(std::move(found));
+  for (const RepositoryId& id : directories->repositories()) {
+    REPOTXN_ASSIGN_OR_RETURN(CopyChanges changes, directories->copy(id).Compare());
+    all.push_back({id, directories->copy(id), std::move(changes)});
   }
   if (txn.snapshot_lsn() != directories->lsn()) {
     REPOTXN_RETURN_IF_ERROR(txn.pipeline().CheckReadsSince(Touched(all), directories->lsn()));
   }
   std::vector<ForeignChange> foreign;
-  for (FoundChanges& found : all) {
-    REPOTXN_RETURN_IF_ERROR(CompareValues(fs, txn.snapshot_lsn(), &found, &foreign));
-  }
+  for (FoundChanges& found : all) REPOTXN_RETURN_IF_ERROR(ReadPutFiles(txn.snapshot_lsn(), &found, &foreign));
   if (!foreign.empty()) {
     absl::Status error = ForeignChangesError(foreign);
     if (foreign.front().kind != ForeignKind::kObjectFile) return error;
@@ -388,20 +274,19 @@ absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(ActiveTransactio
   }
 
   std::vector<StagedRepository> staged_before;
-  for (const FoundChanges& found : all) staged_before.push_back(txn.changes().repositories.at(found.part->id));
-  for (FoundChanges& found : all) {
-    const absl::Status staged = Stager(txn, *directories, &found).Stage();
-    if (staged.ok()) continue;
-    for (const StagedRepository& before : staged_before) txn.changes().repositories.at(before.id) = before;
-    return staged;
-  }
+  for (const FoundChanges& found : all) staged_before.push_back(txn.changes().repositories.at(found.id));
   std::vector<CapturedChanges> captured;
-  std::vector<DirectoryState> states;
+  std::vector<CopyChanges> accepted;
   for (FoundChanges& found : all) {
-    captured.push_back(std::move(found.changes));
-    states.push_back(std::move(found.after));
+    absl::StatusOr<CapturedChanges> staged = Stager(txn, &found).Stage();
+    if (!staged.ok()) {
+      for (const StagedRepository& before : staged_before) txn.changes().repositories.at(before.id) = before;
+      return staged.status();
+    }
+    captured.push_back(*std::move(staged));
+    accepted.push_back(std::move(found.changes));
   }
-  directories->NoteCaptured(std::move(states));
+  directories->NoteCaptured(std::move(accepted));
   return captured;
 }
 

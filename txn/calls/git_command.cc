@@ -65,8 +65,9 @@ class CommandRun {
       REPOTXN_ASSIGN_OR_RETURN(run.changes, Capture());
     } else if (options_.stages_changes) {
       REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
-      REPOTXN_RETURN_IF_ERROR(view_->CheckRefsAndFilesUnchanged(
-          absl::StrCat("the command has failed halfway, with exit code ", result.exit_code)));
+      REPOTXN_RETURN_IF_ERROR(view_->CheckUnchanged(
+          absl::StrCat("the command has failed halfway, with exit code ", result.exit_code),
+          WriteDirectories::Changes::kRefsAndFiles));
     } else if (use() == ViewUse::kRead) {
       REPOTXN_RETURN_IF_ERROR(RemoveWorkTreeState());
       REPOTXN_RETURN_IF_ERROR(view_->CheckUnchanged("set stages_changes or discards_changes"));
@@ -182,9 +183,9 @@ class CommandRun {
 
   absl::Status RemoveWorkTreeState() const {
     if (options_.checkout.empty()) return absl::OkStatus();
-    const WriteDirectories::Part& part = view_->parts().front();
-    const std::string made = part.before.contains("worktrees") ? WorkTreeState() : "worktrees";
-    return storage::RemoveTree(fs_, part.path / made);
+    const PrivateCopy& copy = view_->copy(id_);
+    const std::string made = copy.baseline().contains("worktrees") ? WorkTreeState() : "worktrees";
+    return storage::RemoveTree(fs_, copy.path() / made);
   }
 
   absl::StatusOr<CapturedChanges> Capture() {

@@ -1,6 +1,6 @@
 #include "txn/staging/write_directories.h"
 
-#include <algorithm>
+#include <forward_list>
 #include <stop_token>
 #include <utility>
 
@@ -9,7 +9,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "objects/config/config_rules.h"
-#include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
 #include "storage/base/client_message.h"
 #include "storage/os/child_group.h"
@@ -21,31 +20,9 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_view.h"
 #include "txn/staging/visible_objects.h"
-#include "txn/disk/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
-
-// Holds the latches of the repositories that exist, in id order.
-class Latches {
- public:
-  explicit Latches(const std::vector<WriteDirectories::Part>& parts) ABSL_NO_THREAD_SAFETY_ANALYSIS
-      : parts_(parts) {
-    for (const WriteDirectories::Part& part : parts_) {
-      if (part.live != nullptr) part.live->latch()->Lock();
-    }
-  }
-  ~Latches() ABSL_NO_THREAD_SAFETY_ANALYSIS {
-    for (auto part = parts_.rbegin(); part != parts_.rend(); ++part) {
-      if (part->live != nullptr) part->live->latch()->Unlock();
-    }
-  }
-  Latches(const Latches&) = delete;
-  Latches& operator=(const Latches&) = delete;
-
- private:
-  const std::vector<WriteDirectories::Part>& parts_;
-};
 
 // A ref or file that differs, or an empty string.
 std::string FirstChangedRefOrFile(const DirectoryDifference& difference) {
@@ -65,17 +42,22 @@ std::string FirstDifference(const DirectoryDifference& difference, bool counts_o
   return counts_objects && (!difference.loose_objects.empty() || !difference.packs.empty()) ? "objects" : "";
 }
 
-absl::Status LostChange(absl::string_view remedy, absl::string_view path, const RepositoryId& id) {
-  const absl::Status lost =
-      absl::FailedPreconditionError(absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
-  return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", id.ToHex(), ")"));
-}
-
 bool HasStagedLoss(const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
   return absl::c_any_of(ids, [&changes](const RepositoryId& id) {
     const StagedRepository* const staged = changes.Find(id);
     return staged != nullptr && (staged->has_operation<wal::UnlinkAlternate>() || !staged->removed_objects.empty());
   });
+}
+
+// Whether our children may use the configuration files of a directory. The errors are those of objects::CheckRepositoryConfig().
+absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
+  for (const char* name : {"config", "config.worktree"}) {
+    const auto text = storage::ReadFile(fs, directory / name);
+    if (absl::IsNotFound(text.status())) continue;
+    if (!text.ok()) return text.status();
+    REPOTXN_RETURN_IF_ERROR(objects::CheckRepositoryConfig(*text));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -107,71 +89,73 @@ absl::Status CheckIsNotMaintenance(const std::vector<std::string>& arguments) {
   return absl::OkStatus();
 }
 
-absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
-  for (const char* name : {"config", "config.worktree"}) {
-    const auto text = storage::ReadFile(fs, directory / name);
-    if (absl::IsNotFound(text.status())) continue;
-    if (!text.ok()) return text.status();
-    REPOTXN_RETURN_IF_ERROR(objects::CheckRepositoryConfig(*text));
-  }
-  return absl::OkStatus();
-}
-
 absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(ActiveTransaction& txn,
                                                                          const std::vector<StagedRepository*>& repositories,
                                                                          const WriteSnapshotOptions& options) {
   std::unique_ptr<WriteDirectories> made(new WriteDirectories(txn, /*is_view=*/false));
-  for (const StagedRepository* repository : repositories) {
-    REPOTXN_RETURN_IF_ERROR(made->AddPart(*repository));
-  }
+  for (const StagedRepository* repository : repositories) REPOTXN_RETURN_IF_ERROR(made->AddCopy(*repository));
   REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn());
-  REPOTXN_RETURN_IF_ERROR(made->HoldParts());
-  for (Part& part : made->parts_) {
-    REPOTXN_RETURN_IF_ERROR(made->ShowStaged(&part));
-    if (HasStagedObjects(txn.changes())) REPOTXN_RETURN_IF_ERROR(ShowObjects(txn, part.id, part.path));
-    REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
-    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(txn.fs(), part.path));
-    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), part.path));
-    if (options.with_copied_logs && part.live != nullptr) {
+  REPOTXN_RETURN_IF_ERROR(made->HoldFiles());
+  for (auto& [id, copy] : made->copies_) {
+    REPOTXN_RETURN_IF_ERROR(made->ShowStaged(id, ViewUse::kCapture));
+    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(txn.fs(), copy.path()));
+    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), copy.path()));
+    if (options.with_copied_logs && copy.live() != nullptr) {
       for (const char* name : {"logs", "FETCH_HEAD"}) {
-        REPOTXN_RETURN_IF_ERROR(CopyTree(txn.fs(), part.live->directory() / name, part.path / name));
+        REPOTXN_RETURN_IF_ERROR(CopyTree(txn.fs(), copy.live()->directory() / name, copy.path() / name));
       }
     }
-    REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
+    REPOTXN_RETURN_IF_ERROR(copy.TakeBaseline());
   }
   return made;
 }
 
 absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(ActiveTransaction& txn,
                                                                              const StagedRepository& repository, ViewUse use) {
-  const bool is_for_capture = use == ViewUse::kCapture;
   std::unique_ptr<WriteDirectories> made(new WriteDirectories(txn, /*is_view=*/true));
-  REPOTXN_RETURN_IF_ERROR(made->AddPart(repository));
-  Part& part = made->parts_.front();
-  if (RepositoryState* const live = part.live.get()) {
-    const storage::MutexLock latch(live->latch());
-    REPOTXN_RETURN_IF_ERROR(txn.applier().snapshots()->LinkAt(live, txn.committed().committed_lsn(), part.path));
-    part.image = live->disk_refs();
+  REPOTXN_RETURN_IF_ERROR(made->AddCopy(repository));
+  PrivateCopy& copy = made->copies_.at(repository.id);
+  if (copy.live() != nullptr) REPOTXN_RETURN_IF_ERROR(copy.LinkNewest().status());
+  REPOTXN_RETURN_IF_ERROR(made->HoldFiles());
+  REPOTXN_RETURN_IF_ERROR(made->ShowStaged(repository.id, use));
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), copy.path()));
+  if (use == ViewUse::kCapture) {
+    REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(txn.fs(), copy.path(), copy.image()->backend().format()));
   }
-  made->lsn_ = txn.snapshot_lsn();
-  REPOTXN_RETURN_IF_ERROR(made->HoldParts());
-  REPOTXN_RETURN_IF_ERROR(made->ShowStaged(&part));
-  REPOTXN_RETURN_IF_ERROR(ShowObjects(txn, part.id, part.path));
-  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn.fs(), part.path));
-  REPOTXN_ASSIGN_OR_RETURN(const auto visible, WithVisiblePools(txn, {part.id}));
-  // A command that only reads pays for the links only if its own transaction has taken objects away.
-  if (is_for_capture || HasStagedLoss(txn.changes(), visible)) REPOTXN_RETURN_IF_ERROR(made->HideLostObjects(&part));
-  if (use == ViewUse::kScratch) made->Discard();
-  if (use == ViewUse::kRead) {
-    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(txn.fs(), part.path));
+  if (use == ViewUse::kScratch) {
+    made->Discard();
+  } else {
+    REPOTXN_RETURN_IF_ERROR(copy.TakeBaseline());
   }
-  if (!is_for_capture) return made;
-  REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(txn.fs(), part.path, part.image->backend().format()));
-  REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   return made;
 }
 
-absl::Status WriteDirectories::HoldParts() {
+absl::Status WriteDirectories::AddCopy(const StagedRepository& repository) {
+  REPOTXN_DCHECK(ids_.empty() || ids_.back() < repository.id);
+  ids_.push_back(repository.id);
+  PrivateCopy& copy =
+      copies_.try_emplace(repository.id, txn_.committed().root(), txn_.applier().snapshots(), repository.live, repository.format())
+          .first->second;
+  return repository.created ? copy.Create(repository.created->head_target) : copy.Create();
+}
+
+// The analysis cannot follow a list of latches.
+absl::Status WriteDirectories::LinkAtOneLsn() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+  std::forward_list<storage::MutexLock> latches;  // It releases them in reverse order.
+  for (const auto& [id, copy] : copies_) {
+    if (copy.live() != nullptr) latches.emplace_front(copy.live()->latch());
+  }
+  const ScopedSnapshot target(txn_.committed().registry());
+  REPOTXN_RETURN_IF_ERROR(txn_.Validate());
+  for (auto& [id, copy] : copies_) {
+    if (copy.live() != nullptr) REPOTXN_RETURN_IF_ERROR(copy.LinkAt(target.lsn()));
+  }
+  txn_.MoveSnapshot(target);
+  return absl::OkStatus();
+}
+
+absl::Status WriteDirectories::HoldFiles() {
+  lsn_ = txn_.snapshot_lsn();
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> ids, WithVisiblePools(txn_, ids_));
   hold_ = FileHold(txn_.committed().registry(), std::move(ids), {HoldOwner::kTransaction, HoldStrength::kFiles, lsn_});
   // A view may serve a download, which outlasts the snapshot.
@@ -179,146 +163,73 @@ absl::Status WriteDirectories::HoldParts() {
   return HoldPacksOf(txn_, ids_);
 }
 
-absl::Status WriteDirectories::ShowStaged(Part* part) {
-  const StagedRepository& repository = txn_.changes().repositories.at(part->id);
-  if (part->live == nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(txn_.fs(), part->path, part->format));
-  }
-  for (const refs::RefName& name : repository.refs.StagedNames()) {
-    part->staged_refs.emplace(name.text(), *repository.refs.Staged(name));
-  }
+absl::Status WriteDirectories::ShowStaged(const RepositoryId& id, ViewUse use) {
+  const StagedRepository& repository = txn_.changes().repositories.at(id);
+  PrivateCopy& copy = copies_.at(id);
+  RefValues staged_refs;
+  for (const refs::RefName& name : repository.refs.StagedNames()) staged_refs.emplace(name.text(), *repository.refs.Staged(name));
   // A write snapshot has moved the transaction to what it linked. A view may have linked newer entries.
-  const bool is_ahead = is_view_ && part->live != nullptr && part->live->changed_lsn() > lsn_;
-  REPOTXN_ASSIGN_OR_RETURN(part->image, ShowRefsAndFiles(txn_, repository, {part->path, part->image, is_ahead}, part->staged_refs));
-  return absl::OkStatus();
+  const bool is_ahead = is_view_ && copy.live() != nullptr && copy.live()->changed_lsn() > lsn_;
+  REPOTXN_ASSIGN_OR_RETURN(auto image, ShowRefsAndFiles(txn_, repository, {copy.path(), copy.image(), is_ahead}, staged_refs));
+  copy.set_image(std::move(image));
+  if (is_view_ || HasStagedObjects(txn_.changes())) REPOTXN_RETURN_IF_ERROR(ShowObjects(txn_, id, copy.path()));
+  return HideLostObjects(id, use);
 }
 
-absl::Status WriteDirectories::HideLostObjects(Part* part) {
-  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(txn_, {part->id}));
+absl::Status WriteDirectories::HideLostObjects(const RepositoryId& id, ViewUse use) {
+  REPOTXN_ASSIGN_OR_RETURN(auto ids, WithVisiblePools(txn_, {id}));
   const bool has_staged_loss = HasStagedLoss(txn_.changes(), ids);
+  // A command that only reads pays for the links only if its own transaction has taken objects away.
+  if (use != ViewUse::kCapture && !has_staged_loss) return absl::OkStatus();
   if (has_staged_loss) {
-    REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(txn_).Chain(part->id));
+    REPOTXN_ASSIGN_OR_RETURN(ids, LinkGraph(txn_).Chain(id));
   }
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn_, ids));
   REPOTXN_ASSIGN_OR_RETURN(auto directories, ObjectDirectories(txn_, ids));
-  return LendPacksIfNeeded(txn_.committed(), {part->path, part->format, std::move(directories), lsn_, has_staged_loss,
+  return LendPacksIfNeeded(txn_.committed(), {copy(id).path(), copy(id).format(), std::move(directories), lsn_, has_staged_loss,
                                               StagedPackRemovals(txn_.changes())});
-}
-
-absl::Status WriteDirectories::TakeFirstLook(Part* part) {
-  storage::FileSystem& fs = txn_.fs();
-  REPOTXN_ASSIGN_OR_RETURN(part->before, ReadDirectoryState(fs, part->path));
-  REPOTXN_ASSIGN_OR_RETURN(part->refs, refs::RefCopy::Open(fs, part->path, part->format, part->image.get()));
-  part->image = nullptr;
-  return absl::OkStatus();
-}
-
-WriteDirectories::~WriteDirectories() {
-  for (const Part& part : parts_) RemoveTemporary(txn_.fs(), part.path, txn_.committed().root().leftovers());
-}
-
-absl::StatusOr<std::string> WriteDirectories::ChangedPath(const Part& part, const DirectoryState& before) const {
-  REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), part.path));
-  // A reader may compute with temporary objects, because it cannot store anything that names them.
-  return FirstDifference(DiffDirectories(before, after, part.format), !txn_.is_read_only());
 }
 
 absl::Status WriteDirectories::NoteStepBegins() {
   if (is_settled()) return absl::OkStatus();
-  for (Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(part.before_step, ReadDirectoryState(txn_.fs(), part.path));
+  for (const auto& [id, copy] : copies_) {
+    REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(txn_.fs(), copy.path()));
+    before_step_[id] = std::move(state);
   }
   return absl::OkStatus();
 }
 
-bool WriteDirectories::MayHaveChangedInStep() const {
-  if (fate_ == Fate::kDiscarded) return false;
-  return absl::c_any_of(parts_, [this](const Part& part) {
-    const absl::StatusOr<std::string> path = ChangedPath(part, part.before_step && !is_settled() ? *part.before_step : part.before);
-    return !path.ok() || !path->empty();
-  });
-}
-
-absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy) const {
+absl::Status WriteDirectories::CheckUnchanged(absl::string_view remedy, Changes which) const {
   if (fate_ == Fate::kDiscarded) return absl::OkStatus();
-  for (const Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string path, ChangedPath(part, part.before));
-    if (!path.empty()) return LostChange(remedy, path, part.id);
+  for (const auto& [id, copy] : copies_) {
+    const bool is_in_step = which == Changes::kAllInStep && before_step_.contains(id);
+    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), copy.path()));
+    const auto difference = DiffDirectories(is_in_step ? before_step_.at(id) : copy.baseline(), after, copy.format());
+    // A reader may compute with temporary objects, because it cannot store anything that names them.
+    const std::string path =
+        which == Changes::kRefsAndFiles ? FirstChangedRefOrFile(difference) : FirstDifference(difference, !txn_.is_read_only());
+    if (path.empty()) continue;
+    const absl::Status lost =
+        absl::FailedPreconditionError(absl::StrCat("Git has changed the repository, and the change would be lost: ", remedy));
+    return storage::WithHostText(lost, absl::StrCat(" (", absl::Utf8SafeCHexEscape(path), " in repository ", id.ToHex(), ")"));
   }
   return absl::OkStatus();
 }
 
-absl::Status WriteDirectories::CheckRefsAndFilesUnchanged(absl::string_view cause) const {
-  for (const Part& part : parts_) {
-    REPOTXN_ASSIGN_OR_RETURN(const DirectoryState after, ReadDirectoryState(txn_.fs(), part.path));
-    const std::string path = FirstChangedRefOrFile(DiffDirectories(part.before, after, part.format));
-    if (!path.empty()) return LostChange(cause, path, part.id);
-  }
-  return absl::OkStatus();
-}
-
-void WriteDirectories::NoteCaptured(std::vector<DirectoryState> captured) {
-  REPOTXN_DCHECK(!is_settled() && captured.size() == parts_.size());
+void WriteDirectories::NoteCaptured(std::vector<CopyChanges> captured) {
+  REPOTXN_DCHECK(!is_settled() && captured.size() == ids_.size());
   fate_ = Fate::kCaptured;
-  for (size_t i = 0; i < parts_.size(); ++i) parts_[i].before = std::move(captured[i]);
-}
-
-absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
-  Part part;
-  part.id = repository.id;
-  part.live = repository.live;
-  part.format = repository.format();
-  if (repository.created) part.created_head = repository.created->head_target;
-  part.path = txn_.applier().snapshots()->NewPath();
-  REPOTXN_ASSIGN_OR_RETURN(part.absolute_path, txn_.fs().AbsolutePath(part.path));
-  ids_.push_back(part.id);
-  parts_.push_back(part);  // from here on the destructor removes it
-  if (part.live != nullptr) return txn_.applier().snapshots()->MakeObjectsOnly(*part.live, part.path);
-  return objects::WriteSkeleton(txn_.fs(), part.path, part.format, part.created_head);
-}
-
-absl::Status WriteDirectories::LinkAtOneLsn() {
-  const Latches latches(parts_);
-  const ScopedSnapshot target(txn_.committed().registry());
-  REPOTXN_RETURN_IF_ERROR(LinkAll(target.lsn()));
-  txn_.MoveSnapshot(target);
-  lsn_ = target.lsn();
-  return absl::OkStatus();
-}
-
-// The latches are held, which the analysis cannot see of a list.
-absl::Status WriteDirectories::LinkAll(wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  REPOTXN_RETURN_IF_ERROR(txn_.Validate());
-  for (Part& part : parts_) {
-    if (part.live == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(txn_.applier().snapshots()->LinkAt(part.live.get(), target, part.path));
-    REPOTXN_DCHECK(part.live->materialized_lsn() == target);
-    part.image = part.live->disk_refs();
-  }
-  return absl::OkStatus();
+  before_step_.clear();
+  for (size_t i = 0; i < ids_.size(); ++i) copies_.at(ids_[i]).Accept(std::move(captured[i]));
 }
 
 void WriteDirectories::NoteUse() const {
   if (handle_ != nullptr && txn_.is_in_step()) ++txn_.changes().reads_of_staged;
 }
 
-const WriteDirectories::Part& WriteDirectories::PartOf(const RepositoryId& id) const {
-  const auto part = std::find_if(parts_.begin(), parts_.end(),
-                                 [&id](const Part& each) { return each.id == id; });
-  REPOTXN_DCHECK(part != parts_.end());
+objects::GitCommand WriteDirectories::Command(const RepositoryId& id, std::vector<std::string> arguments) const {
   NoteUse();
-  return *part;
-}
-
-objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
-                                              std::vector<std::string> arguments) const {
-  objects::GitCommand command;
-  const Part& part = PartOf(id);
-  command.repository = part.absolute_path;
-  if (part.live != nullptr)
-    command.settings = txn_.applier().snapshots()->GitSettingsFor(part.live->directory() / "objects", part.format);
-  command.arguments = std::move(arguments);
-  command.lock_fd = txn_.committed().root().lock_descriptor();
+  objects::GitCommand command = copy(id).Command(std::move(arguments));
   command.cancellation = txn_.limit().cancellation;
   return command;
 }
@@ -344,13 +255,9 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   REPOTXN_RETURN_IF_ERROR(txn_.committed().root().CheckNotClosed());
   REPOTXN_RETURN_IF_ERROR(txn_.record()->CheckNotAborted());
   REPOTXN_RETURN_IF_ERROR(txn_.limit().Check());
-  const auto part = std::find_if(parts_.begin(), parts_.end(), [&command](const Part& each) {
-    return each.absolute_path == command.repository;
-  });
-  if (part == parts_.end()) {
-    return absl::InvalidArgumentError("command runs outside of the write snapshot");
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn_.fs(), part->path));
+  const auto id = absl::c_find_if(ids_, [&](const RepositoryId& each) { return absolute_path(each) == command.repository; });
+  if (id == ids_.end()) return absl::InvalidArgumentError("command runs outside of the write snapshot");
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(txn_.fs(), copy(*id).path()));
   REPOTXN_RETURN_IF_ERROR(CheckIsNotMaintenance(command.arguments));
   NoteUse();
   const FileHold listed = HoldListedPacks(command.arguments);

@@ -1,4 +1,4 @@
-// The directories of one write snapshot, and what they looked like before any child ran: private to txn/.
+// The private copies of one write snapshot, which show what a transaction sees. Private to txn/. Not thread-safe.
 //
 // Made under the latches of all repositories, in id order [hard case A26]
 //   1  latches. Nobody materializes these repositories now.
@@ -7,25 +7,21 @@
 //   4  each repository is materialized to F and linked: the directories show exactly F, all of them.
 //   5  S = F for the whole transaction, then the latches are released.
 //   6  what the transaction has staged is written over them (txn/staging/staged_view.h).
-//   7  the links are replaced with copies; then the look that Capture() compares with.
+//   7  the links are replaced with copies; then the baseline that Capture() compares with.
 // The view of a single command skips 3 and 5. Its step 6 first takes the directory back to S.
 // If we die at any step: snapshots/ is wiped at open; materializing ahead of time is what the materializer does anyway.
 #ifndef REPOTXN_TXN_WRITE_DIRECTORIES_H_
 #define REPOTXN_TXN_WRITE_DIRECTORIES_H_
 
+#include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "refs/ref_copy.h"
-#include "storage/file_system.h"
-#include "txn/capture.h"
-#include "txn/directory_state.h"
+#include "txn/staging/private_copy.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/repository_state.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::txn {
@@ -36,23 +32,8 @@ struct StagedRepository;
 // What becomes of the changes that Git makes in a view: they are an error, are discarded, or are staged.
 enum class ViewUse : uint8_t { kRead, kScratch, kCapture };
 
-class WriteDirectories final : public WriteSnapshot {
+class WriteDirectories {
  public:
-  // One repository.
-  struct Part {
-    RepositoryId id;
-    std::shared_ptr<RepositoryState> live;  // nullptr: the transaction creates it
-    ObjectFormat format = ObjectFormat::kSha1;
-    std::string created_head;  // what HEAD names in a created one
-    storage::StorePath path;
-    std::string absolute_path;
-    DirectoryState before;
-    refs::RefCopy refs = {};  // at the same moment
-    RefValues staged_refs = {};  // what the transaction had staged by then
-    std::shared_ptr<const refs::RefImage> image = nullptr;  // the refs in the directory, while it is made
-    std::optional<DirectoryState> before_step = {};
-  };
-
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.
   static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(ActiveTransaction& txn,
                                                                 const std::vector<StagedRepository*>& repositories,
@@ -61,32 +42,30 @@ class WriteDirectories final : public WriteSnapshot {
   // hard links. Unless it is for a capture, all files do.
   static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(ActiveTransaction& txn, const StagedRepository& repository,
                                                                     ViewUse use);
-  ~WriteDirectories() override;
 
-  wal::Lsn lsn() const override { return lsn_; }
-  const std::vector<RepositoryId>& repositories() const override { return ids_; }
-  const std::string& absolute_path(const RepositoryId& id) const override { return PartOf(id).absolute_path; }
-  const storage::StorePath& path(const RepositoryId& id) const override { return PartOf(id).path; }
-  objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const override;
-  absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input,
-                                         const objects::RunLimits& limits) override;
+  // As in WriteSnapshot, for one of repositories().
+  wal::Lsn lsn() const { return lsn_; }
+  const std::vector<RepositoryId>& repositories() const { return ids_; }
+  const std::string& absolute_path(const RepositoryId& id) const { return copy(id).absolute_path(); }
+  objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const;
+  absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input, const objects::RunLimits& limits);
+  const PrivateCopy& copy(const RepositoryId& id) const { return copies_.at(id); }
 
   // Git gets over a pack that goes while it runs, unless the command visits each pack that it has listed. For such a command this
   // keeps the replaced packs too. Doing so for all would keep a busy repository from ever deleting one.
   FileHold HoldListedPacks(const std::vector<std::string>& arguments) const;
-  // kFailedPrecondition, with `remedy`, if the directories have changes that were neither captured nor discarded.
-  absl::Status CheckUnchanged(absl::string_view remedy) const;
-  // The same for a command that has failed, which may leave objects and temporary files behind.
-  absl::Status CheckRefsAndFilesUnchanged(absl::string_view cause) const;
+  // A command that has failed may leave objects and temporary files behind, so only its refs and files count.
+  enum class Changes : uint8_t { kAll, kRefsAndFiles, kAllInStep };
+  // kFailedPrecondition, with `remedy`, if the directories have such changes that were neither captured nor discarded.
+  absl::Status CheckUnchanged(absl::string_view remedy, Changes which = Changes::kAll) const;
   // Call these around a step of RunOnce(). A retry would lack what the step has changed in the directories.
   absl::Status NoteStepBegins();
-  bool MayHaveChangedInStep() const;
+  bool MayHaveChangedInStep() const { return !CheckUnchanged("", Changes::kAllInStep).ok(); }
 
-  const std::vector<Part>& parts() const { return parts_; }
   // Whether no capture can follow.
   bool is_settled() const { return fate_ != Fate::kOpen; }
-  // `captured` is what the capture has found in each part.
-  void NoteCaptured(std::vector<DirectoryState> captured);
+  // `captured` is what the capture has found in each of repositories().
+  void NoteCaptured(std::vector<CopyChanges> captured);
   void Discard() { fate_ = Fate::kDiscarded; }
   // What Transaction::OpenWriteSnapshot() has returned for these directories; null for a view.
   const WriteSnapshot* handle() const { return handle_; }
@@ -99,25 +78,20 @@ class WriteDirectories final : public WriteSnapshot {
 
   // A step that uses a write snapshot depends on the reads that were declared for it, perhaps before the step.
   void NoteUse() const;
-  // A path of `part` that differs from `before`, or an empty string.
-  absl::StatusOr<std::string> ChangedPath(const Part& part, const DirectoryState& before) const;
-  const Part& PartOf(const RepositoryId& id) const;
-  absl::Status AddPart(const StagedRepository& repository);
-  // The directories outlast the call that makes them.
-  absl::Status HoldParts();
+  absl::Status AddCopy(const StagedRepository& repository);
   // Steps 1 to 5.
   absl::Status LinkAtOneLsn();
-  absl::Status LinkAll(wal::Lsn target);
+  // The directories outlast the call that makes them.
+  absl::Status HoldFiles();
   // Step 6.
-  absl::Status ShowStaged(Part* part);
-  absl::Status HideLostObjects(Part* part);
-  // The end of step 7.
-  absl::Status TakeFirstLook(Part* part);
+  absl::Status ShowStaged(const RepositoryId& id, ViewUse use);
+  absl::Status HideLostObjects(const RepositoryId& id, ViewUse use);
 
   ActiveTransaction& txn_;
   const bool is_view_;
   FileHold hold_;
-  std::vector<Part> parts_;  // sorted by id
+  std::map<RepositoryId, PrivateCopy> copies_;
+  std::map<RepositoryId, DirectoryState> before_step_;  // empty after a capture
   std::vector<RepositoryId> ids_;
   wal::Lsn lsn_;
   Fate fate_ = Fate::kOpen;
@@ -127,9 +101,6 @@ class WriteDirectories final : public WriteSnapshot {
 // kFailedPrecondition, which names the call to use instead, if `git <arguments>` is maintenance. Git only borrows the objects
 // in a snapshot, so it would report success without pruning or packing any.
 absl::Status CheckIsNotMaintenance(const std::vector<std::string>& arguments);
-
-// Whether the configuration files in a directory may be used by our children; errors of objects::CheckRepositoryConfig.
-absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory);
 
 }  // namespace repotxn::txn
 
