@@ -74,7 +74,6 @@ GitCommand CatFile(const LinkScan& scan, const std::string& batch) {
   command.is_check = true;
   command.lock_fd = scan.lock_fd;
   command.cancellation = scan.cancellation;
-  command.program = scan.program;
   return command;
 }
 
@@ -180,7 +179,6 @@ absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor&
           CatFile(scan, "--batch"), [&linking](absl::Span<char> out) { return linking.Read(out); },
           scan.timeout));
   std::string line;
-  std::string last;
   for (;;) {
     auto has_line = contents->ReadLine(&line);
     if (has_line.ok() && !*has_line) break;
@@ -190,7 +188,6 @@ absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor&
       return WithDetail(absl::ResourceExhaustedError("object is larger than allowed"), "oid",
                         header->oid.ToHex());
     }
-    last = header->oid.ToHex();
     // The content is followed by a newline.
     const auto content = contents->ReadExactly(static_cast<size_t>(header->size) + 1);
     if (!content.ok()) break;  // the child's end says why

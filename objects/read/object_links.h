@@ -63,7 +63,6 @@ struct LinkScan {
   int64_t content_bytes_max = int64_t{256} << 20;
   int lock_fd = -1;
   storage::CancellationToken cancellation{};
-  std::string program = "git";
 };
 
 // Called with each commit, tree and tag, and its links.

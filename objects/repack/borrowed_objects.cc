@@ -62,7 +62,6 @@ absl::Status FindRoots(storage::FileSystem& fs, const BorrowedObjects& request, 
   scan.timeout = options.timeout;
   scan.lock_fd = options.lock_fd;
   scan.cancellation = options.cancellation;
-  scan.program = options.program;
   REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs, request.snapshot, options.format));
   const auto visit = [&](const ObjectId&, ObjectType, absl::Span<const ObjectId> links) {
     absl::Status status;

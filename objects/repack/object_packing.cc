@@ -30,7 +30,6 @@ GitCommand Command(const std::string& snapshot, std::vector<std::string> argumen
   command.is_check = true;
   command.lock_fd = options.lock_fd;
   command.cancellation = options.cancellation;
-  command.program = options.program;
   return command;
 }
 
@@ -156,7 +155,6 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   indexer.timeout = options.timeout;
   indexer.lock_fd = options.lock_fd;
   indexer.cancellation = options.cancellation;
-  indexer.program = options.program;
   indexer.checks_links = options.checks_links;
   REPOTXN_ASSIGN_OR_RETURN(const PackIndexer::Result indexed,
                            PackIndexer(indexer).Index(absolute, options.format, source));

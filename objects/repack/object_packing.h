@@ -35,7 +35,6 @@ struct ObjectPackingOptions {
   int lock_fd = -1;
   // Ends each child when it is requested: kCancelled.
   storage::CancellationToken cancellation{};
-  std::string program = "git";
   // Whether Git parses the packed objects and requires what they refer to. Hashes are always checked.
   bool checks_links = true;
   // Without it Git only copies the stored entries, which is many times faster.

@@ -80,8 +80,7 @@ absl::StatusOr<std::string> IndexWithoutDuplicates(storage::FileSystem& fs,
                     {.format = format,
                      .timeout = options.timeout,
                      .lock_fd = options.lock_fd,
-                     .cancellation = options.cancellation,
-                     .program = options.program});
+                     .cancellation = options.cancellation});
 }
 
 }  // namespace

@@ -574,7 +574,6 @@ class Repacking {
     scan.timeout = options_.timeout;
     scan.lock_fd = options_.lock_fd;
     scan.cancellation = options_.cancellation;
-    scan.program = options_.program;
     REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs_, request_.snapshot, options_.format));
     return ScanLinks(scan, TextSource(std::move(lines)), visit);
   }

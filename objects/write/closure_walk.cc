@@ -54,7 +54,6 @@ class Walker {
     scan.shallow = shallow_;
     scan.timeout = options_.timeout;
     scan.lock_fd = options_.lock_fd;
-    scan.program = options_.program;
     return ScanLinks(scan, own_->HexLines(), visit);
   }
 

@@ -19,7 +19,6 @@
 #define REPOTXN_OBJECTS_CLOSURE_WALK_H_
 
 #include <cstdint>
-#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -38,7 +37,6 @@ struct ClosureWalkOptions {
   int64_t links_max = int64_t{64} << 20;
   // Descriptor of the store's LOCK for the children; -1: none.
   int lock_fd = -1;
-  std::string program = "git";
 };
 
 struct ClosureReport {

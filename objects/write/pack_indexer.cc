@@ -171,7 +171,6 @@ absl::StatusOr<GitCommand> PackIndexer::Command(const std::string& object_snapsh
   command.is_check = true;
   command.lock_fd = options_.lock_fd;
   command.cancellation = options_.cancellation;
-  command.program = options_.program;
   return command;
 }
 
@@ -219,7 +218,6 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
   }
   indexed.sent_objects = *count;
   indexed.sent_bytes = watched.stream().bytes();
-  indexed.is_self_contained = options_.checks_links && result.exit_code == 0;
   return indexed;
 }
 

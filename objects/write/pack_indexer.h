@@ -51,7 +51,6 @@ class PackIndexer {
     // Descriptor of the store's LOCK for the child; -1: none.
     int lock_fd = -1;
     storage::CancellationToken cancellation{};
-    std::string program = "git";
     // With `fsck`: files that list the objects to exempt, absolute or relative to the snapshot.
     std::vector<std::string> fsck_skip_files = {};
     // Refuses a tree that Git cannot parse to its end. Leave it off for objects that are stored already.
@@ -72,8 +71,6 @@ class PackIndexer {
     // Objects that the client sent (bases that --fix-thin appended are not counted).
     int64_t sent_objects = 0;
     int64_t sent_bytes = 0;
-    // No object of the pack names one outside it.
-    bool is_self_contained = false;
   };
 
   explicit PackIndexer(Options options) : options_(std::move(options)) {}

@@ -118,7 +118,6 @@ TEST_P(PackIndexerTest, AcceptsAThinPackWithExitCodeOne) {
   ASSERT_OK_AND_ASSIGN(const auto indexed, IndexAfresh(thin_));
 
   EXPECT_FALSE(indexed.is_empty);
-  EXPECT_FALSE(indexed.is_self_contained);
   EXPECT_EQ(indexed.sent_bytes, static_cast<int64_t>(thin_.size()));
   EXPECT_THAT(FinishedPackFiles(), ::testing::UnorderedElementsAre(indexed.pack_name + ".pack", indexed.pack_name + ".rev",
                                                                    indexed.pack_name + ".idx"));
@@ -148,7 +147,6 @@ TEST_P(PackIndexerTest, AcceptsASelfContainedPackIntoANewRepository) {
   MakeSnapshot(std::nullopt);
 
   ASSERT_OK_AND_ASSIGN(const auto indexed, Index(full_));
-  EXPECT_TRUE(indexed.is_self_contained);
   EXPECT_GT(indexed.sent_objects, 100);
 }
 
