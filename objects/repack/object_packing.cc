@@ -166,13 +166,8 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   return packed;
 }
 
-absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects,
+absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
                                     const ObjectPackingOptions& options) {
-  return MeasurePackUpTo(snapshot, std::move(lines), objects, INT64_MAX, options);
-}
-
-absl::StatusOr<int64_t> MeasurePackUpTo(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
-                                        const ObjectPackingOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> packer,
                            GitStream::Start(PackCommand(snapshot, "--stdout", objects, options), std::move(lines), options.timeout));
   std::vector<char> buffer(64 << 10);

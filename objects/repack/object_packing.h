@@ -84,12 +84,9 @@ absl::StatusOr<PackedObjects> PackObjects(storage::FileSystem& fs,
                                           const ObjectPackingOptions& options);
 
 // The size of the pack that Git would make of so many `objects`, whose lines are those of an IdFile. Nothing is stored.
-// `snapshot` is an absolute path. Errors as PackIdFile().
-absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects,
+// It stops and returns some larger size once the pack exceeds `bytes_max`. `snapshot` is an absolute path. Errors as PackIdFile().
+absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
                                     const ObjectPackingOptions& options);
-// The same, but it stops and returns some larger size once the pack exceeds `bytes_max`.
-absl::StatusOr<int64_t> MeasurePackUpTo(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
-                                        const ObjectPackingOptions& options);
 
 // Called with each object that a walk meets, and the path at which it met it first (empty for most).
 using WalkVisitor = std::function<absl::Status(const ObjectId&, absl::string_view name)>;

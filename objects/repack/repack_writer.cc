@@ -172,7 +172,8 @@ absl::StatusOr<int64_t> RepackWriter::MeasuredBytes(Objects objects, bool search
   ObjectPackingOptions options = options_;
   if (searches) options.reuses_entries = false;
   REPOTXN_ASSIGN_OR_RETURN(const std::string snapshot, fs_.AbsolutePath(request_.snapshot));
-  return MeasurePack(snapshot, TextSource(std::move(lines)), std::ssize(objects), options);
+  return MeasurePack(snapshot, TextSource(std::move(lines)), std::ssize(objects), INT64_MAX,
+                     options);
 }
 
 absl::Status RepackWriter::LinkAsCruft(const OldPack& pack) {

@@ -77,7 +77,7 @@ absl::StatusOr<int64_t> BytesAsPack(const std::string& snapshot, const std::vect
                                     int64_t bytes_max, ObjectPackingOptions options) {
   if (ids.empty()) return 0;
   options.searches_deltas = false;
-  return MeasurePackUpTo(snapshot, LinesOfIds(ids), std::ssize(ids), bytes_max, options);
+  return MeasurePack(snapshot, LinesOfIds(ids), std::ssize(ids), bytes_max, options);
 }
 
 }  // namespace

@@ -161,7 +161,8 @@ class BackupPass {
       REPOTXN_RETURN_IF_ERROR(check_.Visit(*view, file, item.kind));
       return IsRemovedPack(file) ? absl::OkStatus() : CopyItem(*view, item, modified, file.name);
     };
-    REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), copy));
+    const auto skips_nothing = [](const storage::StorePath&) { return false; };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), skips_nothing, copy));
     return check_.EndWalk(*view);
   }
 

@@ -40,13 +40,6 @@ absl::Status VisitCopiedRows(
   return visited;
 }
 
-absl::Status VisitCopiedItems(
-    CopyView& view, const storage::StorePath& directory,
-    absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
-  return VisitCopiedItems(
-      view, directory, [](const storage::StorePath&) { return false; }, visit);
-}
-
 std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path) {
   absl::string_view name = path.Name();
   if (!absl::ConsumeSuffix(&name, ".git") || name.size() != 2 * RepositoryId::kBytes)

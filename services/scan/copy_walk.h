@@ -28,11 +28,8 @@ absl::Status VisitCopiedRows(
     storage::MetadataStore& metadata, absl::string_view prefix,
     absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit);
 
-// Visits everything below `directory`, in the order of IsVisitedBefore(). Skips what disappears.
-absl::Status VisitCopiedItems(
-    CopyView& view, const storage::StorePath& directory,
-    absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit);
-// The same, but leaves out the paths for which `skips` is true, with all below them.
+// Visits everything below `directory`, in the order of IsVisitedBefore(). Leaves out what
+// disappears, and the paths for which `skips` is true, with all below them.
 absl::Status VisitCopiedItems(
     CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<bool(const storage::StorePath& path)> skips,
