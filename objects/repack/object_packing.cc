@@ -22,17 +22,6 @@ namespace {
 
 using storage::StorePath;
 
-GitCommand Command(const std::string& snapshot, std::vector<std::string> arguments,
-                   const ObjectPackingOptions& options) {
-  GitCommand command;
-  command.repository = snapshot;
-  command.arguments = std::move(arguments);
-  command.is_check = true;
-  command.lock_fd = options.lock_fd;
-  command.cancellation = options.cancellation;
-  return command;
-}
-
 // What a child that walks or packs says when it fails: its business is only to read.
 absl::Status Failed(const GitResult& result, absl::string_view what, absl::string_view snapshot) {
   const absl::Status status = LocalGitFailureOr(result, "pack objects", absl::DataLossError(what));
@@ -108,9 +97,20 @@ absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const Stor
 
 }  // namespace
 
+GitCommand CheckCommand(const std::string& snapshot, std::vector<std::string> arguments,
+                        const ObjectPackingOptions& options) {
+  GitCommand command;
+  command.repository = snapshot;
+  command.arguments = std::move(arguments);
+  command.is_check = true;
+  command.lock_fd = options.lock_fd;
+  command.cancellation = options.cancellation;
+  return command;
+}
+
 GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
                        const ObjectPackingOptions& options) {
-  GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
+  GitCommand command = CheckCommand(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
   command.settings = {"pack.windowMemory=256m", "pack.writeReverseIndex=true"};
   if (options.uses_one_core || !Reaches(objects, Threshold::kThreadedSearchObjects)) command.settings.emplace_back("pack.threads=1");
   if (options.big_file_threshold >= 0) command.settings.push_back(absl::StrCat("core.bigFileThreshold=", options.big_file_threshold));
@@ -184,7 +184,7 @@ absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lin
 absl::Status WalkObjects(const std::string& snapshot, InputSource revisions, const ObjectPackingOptions& options,
                          const WalkVisitor& visit) {
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> walk,
-                           GitStream::Start(Command(snapshot, {"rev-list", "--objects", "--stdin"}, options),
+                           GitStream::Start(CheckCommand(snapshot, {"rev-list", "--objects", "--stdin"}, options),
                                             std::move(revisions), options.timeout));
   const size_t hex_bytes = 2 * ObjectIdBytes(options.format);
   std::string line;

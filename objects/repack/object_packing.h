@@ -58,6 +58,9 @@ struct PackedObjects {
   friend bool operator==(const PackedObjects&, const PackedObjects&) = default;
 };
 
+// A Git command in the absolute path `snapshot` that trusts only the objects (GitCommand::is_check).
+GitCommand CheckCommand(const std::string& snapshot, std::vector<std::string> arguments, const ObjectPackingOptions& options);
+
 // The `git pack-objects` that packs so many objects in the absolute path `snapshot`. `destination` is the start of the
 // files' names, or "--stdout".
 GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,

@@ -15,6 +15,7 @@
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "objects/repack/object_packing.h"
 #include "refs/foreign_refs.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/os/host_programs.h"
@@ -106,16 +107,12 @@ absl::Status WriteCurrentPackIndex(storage::FileSystem& fs, const StorePath& rep
                                    const std::string& stem, absl::Duration timeout,
                                    int lock_descriptor) {
   const std::string pack = objects::PackFilePath(stem, objects::PathKind::kPack);
-  objects::GitCommand command;
-  REPOTXN_ASSIGN_OR_RETURN(command.repository, fs.AbsolutePath(repository));
-  command.arguments = {"index-pack", "--index-version=2", "--no-rev-index",
-                       absl::StrCat(command.repository, "/", pack)};
-  command.is_check = true;
-  command.lock_fd = lock_descriptor;
-  objects::RunLimits limits;
-  limits.timeout = timeout;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, fs.AbsolutePath(repository));
+  const objects::GitCommand command = objects::CheckCommand(
+      directory, {"index-pack", "--index-version=2", "--no-rev-index", directory + "/" + pack},
+      {.lock_fd = lock_descriptor});
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           objects::RunGit(command, nullptr, limits));
+                           objects::RunGit(command, nullptr, {.timeout = timeout}));
   if (result.exit_code == 0) return absl::OkStatus();
   return objects::LocalGitFailureOr(result, "index the pack",
                                     absl::DataLossError(absl::StrCat("Git cannot index ", pack)));

@@ -25,6 +25,7 @@
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
+#include "objects/repack/object_packing.h"
 #include "objects/write/closure_walk.h"
 #include "objects/write/pack_limits.h"
 #include "refs/foreign_refs.h"
@@ -486,13 +487,9 @@ absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const StorePath& re
   const auto absolute = fs.AbsolutePath(repository);
   if (absl::IsUnimplemented(absolute.status())) return FsckVerdict();
   REPOTXN_RETURN_IF_ERROR(absolute.status());
-  objects::GitCommand command;
-  command.repository = *absolute;
-  command.arguments = FsckArguments();
+  objects::GitCommand command =
+      objects::CheckCommand(*absolute, FsckArguments(), {.lock_fd = lock_descriptor, .cancellation = options.cancellation});
   command.settings = FsckSettings();
-  command.is_check = true;
-  command.lock_fd = lock_descriptor;
-  command.cancellation = options.cancellation;
   const objects::RunLimits limits{
       .timeout = options.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));

@@ -15,7 +15,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
-#include "objects/repack/borrowed_objects.h"
+#include "objects/repack/object_packing.h"
 #include "objects/write/quarantine.h"
 #include "services/adoption_remedy.h"
 #include "services/intake/adoptee.h"
@@ -87,13 +87,9 @@ absl::StatusOr<std::vector<ObjectId>> ClosedObjects(storage::FileSystem& fs, con
 
 // Packs them anew in `snapshot` and stages the files.
 absl::StatusOr<std::optional<wal::AddPack>> StageClosedObjects(storage::FileSystem& fs, const Survey& survey,
-                                                               const StorePath& snapshot, absl::Duration timeout,
-                                                               int lock_descriptor, TransactionPayload* payload) {
+                                                               const StorePath& snapshot, const objects::ObjectPackingOptions& packing,
+                                                               TransactionPayload* payload) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, ClosedObjects(fs, survey));
-  objects::ObjectPackingOptions packing;
-  packing.format = survey.report.format;
-  packing.timeout = timeout;
-  packing.lock_fd = lock_descriptor;
   REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed, objects::PackObjects(fs, snapshot, ids, packing));
   if (packed.pack_name.empty()) return std::optional<wal::AddPack>();
   wal::AddPack pack;
@@ -108,22 +104,17 @@ absl::StatusOr<std::optional<wal::AddPack>> StageClosedObjects(storage::FileSyst
 // Makes the reverse index of a pack of the source in `snapshot`, which also hashes the pack anew, and stages it with the
 // pack's own files, by link.
 absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Survey& survey, const std::string& name,
-                                               const StorePath& snapshot, absl::Duration timeout,
-                                               int lock_descriptor, TransactionPayload* payload) {
+                                               const StorePath& snapshot, const objects::ObjectPackingOptions& packing,
+                                               TransactionPayload* payload) {
   const StorePath packs = survey.source / "objects/pack";
   const StorePath staged = snapshot / "objects/pack";
   REPOTXN_ASSIGN_OR_RETURN(const std::string pack_file,
                            fs.AbsolutePath(packs / objects::PackFileName(name, objects::PathKind::kPack)));
   REPOTXN_ASSIGN_OR_RETURN(const std::string index_file,
                            fs.AbsolutePath(staged / objects::PackFileName(name, objects::PathKind::kPackIndex)));
-  objects::GitCommand command;
-  REPOTXN_ASSIGN_OR_RETURN(command.repository, fs.AbsolutePath(snapshot));
-  command.arguments = {"index-pack", "--rev-index", "-o", index_file, pack_file};
-  command.is_check = true;
-  command.lock_fd = lock_descriptor;
-  objects::RunLimits limits;
-  limits.timeout = timeout;
-  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
+  const objects::GitCommand command = objects::CheckCommand(absolute, {"index-pack", "--rev-index", "-o", index_file, pack_file}, packing);
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, {.timeout = packing.timeout}));
   if (result.exit_code != 0) {
     return objects::LocalGitFailureOr(result, "index the pack",
                                       absl::DataLossError(absl::StrCat("a pack is damaged: ", name)));
@@ -154,17 +145,17 @@ absl::Status StageAdoptedPacks(StoreRoot& root, const StorePath& snapshot, absl:
   make.format = survey.report.format;
   make.live_repository = survey.source;
   REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(fs, snapshot, make));
+  const objects::ObjectPackingOptions packing{.format = make.format, .timeout = timeout, .lock_fd = root.lock_descriptor()};
   std::map<std::string, std::string> names = survey.renamed_packs;
   for (const std::string& name : survey.packs_without_rev) names.emplace(name, name);
   for (const auto& [new_name, old_name] : names) {
-    REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, timeout,
-                                                                  root.lock_descriptor(), payload));
+    REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, packing, payload));
     pack.name = new_name;
     adoptee->packs.push_back(std::move(pack));
   }
   if (survey.split_packs.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(std::optional<wal::AddPack> pack,
-                           StageClosedObjects(fs, survey, snapshot, timeout, root.lock_descriptor(), payload));
+                           StageClosedObjects(fs, survey, snapshot, packing, payload));
   if (pack) adoptee->packs.push_back(*std::move(pack));
   return absl::OkStatus();
 }

@@ -231,19 +231,15 @@ absl::Status UnpackedRepository::UpgradeIndex(const std::string& stem) {
   REPOTXN_RETURN_IF_ERROR(source(absl::MakeSpan(magic)).status());
   if (magic == "\377tOc") return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(fs_->Remove(index));
-  objects::GitCommand command;
-  REPOTXN_ASSIGN_OR_RETURN(command.repository, fs_->AbsolutePath(work_));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string work, fs_->AbsolutePath(work_));
   REPOTXN_ASSIGN_OR_RETURN(const std::string pack,
                            fs_->AbsolutePath(FileOfStem(stem, objects::PathKind::kPack)));
-  command.arguments = {"index-pack", pack};
-  command.is_check = true;
-  command.lock_fd = packing_.lock_fd;
-  command.cancellation = packing_.cancellation;
+  const objects::GitCommand command = objects::CheckCommand(work, {"index-pack", pack}, packing_);
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            objects::RunGit(command, nullptr, {.timeout = packing_.timeout}));
   if (result.exit_code == 0) return absl::OkStatus();
   const std::string activity = absl::StrCat("index the pack of ", index.Name());
-  const std::string errors = objects::SanitisedErrors(result.errors, 1, command.repository);
+  const std::string errors = objects::SanitisedErrors(result.errors, 1, work);
   return objects::LocalGitFailureOr(
       result, activity, absl::DataLossError(absl::StrCat("cannot ", activity, ": ", errors)));
 }
