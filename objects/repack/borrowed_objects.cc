@@ -47,8 +47,7 @@ absl::StatusOr<Kept> OpenKept(storage::FileSystem& fs, const BorrowedObjects& re
 
 // Step 1: writes the roots to `roots`, some of them more than once.
 absl::Status FindRoots(storage::FileSystem& fs, const BorrowedObjects& request, const Kept& kept,
-                       const std::string& snapshot, const ObjectPackingOptions& options,
-                       IdFile& roots) {
+                       const ObjectPackingOptions& options, IdFile& roots) {
   RecentIds recent;
   const auto consider = [&](const ObjectId& oid) -> absl::Status {
     if (!recent.Insert(oid)) return absl::OkStatus();
@@ -56,21 +55,11 @@ absl::Status FindRoots(storage::FileSystem& fs, const BorrowedObjects& request, 
     return is_kept ? absl::OkStatus() : roots.Append(oid);
   };
   for (const ObjectId& tip : request.tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
-  LinkScan scan;
-  scan.repository = snapshot;
-  scan.format = options.format;
-  scan.timeout = options.timeout;
-  scan.lock_fd = options.lock_fd;
-  scan.cancellation = options.cancellation;
-  REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs, request.snapshot, options.format));
   const auto visit = [&](const ObjectId&, ObjectType, absl::Span<const ObjectId> links) {
-    absl::Status status;
-    for (auto link = links.begin(); link != links.end() && status.ok(); ++link) {
-      status = consider(*link);
-    }
-    return status;
+    for (const ObjectId& link : links) REPOTXN_RETURN_IF_ERROR(consider(link));
+    return absl::OkStatus();
   };
-  REPOTXN_RETURN_IF_ERROR(ScanLinks(scan, kept.own->HexLines(), visit));
+  REPOTXN_RETURN_IF_ERROR(ScanLinksIn(fs, request.snapshot, options, kept.own->HexLines(), visit));
   return roots.Finish();
 }
 
@@ -95,7 +84,7 @@ absl::StatusOr<PackedObjects> PackBorrowedObjects(storage::FileSystem& fs,
   REPOTXN_ASSIGN_OR_RETURN(const Kept kept, OpenKept(fs, request, options));
   REPOTXN_ASSIGN_OR_RETURN(const auto roots,
                            IdFile::Create(&fs, request.snapshot / "borrowed-roots"));
-  REPOTXN_RETURN_IF_ERROR(FindRoots(fs, request, kept, snapshot, options, *roots));
+  REPOTXN_RETURN_IF_ERROR(FindRoots(fs, request, kept, options, *roots));
   if (roots->count() == 0) return PackedObjects();
   REPOTXN_ASSIGN_OR_RETURN(const auto borrowed,
                            IdFile::Create(&fs, request.snapshot / "borrowed-objects"));

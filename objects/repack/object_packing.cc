@@ -181,6 +181,18 @@ absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lin
   return bytes;
 }
 
+absl::Status ScanLinksIn(storage::FileSystem& fs, const StorePath& snapshot, const ObjectPackingOptions& options,
+                         InputSource ids, const LinkVisitor& visit) {
+  LinkScan scan;
+  REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs, snapshot, options.format));
+  scan.format = options.format;
+  scan.timeout = options.timeout;
+  scan.lock_fd = options.lock_fd;
+  scan.cancellation = options.cancellation;
+  return ScanLinks(scan, std::move(ids), visit);
+}
+
 absl::Status WalkObjects(const std::string& snapshot, InputSource revisions, const ObjectPackingOptions& options,
                          const WalkVisitor& visit) {
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> walk,

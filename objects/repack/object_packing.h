@@ -18,6 +18,7 @@
 #include "absl/time/time.h"
 #include "objects/child/id_file.h"
 #include "objects/git_child.h"
+#include "objects/read/object_links.h"
 #include "objects/read/pack_set.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
@@ -90,6 +91,10 @@ absl::StatusOr<PackedObjects> PackObjects(storage::FileSystem& fs,
 // It stops and returns some larger size once the pack exceeds `bytes_max`. `snapshot` is an absolute path. Errors as PackIdFile().
 absl::StatusOr<int64_t> MeasurePack(const std::string& snapshot, InputSource lines, int64_t objects, int64_t bytes_max,
                                     const ObjectPackingOptions& options);
+
+// ScanLinks() in the repository or snapshot `snapshot`, under its `shallow` file. Errors also of ReadShallow().
+absl::Status ScanLinksIn(storage::FileSystem& fs, const storage::StorePath& snapshot, const ObjectPackingOptions& options,
+                         InputSource ids, const LinkVisitor& visit);
 
 // Called with each object that a walk meets, and the path at which it met it first (empty for most).
 using WalkVisitor = std::function<absl::Status(const ObjectId&, absl::string_view name)>;

@@ -568,14 +568,7 @@ class Repacking {
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       if (own_.fates[i] == other || own_.fates[i] == Fate::kUnreachable) AddRevision(own_.ids[i], /*is_excluded=*/false, &lines);
     }
-    LinkScan scan;
-    scan.repository = snapshot_;
-    scan.format = options_.format;
-    scan.timeout = options_.timeout;
-    scan.lock_fd = options_.lock_fd;
-    scan.cancellation = options_.cancellation;
-    REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs_, request_.snapshot, options_.format));
-    return ScanLinks(scan, TextSource(std::move(lines)), visit);
+    return ScanLinksIn(fs_, request_.snapshot, options_, TextSource(std::move(lines)), visit);
   }
 
   // Step 5.

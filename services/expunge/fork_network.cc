@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
+#include "objects/repack/object_packing.h"
 #include "services/expunge/reached_objects.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
@@ -184,17 +185,11 @@ class Surveyor {
     const TransactionId id = parts_.pipeline->NewOwnManifest().transaction_id;
     REPOTXN_ASSIGN_OR_RETURN(const auto staged,
                              parts_.stager->StageObjectsOf(id, own.state, member.row.format));
-    objects::LinkScan scan;
-    REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(staged->directory()));
-    REPOTXN_ASSIGN_OR_RETURN(scan.shallow,
-                             objects::ReadShallow(fs, staged->directory(), member.row.format));
-    scan.format = member.row.format;
-    scan.lock_fd = parts_.root->lock_descriptor();
-    scan.cancellation = limit_.cancellation;
     objects::InputSource ids =
         is_first ? own.set->HexLines() : objects::TextSource(std::exchange(again, {}));
-    return objects::ScanLinks(
-        scan, std::move(ids),
+    return objects::ScanLinksIn(
+        fs, staged->directory(), PackingOptions(*parts_.state, member.row.format, limit_),
+        std::move(ids),
         [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
           if (IsNamed(oid)) not_blobs_.insert(oid);
           // The first link of a commit is its tree.
