@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <memory>
-#include <set>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
@@ -28,37 +28,15 @@ absl::Status Failed(const GitResult& result, absl::string_view what, absl::strin
   return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, snapshot));
 }
 
-// Puts objects/pack of a snapshot back to what it was, unless Keep() is called.
-class PackDirectoryGuard {
- public:
-  static absl::StatusOr<std::unique_ptr<PackDirectoryGuard>> Watch(storage::FileSystem* fs,
-                                                                   const StorePath& snapshot) {
-    std::unique_ptr<PackDirectoryGuard> guard(new PackDirectoryGuard);
-    guard->fs_ = fs;
-    guard->directory_ = snapshot / "objects/pack";
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs->List(guard->directory_));
-    for (const storage::DirectoryEntry& entry : entries) guard->before_.insert(entry.name);
-    return guard;
+// Puts objects/pack of a snapshot back to the entries that it had `before`.
+void RemoveNewPackFiles(storage::FileSystem& fs, const StorePath& snapshot, const std::vector<storage::DirectoryEntry>& before) {
+  const StorePath directory = snapshot / kPackDirectory;
+  for (const auto& entry : fs.List(directory).value_or(std::vector<storage::DirectoryEntry>())) {
+    if (std::ranges::contains(before, entry.name, &storage::DirectoryEntry::name)) continue;
+    const auto path = directory.Child(entry.name);
+    if (path.ok()) IgnoreBecause(fs.Remove(*path), "staging is wiped at open");
   }
-  ~PackDirectoryGuard() {
-    if (is_kept_) return;
-    const auto entries = fs_->List(directory_);
-    if (!entries.ok()) return;
-    for (const storage::DirectoryEntry& entry : *entries) {
-      const auto path = directory_.Child(entry.name);
-      // Staging is wiped at open: what cannot be removed now goes then.
-      if (before_.count(entry.name) == 0 && path.ok()) static_cast<void>(fs_->Remove(*path).ok());
-    }
-  }
-  void Keep() { is_kept_ = true; }
-
- private:
-  PackDirectoryGuard() = default;
-  storage::FileSystem* fs_ = nullptr;
-  StorePath directory_;
-  std::set<std::string> before_;
-  bool is_kept_ = false;
-};
+}
 
 // Proves that the finished pack holds exactly the ids asked for.
 absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
@@ -78,7 +56,8 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
 absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
                                              const PacksInDirectory& sources, const ObjectPackingOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
-  REPOTXN_ASSIGN_OR_RETURN(const auto guard, PackDirectoryGuard::Watch(&fs, snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(const auto before, fs.List(snapshot / kPackDirectory));
+  absl::Cleanup undo = [&] { RemoveNewPackFiles(fs, snapshot, before); };
   REPOTXN_ASSIGN_OR_RETURN(InputSource lines, ids.Lines());
   RunLimits limits;
   limits.timeout = options.timeout;
@@ -91,7 +70,7 @@ absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const Stor
   REPOTXN_RETURN_IF_ERROR(
       CheckRewrittenPacks(fs, sources, {snapshot / "objects/pack", {name}}, options.format, options.cancellation));
   REPOTXN_RETURN_IF_ERROR(VerifyPack(fs, snapshot, name, ids, options.format));
-  guard->Keep();
+  std::move(undo).Cancel();
   return PackedObjects{name, ids.count()};
 }
 
@@ -137,7 +116,8 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   PackedObjects packed;
   if (ids.count() == 0) return packed;
   REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
-  REPOTXN_ASSIGN_OR_RETURN(const auto guard, PackDirectoryGuard::Watch(&fs, snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(const auto before, fs.List(snapshot / kPackDirectory));
+  absl::Cleanup undo = [&] { RemoveNewPackFiles(fs, snapshot, before); };
   REPOTXN_ASSIGN_OR_RETURN(InputSource lines, ids.Lines());
   const GitCommand command = PackCommand(absolute, "--stdout", ids.count(), options);
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> packer,
@@ -162,7 +142,7 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   REPOTXN_RETURN_IF_ERROR(VerifyPack(fs, snapshot, indexed.pack_name, ids, options.format));
   packed.pack_name = indexed.pack_name;
   packed.objects = ids.count();
-  guard->Keep();
+  std::move(undo).Cancel();
   return packed;
 }
 
