@@ -36,6 +36,18 @@ absl::StatusOr<std::string> Checksum::Digest() const {
   return absl::InternalError("cannot compute a checksum");
 }
 
+absl::StatusOr<std::string> ChecksumOfBytes(ObjectFormat format, absl::string_view bytes) {
+  Checksum hash(format);
+  hash.Add(bytes);
+  return hash.Digest();
+}
+
+absl::StatusOr<std::string> AppendChecksum(ObjectFormat format, std::string* file) {
+  absl::StatusOr<std::string> digest = ChecksumOfBytes(format, *file);
+  if (digest.ok()) file->append(*digest);
+  return digest;
+}
+
 }  // namespace repotxn::objects
 
 #pragma GCC diagnostic pop

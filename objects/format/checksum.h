@@ -30,6 +30,11 @@ class Checksum {
   std::unique_ptr<State> state_;
 };
 
+// The Digest() of `bytes`.
+absl::StatusOr<std::string> ChecksumOfBytes(ObjectFormat format, absl::string_view bytes);
+// Ends `*file` with its checksum, and returns that.
+absl::StatusOr<std::string> AppendChecksum(ObjectFormat format, std::string* file);
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_CHECKSUM_H_

@@ -130,10 +130,7 @@ absl::StatusOr<std::string> FormatSealedLayer(GraphChunkBytes chunks, ObjectForm
     AppendBigEndian(GraphPageHash(header, page, bytes), 8, &seal);
   }
   file += seal;
-  Checksum checksum(format);
-  checksum.Add(file);
-  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum.Digest());
-  file += digest;
+  REPOTXN_RETURN_IF_ERROR(AppendChecksum(format, &file).status());
   REPOTXN_DCHECK(file.size() == offset);
   return file;
 }

@@ -19,14 +19,6 @@ constexpr uint32_t kIndexMagic = 0xff744f63;
 constexpr uint32_t kReverseIndexMagic = 0x52494458;  // "RIDX"
 constexpr size_t kPackCountAt = 8;
 
-bool AppendChecksum(ObjectFormat format, std::string* file) {
-  Checksum hash(format);
-  hash.Add(*file);
-  const auto digest = hash.Digest();
-  if (digest.ok()) file->append(*digest);
-  return digest.ok();
-}
-
 }  // namespace
 
 uint32_t PackedCrc(absl::string_view bytes) { return ExtendPackedCrc(0, bytes); }
@@ -71,7 +63,7 @@ bool FinishPack(size_t entries, ObjectFormat format, std::string* pack) {
   std::string count;
   AppendBigEndian32(static_cast<uint32_t>(entries), &count);
   pack->replace(kPackCountAt, count.size(), count);
-  return static_cast<int64_t>(pack->size() + ObjectIdBytes(format)) <= kIndexedPackBytesMax && AppendChecksum(format, pack);
+  return static_cast<int64_t>(pack->size() + ObjectIdBytes(format)) <= kIndexedPackBytesMax && AppendChecksum(format, pack).ok();
 }
 
 std::optional<IndexedPack> IndexPackedEntries(std::string pack, absl::Span<const PackedEntry> entries,
@@ -107,7 +99,7 @@ std::optional<IndexedPack> IndexPackedEntries(std::string pack, absl::Span<const
 
   for (std::string* const file : {&index, &reverse}) {
     file->append(pack_checksum);
-    if (!AppendChecksum(format, file)) return std::nullopt;
+    if (!AppendChecksum(format, file).ok()) return std::nullopt;
   }
   return built;
 }

@@ -130,9 +130,8 @@ class GraphSealer {
                              GraphLayout::Parse(file, file.size(), sealing_.format));
     const LayerBytes layer(file, layout, sealing_.format);
     // A new seal must not vouch for damage.
-    Checksum checksum(sealing_.format);
-    checksum.Add(absl::string_view(file).substr(0, file.size() - id_bytes_));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum.Digest());
+    const absl::string_view hashed = absl::string_view(file).substr(0, file.size() - id_bytes_);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, ChecksumOfBytes(sealing_.format, hashed));
     if (absl::BytesToHexString(digest) != hash || layer[GraphChunk::kBases] != old_bases_)
       return GraphIsInconsistent();
     const bool has_same_bases = old_bases_ == new_bases_;

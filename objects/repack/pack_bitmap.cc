@@ -72,15 +72,6 @@ void AppendEwah(const Ewah& ewah, uint32_t objects, std::string* out) {
   AppendBigEndian32(static_cast<uint32_t>(ewah.last_marker), out);
 }
 
-// Returns the checksum that it appends.
-absl::StatusOr<std::string> AppendTrailer(ObjectFormat format, std::string* file) {
-  Checksum hash(format);
-  hash.Add(*file);
-  REPOTXN_ASSIGN_OR_RETURN(std::string digest, hash.Digest());
-  file->append(digest);
-  return digest;
-}
-
 // The value by which pack-objects groups delta candidates, as bitmap-format defines it.
 uint32_t PathHash(absl::string_view path) {
   uint32_t hash = 0;
@@ -309,7 +300,7 @@ absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(
 
   BitmappedIndex built;
   built.index = FormatMultiPackIndex(*table, packs, preferred, rows);
-  REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, AppendTrailer(format, &built.index));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, AppendChecksum(format, &built.index));
   built.checksum = absl::BytesToHexString(checksum);
   BitmapBuilder builder(table.get());
   std::vector<ObjectId> all_tips = tips;
@@ -324,7 +315,7 @@ absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(
     REPOTXN_RETURN_IF_ERROR(builder.AddHeads(is_cruft, &all_tips));
   }
   REPOTXN_ASSIGN_OR_RETURN(built.bitmap, builder.Build(all_tips, rows, checksum));
-  REPOTXN_RETURN_IF_ERROR(AppendTrailer(format, &built.bitmap).status());
+  REPOTXN_RETURN_IF_ERROR(AppendChecksum(format, &built.bitmap).status());
   return built;
 }
 

@@ -106,9 +106,7 @@ bool SmallPack::HasSoundFrame() {
   const auto count = PackHeaderCount(pack_);
   if (!count.ok() || *count == 0 || *count > limits_.objects_max) return false;
   sent_ = static_cast<size_t>(*count);
-  Checksum hash(format_);
-  hash.Add(pack_.substr(0, EntriesEnd()));
-  const auto digest = hash.Digest();
+  const auto digest = ChecksumOfBytes(format_, pack_.substr(0, EntriesEnd()));
   return digest.ok() && *digest == pack_.substr(EntriesEnd());
 }
 

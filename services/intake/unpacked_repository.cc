@@ -426,12 +426,10 @@ absl::StatusOr<UnpackedRepository::Pack> UnpackedRepository::AddReverseIndex(
   for (const auto& [offset, row] : rows) AppendBigEndian32(row, &file);
   REPOTXN_ASSIGN_OR_RETURN(const std::string pack_checksum, index->PackChecksum());
   file += pack_checksum;
-  objects::Checksum checksum(format());
-  checksum.Add(file);
-  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum.Digest());
+  REPOTXN_RETURN_IF_ERROR(objects::AppendChecksum(format(), &file).status());
   const StorePath reverse = FileOfStem(stem, objects::PathKind::kReverseIndex);
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, reverse));
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, reverse, file + digest, 0444));
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, reverse, file, 0444));
   REPOTXN_ASSIGN_OR_RETURN(StorePath path, StorePath::Parse(stem));
   return Pack{absl::StrCat("pack-", absl::BytesToHexString(pack_checksum)), std::move(path)};
 }

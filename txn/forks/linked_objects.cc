@@ -110,9 +110,8 @@ class ObjectLinker {
     if (absl::IsNotFound(there.status()) || absl::IsDataLoss(there.status())) return name;
     REPOTXN_RETURN_IF_ERROR(there.status());
     if (*there == checksum) return name;
-    objects::Checksum other(to_->format());
-    other.Add(checksum);
-    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, other.Digest());
+    REPOTXN_ASSIGN_OR_RETURN(const std::string digest,
+                             objects::ChecksumOfBytes(to_->format(), checksum));
     return absl::StrCat("pack-", absl::BytesToHexString(digest));
   }
 
