@@ -220,6 +220,14 @@ absl::StatusOr<std::optional<int64_t>> PackIndex::Find(const ObjectId& oid) cons
   return std::optional<int64_t>();
 }
 
+absl::StatusOr<bool> PackIndex::HasAnyOf(absl::Span<const ObjectId> ids) const {
+  for (const ObjectId& oid : ids) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto offset, Find(oid));
+    if (offset) return true;
+  }
+  return false;
+}
+
 absl::StatusOr<ObjectId> PackIndex::IdAt(int64_t row) const {
   if (row < 0 || row >= count_) return absl::OutOfRangeError("pack index row out of range");
   char id[32];

@@ -39,6 +39,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 
@@ -85,6 +86,9 @@ class PackIndex {
   // Offset of `oid` in the pack, in bytes; nothing when the pack does not hold it or the format is
   // another. Cost: one binary search; at most 21 small reads when the index is not in memory.
   absl::StatusOr<std::optional<int64_t>> Find(const ObjectId& oid) const;
+  // Whether Find() finds one of `ids`.
+  absl::StatusOr<bool> HasAnyOf(absl::Span<const ObjectId> ids) const;
+
   // Id and offset of row `row`, in [0, count()). Rows are in the order of ids.
   absl::StatusOr<ObjectId> IdAt(int64_t row) const;
   absl::StatusOr<int64_t> OffsetAt(int64_t row) const;

@@ -2,7 +2,6 @@
 
 #include <limits>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -76,11 +75,7 @@ absl::Status VerifyPackIfHolding(storage::FileSystem& fs, const storage::StorePa
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
                            PackIndex::Open(fs, directory / PackFileName(pack, PathKind::kPackIndex),
                                            ids.front().format()));
-  const auto may_hold = [&](const ObjectId& oid) {
-    const auto offset = index->Find(oid);
-    return !offset.ok() || offset->has_value();
-  };
-  if (absl::c_none_of(ids, may_hold)) return absl::OkStatus();
+  if (!index->HasAnyOf(ids).value_or(true)) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory, pack, PathKind::kPackIndex, pacer));
   return VerifyPackFile(fs, directory, pack, PathKind::kPack, pacer);
 }

@@ -134,11 +134,7 @@ absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
   // The owner searches the bucket once for all nodes.
   if (IsEvicted(index.status())) return false;
   REPOTXN_RETURN_IF_ERROR(index.status());
-  for (const ObjectId& oid : objects_) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto offset, (*index)->Find(oid));
-    if (offset) return true;
-  }
-  return false;
+  return (*index)->HasAnyOf(objects_);
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InPacks(

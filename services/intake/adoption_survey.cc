@@ -460,12 +460,8 @@ class Surveyor {
     std::vector<std::string> stems;
     for (const std::string& stem : packs_) {
       REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
-      for (const ObjectId& oid : survey_.report.open_objects) {
-        REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(oid));
-        if (!offset) continue;
-        stems.push_back(stem);
-        break;
-      }
+      REPOTXN_ASSIGN_OR_RETURN(const bool has_open, index->HasAnyOf(survey_.report.open_objects));
+      if (has_open) stems.push_back(stem);
     }
     return stems;
   }
