@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <numeric>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -209,7 +210,7 @@ class AdopteeLinker {
                                                     : "matches several repositories in the tree",
                            "; move the lender into the tree or adopt it, and write the path of its "
                            "objects directory to this file");
-    } else if (!indexes_.contains(*match.lender) && !IdOfRepositoryDirectory(*match.lender)) {
+    } else if (!indexes_.contains(*match.lender) && !RepositoryOfDirectory(*match.lender)) {
       fault = absl::StrCat("borrows from ", match.lender->text(),
                            ", which is not adopted; adopt both at once");
     }
@@ -235,14 +236,6 @@ class AdopteeLinker {
 };
 
 }  // namespace
-
-std::optional<RepositoryId> IdOfRepositoryDirectory(const StorePath& directory) {
-  absl::string_view name = directory.Name();
-  if (!absl::ConsumeSuffix(&name, ".git")) return std::nullopt;
-  const auto id = RepositoryId::FromHex(name);
-  if (!id.ok() || !(layout::RepositoryDirectory(*id) == directory)) return std::nullopt;
-  return *id;
-}
 
 std::vector<std::vector<Adoptee*>> LinkAdoptees(storage::FileSystem& fs,
                                                 const RepositoryTree& neighbours,

@@ -10,18 +10,13 @@
 #ifndef REPOTXN_TXN_MAINTENANCE_ADOPTION_LINKS_H_
 #define REPOTXN_TXN_MAINTENANCE_ADOPTION_LINKS_H_
 
-#include <optional>
 #include <vector>
 
 #include "services/intake/adoptee.h"
 #include "services/intake/repository_finder.h"
 #include "storage/file_system.h"
-#include "storage/id128.h"
 
 namespace repotxn::txn {
-
-// The id of the store's repository whose directory this is; none for any other directory.
-std::optional<RepositoryId> IdOfRepositoryDirectory(const storage::StorePath& directory);
 
 // Sets the lenders of each adoptee, and refuses those that cannot move without breaking a link or
 // taking another repository along. `neighbours` is the tree around them. Returns the groups that

@@ -241,7 +241,7 @@ absl::Status Importer::StageGroup(Transaction& txn, const AdoptionGroup& group) 
   for (const Adoptee* adoptee : group) {
     for (const StorePath& lender : adoptee->lenders) {
       const auto sibling = ids.find(lender);
-      const RepositoryId pool = sibling != ids.end() ? sibling->second : *IdOfRepositoryDirectory(lender);
+      const RepositoryId pool = sibling != ids.end() ? sibling->second : *RepositoryOfDirectory(lender);
       if (sibling == ids.end()) REPOTXN_RETURN_IF_ERROR(state_->CheckNoObjectsRemoved(pool, adoptee->surveyed_at));
       REPOTXN_RETURN_IF_ERROR(txn.LinkAlternate(adoptee->id, pool));
     }

@@ -88,8 +88,7 @@ absl::Status ReconcileScan::CheckEntry(wal::Lsn at) {
   DiscrepancyKind discrepancy = DiscrepancyKind::kUnregisteredDirectory;
   if (path.IsWithin(by_id)) {
     walk_.Prune();
-    const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
-    if (id.ok() && layout::RepositoryDirectory(*id) == path) {
+    if (const auto id = RepositoryOfDirectory(path)) {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(*id), at));
       if (row) return absl::OkStatus();
     }

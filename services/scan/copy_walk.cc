@@ -5,14 +5,12 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/strip.h"
 #include "services/scan/scrub_records.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/format/catalogue.h"
-#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 namespace {
@@ -38,14 +36,6 @@ absl::Status VisitCopiedRows(
   };
   REPOTXN_RETURN_IF_ERROR(metadata.Scan(prefix, storage::PrefixEnd(prefix), take));
   return visited;
-}
-
-std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path) {
-  absl::string_view name = path.Name();
-  if (!absl::ConsumeSuffix(&name, ".git") || name.size() != 2 * RepositoryId::kBytes)
-    return std::nullopt;
-  const auto id = RepositoryId::FromHex(name);
-  return id.ok() && layout::RepositoryDirectory(*id) == path ? std::optional(*id) : std::nullopt;
 }
 
 absl::Status VisitCopiedItems(

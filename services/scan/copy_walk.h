@@ -7,8 +7,6 @@
 #ifndef REPOTXN_TXN_REPLICATION_COPY_WALK_H_
 #define REPOTXN_TXN_REPLICATION_COPY_WALK_H_
 
-#include <optional>
-
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -34,9 +32,6 @@ absl::Status VisitCopiedItems(
     CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<bool(const storage::StorePath& path)> skips,
     absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit);
-
-// The id of the repository whose directory is `path`, or nothing for any other path.
-std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path);
 
 // Compares paths component by component.
 bool IsVisitedBefore(const storage::StorePath& a, const storage::StorePath& b);

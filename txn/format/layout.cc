@@ -15,6 +15,13 @@ RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
   return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
 }
 
+std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path) {
+  absl::string_view name = path.Name();
+  if (!absl::ConsumeSuffix(&name, ".git") || name.size() != 2 * RepositoryId::kBytes) return std::nullopt;
+  const auto id = RepositoryId::FromHex(name);
+  return id.ok() && layout::RepositoryDirectory(*id) == path ? std::optional(*id) : std::nullopt;
+}
+
 }  // namespace repotxn::txn
 
 namespace repotxn::txn::layout {

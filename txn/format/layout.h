@@ -6,6 +6,7 @@
 #ifndef REPOTXN_TXN_LAYOUT_H_
 #define REPOTXN_TXN_LAYOUT_H_
 
+#include <optional>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -21,6 +22,8 @@ struct RepositoryFile {
 };
 // Splits repositories/@id/<aa>/<id>.git/<name>.
 RepositoryFile SplitRepositoryFile(const storage::StorePath& path);
+// The id of the repository whose directory is `path`, or nothing for any other path.
+std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path);
 
 }  // namespace repotxn::txn
 
