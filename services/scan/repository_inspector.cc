@@ -69,21 +69,15 @@ bool IsHeadNoCommit(RepositoryState& state, wal::Lsn at) {
 
 }  // namespace
 
-absl::StatusOr<std::optional<Row>> RepositoryInspector::NewestRow(absl::string_view key) {
-  return state_->rows()->Get(key, ScopedSnapshot(state_->registry()).lsn());
-}
-
 absl::StatusOr<RepositoryRow> RepositoryInspector::RowOf(const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, NewestRow(RepositoryKey(id)));
+  REPOTXN_ASSIGN_OR_RETURN(auto row, state_->RowOf(id, ScopedSnapshot(state_->registry()).lsn()));
   if (!row) return RepositoryNotFound(id);
-  return DecodeRepositoryRow(row->value);
+  return *std::move(row);
 }
 
 absl::StatusOr<std::vector<RepositoryId>> RepositoryInspector::AlternatesOf(
     const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, NewestRow(AlternatesKey(id)));
-  if (!row) return std::vector<RepositoryId>();
-  return DecodeIds(row->value);
+  return state_->AlternatesOf(id, ScopedSnapshot(state_->registry()).lsn());
 }
 
 absl::StatusOr<std::optional<RepositoryId>> RepositoryInspector::NextAfter(const RepositoryId& id) {

@@ -97,7 +97,6 @@ class RepositoryInspector {
                                 const objects::ReadPacer& pacer);
   // Whether it is deleted and borrows from a repository that has left the store.
   absl::StatusOr<bool> IsOrphaned(const RepositoryId& id);
-  absl::StatusOr<std::optional<Row>> NewestRow(absl::string_view key);
   absl::Status MaterializeIfDirty(RepositoryState* state, wal::Lsn at)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(state->latch());
   // Materializes the repository and calls `read` under its latch.
