@@ -230,10 +230,8 @@ absl::Status BucketRecords::Commit(absl::FunctionRef<absl::Status(wal::Lsn at, R
       }
     }
     REPOTXN_DCHECK(std::ranges::all_of(manifest.operations, wal::IsBucketOperation));
-    auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot.lsn();
     absl::Status status =
-        pipeline_->CommitOwn(manifest, std::move(commit), std::move(edit.reads_)).status;
+        pipeline_->CommitOwn(manifest, snapshot.lsn(), std::move(edit.reads_)).status;
     if (!absl::IsAborted(status) || attempt == kRecordAttemptsMax) return status;
     if (const auto conflict = locks::ConflictDetailOf(status))
       pipeline_->AwaitWinner(conflict->conflicting_lsn, {});

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
-#include <memory>
 #include <ranges>
 #include <set>
 #include <string>
@@ -338,9 +337,7 @@ class ExpungeRun {
 
   absl::Status CommitEmptyEntry() {
     const ScopedSnapshot snapshot(parts_.state->registry());
-    auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot.lsn();
-    return parts_.pipeline->CommitOwn(parts_.pipeline->NewOwnManifest(), std::move(commit)).status;
+    return parts_.pipeline->CommitOwn(parts_.pipeline->NewOwnManifest(), snapshot.lsn()).status;
   }
 
   absl::Status ListBackups() {

@@ -216,9 +216,7 @@ absl::Status WriteReachedNote(const StoreParts& parts, const std::vector<ObjectI
     manifest.operations.emplace_back(
         wal::DeleteKey{wal::kNameSpacePartition, NotePieceKey(named, piece++)});
   if (manifest.operations.empty()) return absl::OkStatus();
-  auto commit = std::make_unique<PendingCommit>();
-  commit->snapshot_lsn = snapshot.lsn();
-  return parts.pipeline->CommitOwn(manifest, std::move(commit)).status;
+  return parts.pipeline->CommitOwn(manifest, snapshot.lsn()).status;
 }
 
 }  // namespace repotxn::txn::expunge

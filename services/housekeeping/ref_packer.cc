@@ -31,9 +31,8 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   wal::RefsPacked packing;
   packing.id = repository->id();
-  auto commit = std::make_unique<PendingCommit>();
-  commit->snapshot_lsn = snapshot.lsn();
-  PendingCommit::Packing names;
+  std::vector<PendingCommit::Packing> packings(1);
+  PendingCommit::Packing& names = packings.front();
   names.id = repository->id();
   const std::shared_ptr<Partition> pin = pipeline_->partitions()->Pin(repository->partition());
   names.partition = pin.get();
@@ -54,9 +53,8 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   const int64_t count = static_cast<int64_t>(packing.refs.size());
   manifest.note.refs_packed.push_back(std::move(packing));
   manifest.operations = refs::DeriveRefOperations({}, manifest.note.refs_packed);
-  commit->packings.push_back(std::move(names));
 
-  CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
+  CommitResult result = pipeline_->CommitOwn(manifest, snapshot.lsn(), {}, std::move(packings));
   if (!result.committed()) return result.status;
   repository->NoteRefsPacked();
   ref_packings_.fetch_add(1, std::memory_order_relaxed);

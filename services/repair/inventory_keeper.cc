@@ -220,9 +220,7 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
     REPOTXN_RETURN_IF_ERROR(progress->before_loss());
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});
-  auto commit = std::make_unique<PendingCommit>();
-  commit->snapshot_lsn = snapshot->lsn();
-  return pipeline_->CommitOwn(manifest, std::move(commit)).status;
+  return pipeline_->CommitOwn(manifest, snapshot->lsn()).status;
 }
 
 absl::Status InventoryKeeper::AddPacks(const RepositoryState& state, wal::Lsn at,

@@ -342,9 +342,12 @@ wal::Manifest CommitPipeline::NewOwnManifest() {
   return manifest;
 }
 
-CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
-                                       std::unique_ptr<PendingCommit> commit,
-                                       locks::DeclaredReads reads) {
+CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest, wal::Lsn snapshot,
+                                       locks::DeclaredReads reads,
+                                       std::vector<PendingCommit::Packing> packings) {
+  const auto commit = std::make_unique<PendingCommit>();
+  commit->snapshot_lsn = snapshot;
+  commit->packings = std::move(packings);
   commit->is_of_store = true;
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {

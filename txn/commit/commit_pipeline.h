@@ -65,8 +65,9 @@ class CommitPipeline {
 
   // Entries of the store itself bypass admission. Their file contents must be inline.
   wal::Manifest NewOwnManifest();
-  CommitResult CommitOwn(const wal::Manifest& manifest, std::unique_ptr<PendingCommit> commit,
-                         locks::DeclaredReads reads = {});
+  CommitResult CommitOwn(const wal::Manifest& manifest, wal::Lsn snapshot,
+                         locks::DeclaredReads reads = {},
+                         std::vector<PendingCommit::Packing> packings = {});
 
   // Waits until the conflicting entry `lsn` is visible. An earlier retry would conflict again.
   void AwaitWinner(wal::Lsn lsn, const storage::WaitLimit& limit);

@@ -60,9 +60,7 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   manifest.operations.push_back(std::move(purge));
   LeftKeys keys{row.partition, KeyPrefixOfRepository(due.id)};
   REPOTXN_ASSIGN_OR_RETURN(const bool has_all_keys, AddDeletions(snapshot, &keys, &manifest));
-  auto commit = std::make_unique<PendingCommit>();
-  commit->snapshot_lsn = snapshot;
-  const CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
+  const CommitResult result = pipeline_->CommitOwn(manifest, snapshot);
   if (result.committed()) {
     if (!has_all_keys) NoteLeft(std::move(keys));
     const storage::MutexLock lock(&mutex_);
@@ -106,9 +104,7 @@ absl::StatusOr<bool> Purger::DeleteLeftKeys() {
   const absl::StatusOr<bool> is_last = AddDeletions(snapshot.lsn(), &rest, &manifest);
   absl::Status status = is_last.status();
   if (status.ok() && !manifest.operations.empty()) {
-    auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot.lsn();
-    status = pipeline_->CommitOwn(manifest, std::move(commit)).status;
+    status = pipeline_->CommitOwn(manifest, snapshot.lsn()).status;
   }
   if (!status.ok() || !*is_last) NoteLeft(status.ok() ? std::move(rest) : std::move(keys));
   // The search may have found keys that were queued already.
@@ -161,9 +157,7 @@ absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool wai
     removal.facts.partition = row->partition;
     removal.facts.format = row->format;
     manifest.operations.push_back(std::move(removal));
-    auto commit = std::make_unique<PendingCommit>();
-    commit->snapshot_lsn = snapshot.lsn();
-    const absl::Status deleted = pipeline_->CommitOwn(manifest, std::move(commit)).status;
+    const absl::Status deleted = pipeline_->CommitOwn(manifest, snapshot.lsn()).status;
     if (absl::IsAborted(deleted)) return false;
     REPOTXN_RETURN_IF_ERROR(deleted);
   }
