@@ -1,8 +1,6 @@
 #include "objects/read/object_set.h"
 
-#include <algorithm>
 #include <string>
-#include <utility>
 
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"

@@ -2,18 +2,12 @@
 
 #include <algorithm>
 #include <memory>
-#include <set>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
-#include "absl/strings/str_cat.h"
 #include "objects/child/id_file.h"
-#include "objects/error_detail.h"
-#include "objects/format/pack_index.h"
-#include "objects/git_stream.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
-#include "objects/write/pack_indexer.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

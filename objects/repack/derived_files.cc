@@ -1,7 +1,6 @@
 #include "objects/repack/derived_files.h"
 
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <set>
 #include <utility>

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/pack_file.h"

@@ -10,7 +10,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
@@ -29,7 +28,6 @@
 #include "objects/repack/unused_copies.h"
 #include "objects/repack/whole_history.h"
 #include "storage/base/check.h"
-#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {

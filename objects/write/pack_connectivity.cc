@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include "absl/strings/match.h"
 #include "objects/format/raw_commit.h"
 #include "objects/format/reference_cursor.h"
 #include "objects/git_objects.h"

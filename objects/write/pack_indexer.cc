@@ -1,12 +1,10 @@
 #include "objects/write/pack_indexer.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/child/git_errors.h"
 #include "objects/error_detail.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <stop_token>
-#include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"

@@ -9,7 +9,6 @@
 #define REPOTXN_SERVICES_BACKUP_OWN_HISTORY_H_
 
 #include <optional>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/backup/backup_source.h"

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "services/backup_directory/directory_session.h"
 #include "services/backup_directory/frame_io.h"
 #include "services/cache/bundle_transfer.h"
 #include "storage/status_macros.h"

@@ -7,7 +7,6 @@
 #include "absl/strings/strip.h"
 #include "storage/log.h"
 #include "storage/os/host_paths.h"
-#include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"

@@ -20,7 +20,6 @@
 #include "txn/format/not_found.h"
 #include "txn/packs/pack_keeper.h"
 #include "txn/retention/pack_deletion.h"
-#include "txn/staging/visible_objects.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/recent_outcomes.h"

@@ -6,7 +6,6 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "objects/read/object_set.h"
 #include "services/backup_directory/directory_session.h"
 #include "services/expunge/expunge_run.h"
 #include "services/expunge/messages.h"

@@ -27,7 +27,6 @@
 #include "txn/format/layout.h"
 #include "txn/format/not_found.h"
 #include "txn/history/history_table.h"
-#include "txn/staging/live_objects.h"
 #include "txn/state/file_hold.h"
 
 namespace repotxn::txn {

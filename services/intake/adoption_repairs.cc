@@ -3,7 +3,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -11,7 +10,6 @@
 #include "absl/strings/str_split.h"
 #include "objects/child/git_errors.h"
 #include "objects/config/config_rules.h"
-#include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"

@@ -13,7 +13,6 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/child/git_errors.h"
-#include "objects/child/git_program.h"
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/error_detail.h"
@@ -36,7 +35,6 @@
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
-#include "txn/format/entry_effects.h"
 #include "txn/staging/file_rules.h"
 
 namespace repotxn::txn {

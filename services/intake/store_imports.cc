@@ -10,7 +10,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "objects/child/git_program.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
@@ -29,7 +28,6 @@
 #include "txn/apply/ref_storage_check.h"
 #include "txn/calls/moved_path.h"
 #include "txn/disk/leftovers.h"
-#include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
 #include "txn/staging/active_transaction.h"

@@ -15,9 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"
 #include "txn/format/not_found.h"
-#include "txn/staging/live_objects.h"
 #include "txn/state/file_hold.h"
-#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
 namespace {

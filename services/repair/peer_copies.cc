@@ -5,13 +5,10 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/git_path.h"
 #include "services/repair/repair_source.h"
 #include "services/scan/copy_stream.h"
 #include "storage/base/check.h"
-#include "storage/fs/file_digest.h"
 #include "storage/status_macros.h"
-#include "txn/state/inventory_check.h"
 #include "wal/format/byte_order.h"
 #include "wal/replicated/replica_rows.h"
 

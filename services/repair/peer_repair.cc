@@ -1,6 +1,5 @@
 #include "services/repair/peer_repair.h"
 
-#include <algorithm>
 #include <functional>
 #include <map>
 #include <set>
@@ -18,7 +17,6 @@
 #include "services/scan/disputes.h"
 #include "services/scan/ref_content.h"
 #include "storage/base/checksum.h"
-#include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/disk/leftovers.h"

@@ -13,7 +13,6 @@
 #include "objects/format/git_path.h"
 #include "services/replica/arriving_repository.h"
 #include "services/replica/uploaded_bundles.h"
-#include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/scrub_records.h"
 #include "services/scan/twin_packs.h"

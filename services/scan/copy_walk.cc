@@ -1,7 +1,6 @@
 #include "services/scan/copy_walk.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "absl/strings/match.h"

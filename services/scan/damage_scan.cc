@@ -6,11 +6,9 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "objects/config/config_rules.h"
 #include "objects/format/derived_path.h"
 #include "objects/format/git_path.h"
-#include "objects/git_child.h"
 #include "objects/read/object_lookup.h"
 #include "refs/loose_refs.h"
 #include "refs/packed_refs.h"

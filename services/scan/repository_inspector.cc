@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "objects/write/closure_check.h"
 #include "refs/ref_reader.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/alternates_file.h"
 #include "txn/apply/ref_storage_check.h"

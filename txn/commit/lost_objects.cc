@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <string>
-#include <vector>
 
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"

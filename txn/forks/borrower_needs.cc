@@ -15,7 +15,6 @@
 #include "storage/status_macros.h"
 #include "txn/forks/borrowers_objects.h"
 #include "txn/forks/copy_boundary.h"
-#include "txn/format/layout.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/visible_objects.h"
 

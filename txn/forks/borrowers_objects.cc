@@ -8,7 +8,6 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/link_graph.h"
-#include "txn/staging/live_objects.h"
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {

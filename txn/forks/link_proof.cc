@@ -18,7 +18,6 @@
 #include "txn/forks/borrowers_objects.h"
 #include "txn/forks/object_listing.h"
 #include "txn/staging/link_graph.h"
-#include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/visible_objects.h"

@@ -12,7 +12,6 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
-#include "txn/staging/live_objects.h"
 
 namespace repotxn::txn {
 

@@ -1,6 +1,5 @@
 #include "txn/format/catalogue.h"
 
-#include <algorithm>
 #include <map>
 
 #include "absl/strings/numbers.h"

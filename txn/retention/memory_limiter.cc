@@ -13,7 +13,6 @@
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
 #include "objects/format/input_errors.h"
-#include "storage/base/check.h"
 #include "storage/log.h"
 #include "txn/staging/long_step.h"
 

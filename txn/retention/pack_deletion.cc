@@ -1,6 +1,5 @@
 #include "txn/retention/pack_deletion.h"
 
-#include <algorithm>
 #include <map>
 #include <memory>
 #include <utility>
