@@ -26,14 +26,10 @@ constexpr size_t kDamageAnswerBytesMax = 32 << 10;
 
 DamageCollector::DamageCollector(txn::Store* store, wal::PeerLink* link)
     : store_(store), link_(link) {
-  link_->Serve(kDamageMethod,
-               [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                      const wal::ByteSink&) -> absl::StatusOr<std::string> {
-                 return Answer(request.header.empty() ? Depth::kKnown : Depth::kRead);
-               });
+  served_.AddPlain(kDamageMethod, [this](const std::string& header) {
+    return Answer(header.empty() ? Depth::kKnown : Depth::kRead);
+  });
 }
-
-DamageCollector::~DamageCollector() { link_->Serve(kDamageMethod, nullptr); }
 
 std::string DamageCollector::Answer(Depth depth) {
   txn::PeerDamage answer;

@@ -11,6 +11,7 @@
 #include "cluster/survey.h"
 #include "txn/store.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 
@@ -18,7 +19,6 @@ class DamageCollector {
  public:
   // Answers other nodes until it is destroyed.
   DamageCollector(txn::Store* store, wal::PeerLink* link);
-  ~DamageCollector();
 
   using Depth = DamageReports::Depth;
   // Asks the nodes in parallel. Those that do not answer, or have no scrubber, are left out.
@@ -30,6 +30,7 @@ class DamageCollector {
 
   txn::Store* const store_;
   wal::PeerLink* const link_;
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::cluster

@@ -44,11 +44,9 @@ EtcdBinding::EtcdBinding(storage::FileSystem* fs, EtcdSequencer* sequencer,
     : fs_(fs), sequencer_(sequencer), log_(log), link_(link), saved_(0) {
   // If this read fails, the id of the sequencer is only saved once more.
   saved_ = ReadEtcdBinding(*fs).value_or(0);
-  link_->Serve(kEtcdBindingMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                          const wal::ByteSink&) { return Answer(request.header); });
+  served_.AddPlain(kEtcdBindingMethod,
+                   [this](const std::string& header) { return Answer(header); });
 }
-
-EtcdBinding::~EtcdBinding() { link_->Serve(kEtcdBindingMethod, nullptr); }
 
 absl::Status EtcdBinding::Bind(uint64_t id) {
   REPOTXN_DCHECK(id != 0);

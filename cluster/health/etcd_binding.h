@@ -20,6 +20,7 @@
 #include "wal/peer_link.h"
 #include "wal/replicated/restore_plan.h"
 #include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 
@@ -36,9 +37,6 @@ class EtcdBinding {
   // the file says.
   EtcdBinding(storage::FileSystem* fs, EtcdSequencer* sequencer, wal::SequencedReplicator* log,
               wal::PeerLink* link);
-  ~EtcdBinding();
-  EtcdBinding(const EtcdBinding&) = delete;
-  EtcdBinding& operator=(const EtcdBinding&) = delete;
 
   // Binds a node that is not bound once it has read the record. Call it now and then.
   void BindIfUnbound() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -61,6 +59,7 @@ class EtcdBinding {
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::atomic<uint64_t> saved_;
   std::atomic<bool> has_warned_{false};
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::cluster

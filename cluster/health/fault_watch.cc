@@ -44,13 +44,9 @@ void SortByHealth(const NodeReports& reports, std::vector<wal::NodeName>* nodes)
 FaultWatch::FaultWatch(LocalCondition* local, const wal::SequencedReplicator* log,
                        wal::PeerLink* link, storage::Clock* clock, absl::Duration lease)
     : local_(local), log_(log), link_(link), clock_(clock), lease_(lease) {
-  link_->Serve(kConditionMethod,
-               [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-                 return absl::StatusOr<std::string>(EncodeNodeReport(local_->Report()));
-               });
+  served_.AddPlain(kConditionMethod,
+                   [this](const std::string&) { return EncodeNodeReport(local_->Report()); });
 }
-
-FaultWatch::~FaultWatch() { link_->Serve(kConditionMethod, nullptr); }
 
 absl::StatusOr<NodeReport> FaultWatch::ReportOf(const wal::NodeName& node, absl::Duration timeout) {
   if (node == log_->self()) return local_->Report();

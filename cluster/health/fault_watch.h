@@ -17,6 +17,7 @@
 #include "storage/clock.h"
 #include "wal/peer_link.h"
 #include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 
@@ -25,7 +26,6 @@ class FaultWatch {
   // Answers other nodes until it is destroyed.
   FaultWatch(LocalCondition* local, const wal::SequencedReplicator* log, wal::PeerLink* link,
              storage::Clock* clock, absl::Duration lease);
-  ~FaultWatch();
 
   // Call regularly. If this node owns the log and has a problem that lasts, returns the replicas
   // that would be better owners, the best first. Otherwise returns none.
@@ -66,6 +66,7 @@ class FaultWatch {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::optional<wal::ReplicaRecord> vacant_ ABSL_GUARDED_BY(mutex_);
   absl::Duration vacant_since_ ABSL_GUARDED_BY(mutex_);
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::cluster

@@ -92,13 +92,7 @@ NodeRecovery::NodeRecovery(txn::ReplicaEngine* replica, const MemberDirectory* m
     REPOTXN_RETURN_IF_ERROR(begun);
     return std::string();
   };
-  link_->Serve(kCopyMethod, repair);
-  link_->Serve(kCopyWithLossMethod, repair);
-}
-
-NodeRecovery::~NodeRecovery() {
-  link_->Serve(kCopyMethod, nullptr);
-  link_->Serve(kCopyWithLossMethod, nullptr);
+  served_.Add({kCopyMethod, kCopyWithLossMethod}, repair);
 }
 
 std::vector<wal::NodeName> NodeRecovery::Nodes() const {

@@ -26,6 +26,7 @@
 #include "wal/peer_link.h"
 #include "wal/replicated/replica_rows.h"
 #include "wal/replicated/restore_plan.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 
@@ -53,7 +54,6 @@ class NodeRecovery final : public Recovery {
   // Unless `binding` is null, Restore() also moves the nodes to another etcd.
   NodeRecovery(txn::ReplicaEngine* replica, const MemberDirectory* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
            std::function<void()> begin_again, EtcdBinding* binding);
-  ~NodeRecovery() override;
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
   // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
@@ -99,6 +99,7 @@ class NodeRecovery final : public Recovery {
   const std::function<void()> begin_again_;
   EtcdBinding* const binding_;
   txn::LogRestore restore_;
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::cluster

@@ -38,17 +38,9 @@ RepairSource::RepairSource(StoreRoot* root, RepositoryInspector* inspector, Repl
       inspector_(inspector),
       publisher_(inspector->state()->publisher()),
       replica_(replica),
-      link_(link) {
-  for (const absl::string_view method : kScrubMethods) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                const wal::ByteSink& reply) { return Answer(request, reply); });
-  }
-}
-
-RepairSource::~RepairSource() {
-  for (const absl::string_view method : kScrubMethods) {
-    link_->Serve(method, nullptr);
-  }
+      served_(link) {
+  served_.Add(kScrubMethods, [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                                    const wal::ByteSink& reply) { return Answer(request, reply); });
 }
 
 absl::StatusOr<std::string> RepairSource::Answer(const wal::PeerRequest& request,

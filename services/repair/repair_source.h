@@ -13,6 +13,7 @@
 #include "txn/state/publisher.h"
 #include "txn/state/store_root.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -26,9 +27,6 @@ class RepairSource {
  public:
   RepairSource(StoreRoot* root, RepositoryInspector* inspector, ReplicaEngine* replica,
                wal::PeerLink* link);
-  RepairSource(const RepairSource&) = delete;
-  RepairSource& operator=(const RepairSource&) = delete;
-  ~RepairSource();
 
   // What this node answers when it is asked for a digest. Errors: those of the file system.
   absl::StatusOr<std::string> QuickDigest(const RepositoryId& id);
@@ -48,7 +46,7 @@ class RepairSource {
   RepositoryInspector* const inspector_;
   Publisher* const publisher_;
   ReplicaEngine* const replica_;
-  wal::PeerLink* const link_;
+  wal::ServedMethods served_;
 };
 
 }  // namespace repotxn::txn

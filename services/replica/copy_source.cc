@@ -3,6 +3,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -113,15 +114,8 @@ absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLeve
 
 CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
                        ReplicaEngine* replica, wal::PeerLink* link)
-    : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
-  for (const absl::string_view method : kCopyMethods) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource& body,
-                                const wal::ByteSink& reply) { return Answer(request, body, reply); });
-  }
-}
-
-CopySource::~CopySource() {
-  for (const absl::string_view method : kCopyMethods) link_->Serve(method, nullptr);
+    : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), served_(link) {
+  served_.Add(kCopyMethods, std::bind_front(&CopySource::Answer, this));
 }
 
 absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request, const wal::ByteSource& body,

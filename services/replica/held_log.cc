@@ -27,7 +27,7 @@ std::string CopyHoldOf(const wal::NodeName& node) {
 
 LogHolder::LogHolder(StoreRoot* root, ConsumerTable* positions, Checkpointer* checkpointer,
                      wal::SequencedReplicator* log, wal::PeerLink* link)
-    : root_(root), positions_(positions), checkpointer_(checkpointer), log_(log), link_(link) {
+    : root_(root), positions_(positions), checkpointer_(checkpointer), log_(log), served_(link) {
   const auto answer = [this](const wal::PeerRequest& request, const wal::ByteSource&,
                              const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
     REPOTXN_RETURN_IF_ERROR(request.method == kHoldLogMethod ? Hold(request)
@@ -36,15 +36,7 @@ LogHolder::LogHolder(StoreRoot* root, ConsumerTable* positions, Checkpointer* ch
                                 : Release(CopyHoldOf(request.from)));
     return std::string();
   };
-  for (const absl::string_view method : {kHoldLogMethod, kHeldEntriesMethod, kReleaseLogMethod}) {
-    link_->Serve(method, answer);
-  }
-}
-
-LogHolder::~LogHolder() {
-  for (const absl::string_view method : {kHoldLogMethod, kHeldEntriesMethod, kReleaseLogMethod}) {
-    link_->Serve(method, nullptr);
-  }
+  served_.Add({kHoldLogMethod, kHeldEntriesMethod, kReleaseLogMethod}, answer);
 }
 
 absl::Status LogHolder::Hold(const wal::PeerRequest& request) {

@@ -24,6 +24,7 @@
 #include "wal/peer_link.h"
 #include "wal/replicated/sequenced_replicator.h"
 #include "wal/sequencer.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -32,9 +33,6 @@ class LogHolder {
  public:
   LogHolder(StoreRoot* root, ConsumerTable* positions, Checkpointer* checkpointer,
             wal::SequencedReplicator* log, wal::PeerLink* link);
-  ~LogHolder();
-  LogHolder(const LogHolder&) = delete;
-  LogHolder& operator=(const LogHolder&) = delete;
 
   // Ends the holds of silent nodes, and all of them on a full disk. Call it now and then.
   absl::Status EndStaleHolds() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -50,9 +48,9 @@ class LogHolder {
   ConsumerTable* const positions_;
   Checkpointer* const checkpointer_;
   wal::SequencedReplicator* const log_;
-  wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::map<std::string, absl::Duration> heard_at_ ABSL_GUARDED_BY(mutex_);
+  wal::ServedMethods served_;
 };
 
 // Removes the holds that an earlier process has left. Errors: those of the metadata store.

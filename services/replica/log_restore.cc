@@ -41,20 +41,15 @@ absl::StatusOr<std::vector<wal::NodeName>> DecodeNodes(const std::string& text) 
 }  // namespace
 
 LogRestore::LogRestore(ReplicaEngine* replica, wal::PeerLink* link) : replica_(replica), link_(link) {
-  const auto serve = [this](absl::string_view method, auto answer) {
-    link_->Serve(method, [answer](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
-      return absl::StatusOr<std::string>(answer(request.header));
-    });
-  };
-  serve(kLogViewMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->View()); });
-  serve(kLogHoldMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->Hold()); });
-  serve(kLogHistoryMethod, [this](const std::string&) { return replica_->log()->history().Encode(); });
-  serve(kChainMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
+  served_.AddPlain(kLogViewMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->View()); });
+  served_.AddPlain(kLogHoldMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->Hold()); });
+  served_.AddPlain(kLogHistoryMethod, [this](const std::string&) { return replica_->log()->history().Encode(); });
+  served_.AddPlain(kChainMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
     if (header.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ChainChecksum chain, replica_->log()->ChainAt(wal::Lsn(wal::Load64(header, 0))));
     return std::string(chain.view().data(), chain.view().size());
   });
-  serve(kRestoreMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
+  served_.AddPlain(kRestoreMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::NodeName> nodes, DecodeNodes(header));
     REPOTXN_ASSIGN_OR_RETURN(const RestoredLog restored, RunHere(nodes));
     std::string reply;
@@ -63,10 +58,6 @@ LogRestore::LogRestore(ReplicaEngine* replica, wal::PeerLink* link) : replica_(r
     reply.push_back(restored.owner.IsNone() ? 0 : 1);
     return reply;
   });
-}
-
-LogRestore::~LogRestore() {
-  for (const std::string& method : Methods()) link_->Serve(method, nullptr);
 }
 
 std::set<std::string> LogRestore::Methods() {

@@ -38,6 +38,7 @@
 #include "wal/peer_link.h"
 #include "wal/replicated/log_comparison.h"
 #include "wal/replicated/restore_plan.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -48,7 +49,6 @@ class LogRestore {
  public:
   // Answers other nodes from now on.
   LogRestore(ReplicaEngine* replica, wal::PeerLink* link);
-  ~LogRestore();
   // Those that it answers.
   static std::set<std::string> Methods();
 
@@ -92,6 +92,7 @@ class LogRestore {
 
   ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::txn

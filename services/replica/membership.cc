@@ -73,15 +73,10 @@ Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* p
       levels_(levels),
       link_(link),
       has_payload_above_(checkpointer->AppliedPosition().lsn) {  // recovery has brought the rest
-  link_->Serve(kCatchUpMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
-    return Answer(request);
-  });
+  served_.AddPlain(kCatchUpMethod, [this](const std::string& header) { return Answer(header); });
 }
 
-Membership::~Membership() { link_->Serve(kCatchUpMethod, nullptr); }
-
-absl::StatusOr<std::string> Membership::Answer(const wal::PeerRequest& request) {
-  const absl::string_view bytes(request.header);
+absl::StatusOr<std::string> Membership::Answer(absl::string_view bytes) {
   Needs needs;
   REPOTXN_ASSIGN_OR_RETURN(needs.head, wal::DecodeReplicaPosition(bytes.substr(0, bytes.size() / 2)));
   REPOTXN_ASSIGN_OR_RETURN(needs.trim, wal::DecodeReplicaPosition(bytes.substr(bytes.size() / 2)));

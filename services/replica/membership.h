@@ -30,6 +30,7 @@
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
 #include "wal/replicated/replica_proposals.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -49,7 +50,6 @@ class Membership {
   // Answers other nodes that ask whether this one counts.
   Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
              ReplicaEngine* replica, LevelAgreement* levels, wal::PeerLink* link);
-  ~Membership();
 
   // Of the owner. OK: the replicas are those.
   //
@@ -80,7 +80,7 @@ class Membership {
   // Does nothing for up to `rows_ignored`.
   absl::Status ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next, uint64_t rows_ignored);
   absl::Status CheckHasState(const Needs& needs) const ABSL_LOCKS_EXCLUDED(payload_mutex_);
-  absl::StatusOr<std::string> Answer(const wal::PeerRequest& request);
+  absl::StatusOr<std::string> Answer(absl::string_view bytes);
   absl::Status Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout);
   // Whether `joins` and at least `wanted` of `replicas` count. `is_final`: the log stands still for it, so who did
   // not count before is not asked again. `absent`: those.
@@ -103,6 +103,7 @@ class Membership {
     wal::LogPosition through;
   };
   std::optional<Rows> brought_ ABSL_GUARDED_BY(payload_mutex_);
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::txn

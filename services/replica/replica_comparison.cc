@@ -62,17 +62,8 @@ std::vector<std::string> DigestsOfItem(const std::vector<std::vector<DigestedIte
 
 ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link)
     : root_(root), state_(state), replica_(replica), link_(link) {
-  for (const absl::string_view method : {kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod}) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink& reply) {
-      return Answer(request, reply);
-    });
-  }
-}
-
-ReplicaComparison::~ReplicaComparison() {
-  for (const absl::string_view method : {kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod}) {
-    link_->Serve(method, nullptr);
-  }
+  served_.Add({kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod},
+              [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink& reply) { return Answer(request, reply); });
 }
 
 // The side that is asked.

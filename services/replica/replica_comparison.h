@@ -30,6 +30,7 @@
 #include "wal/lsn.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -42,7 +43,6 @@ class ReplicaComparison {
  public:
   // Answers other nodes from now on.
   ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link);
-  ~ReplicaComparison();
 
   // kUnavailable: fewer than two nodes can be compared, or one went away meanwhile. Call again.
   absl::StatusOr<ComparedReplicas> Run(const std::vector<wal::NodeName>& nodes);
@@ -78,6 +78,7 @@ class ReplicaComparison {
   wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<wal::NodeName, Snapshot> snapshots_ ABSL_GUARDED_BY(mutex_);  // by who asked
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::txn

@@ -52,6 +52,7 @@
 #include "wal/format/entry_codec.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -67,7 +68,6 @@ class CopySource {
  public:
   CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer, ReplicaEngine* replica,
              wal::PeerLink* link);
-  ~CopySource();
   // Lets copies go of which nothing was heard for so long. Now and then.
   void EndSilent() ABSL_LOCKS_EXCLUDED(mutex_);
   // Copies that other nodes have begun of this one.
@@ -98,10 +98,10 @@ class CopySource {
   CopyViews* const views_;
   Checkpointer* const checkpointer_;
   ReplicaEngine* const replica_;
-  wal::PeerLink* const link_;
   std::atomic<int64_t> begun_{0};
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<wal::NodeName, Copy> copies_ ABSL_GUARDED_BY(mutex_);
+  wal::ServedMethods served_;
 };
 
 struct CopiedStore {

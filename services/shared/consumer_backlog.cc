@@ -178,28 +178,23 @@ SharedRows CollectSharedRows(const Replication& replication,
 
 BacklogSource::BacklogSource(SharedTable* table, wal::SequencedReplicator* log,
                              wal::PayloadStore* payloads, wal::PeerLink* link)
-    : log_(log), payloads_(payloads), link_(link) {
-  link_->Serve(kSharedRowsMethod,
-               [table](const wal::PeerRequest&, const wal::ByteSource&,
-                       const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-                 std::string out;
-                 for (const auto& [key, row] : table->Rows()) {
-                   AppendCopiedRow(key, EncodeSharedRow(row), &out);
-                 }
-                 if (!out.empty()) REPOTXN_RETURN_IF_ERROR(reply(out));
-                 return std::string();
-               });
-  link_->Serve(kBacklogMethod,
-               [this](const wal::PeerRequest& request, const wal::ByteSource&,
+    : log_(log), payloads_(payloads), served_(link) {
+  served_.Add({kSharedRowsMethod},
+              [table](const wal::PeerRequest&, const wal::ByteSource&,
                       const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-                 REPOTXN_RETURN_IF_ERROR(SendEntries(request.header, reply));
-                 return std::string();
-               });
-}
-
-BacklogSource::~BacklogSource() {
-  link_->Serve(kSharedRowsMethod, nullptr);
-  link_->Serve(kBacklogMethod, nullptr);
+                std::string out;
+                for (const auto& [key, row] : table->Rows()) {
+                  AppendCopiedRow(key, EncodeSharedRow(row), &out);
+                }
+                if (!out.empty()) REPOTXN_RETURN_IF_ERROR(reply(out));
+                return std::string();
+              });
+  served_.Add({kBacklogMethod},
+              [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                     const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+                REPOTXN_RETURN_IF_ERROR(SendEntries(request.header, reply));
+                return std::string();
+              });
 }
 
 absl::Status BacklogSource::SendEntries(absl::string_view request, const wal::ByteSink& reply) {

@@ -21,6 +21,7 @@
 #include "txn/store.h"
 #include "wal/log/payload_store.h"
 #include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -29,16 +30,13 @@ class BacklogSource {
  public:
   BacklogSource(SharedTable* table, wal::SequencedReplicator* log, wal::PayloadStore* payloads,
                 wal::PeerLink* link);
-  ~BacklogSource();
-  BacklogSource(const BacklogSource&) = delete;
-  BacklogSource& operator=(const BacklogSource&) = delete;
 
  private:
   absl::Status SendEntries(absl::string_view request, const wal::ByteSink& reply);
 
   wal::SequencedReplicator* const log_;
   wal::PayloadStore* const payloads_;
-  wal::PeerLink* const link_;
+  wal::ServedMethods served_;
 };
 
 struct ConsumerBacklog {

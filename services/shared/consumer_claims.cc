@@ -32,13 +32,8 @@ ConsumerClaims::ConsumerClaims(SharedState* shared, CommittedState* state, stora
       clock_(clock),
       link_(replication.link),
       self_(replication.self) {
-  link_->Serve(kIsReadingMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                        const wal::ByteSink&) {
-    return absl::StatusOr<std::string>(Answer(request.header));
-  });
+  served_.AddPlain(kIsReadingMethod, [this](const std::string& key) { return Answer(key); });
 }
-
-ConsumerClaims::~ConsumerClaims() { link_->Serve(kIsReadingMethod, nullptr); }
 
 std::string ConsumerClaims::Answer(const std::string& key) {
   Candidacy candidacy;

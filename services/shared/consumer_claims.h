@@ -20,6 +20,7 @@
 #include "services/shared/shared_state.h"
 #include "storage/base/sync.h"
 #include "txn/state/store_root.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -28,9 +29,6 @@ class ConsumerClaims {
   // Answers other nodes until it is destroyed.
   ConsumerClaims(SharedState* shared, CommittedState* state, storage::Clock* clock,
                  const Replication& replication);
-  ~ConsumerClaims();
-  ConsumerClaims(const ConsumerClaims&) = delete;
-  ConsumerClaims& operator=(const ConsumerClaims&) = delete;
 
   absl::Status Claim(absl::string_view name, absl::Duration lease) ABSL_LOCKS_EXCLUDED(mutex_);
   void Release(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -62,6 +60,7 @@ class ConsumerClaims {
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::map<std::string, Candidacy> candidacies_ ABSL_GUARDED_BY(mutex_);  // By the row's key.
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::txn

@@ -19,6 +19,18 @@ absl::Status StartingOrStoppingError() {
 
 bool IsStartingOrStopping(const absl::Status& status) { return status.GetPayload(kStartingOrStoppingMark).has_value(); }
 
+ServedMethods::~ServedMethods() {
+  for (const std::string& method : methods_) link_->Serve(method, nullptr);
+}
+
+void ServedMethods::Add(absl::Span<const absl::string_view> methods, const PeerLink::Handler& handler) {
+  for (const absl::string_view method : methods) link_->Serve(methods_.emplace_back(method), handler);
+}
+
+void ServedMethods::AddPlain(absl::string_view method, std::function<absl::StatusOr<std::string>(const std::string&)> answer) {
+  Add({method}, [answer](const PeerRequest& request, const ByteSource&, const ByteSink&) { return answer(request.header); });
+}
+
 void PeerHandlers::Set(absl::string_view method, PeerLink::Handler handler) {
   std::shared_ptr<Served> next;
   if (handler) next = std::make_shared<Served>(std::move(handler));

@@ -9,10 +9,12 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "storage/base/sync.h"
 #include "wal/peer_link.h"
 
@@ -26,6 +28,24 @@ bool IsStartingOrStopping(const absl::Status& status);
 inline constexpr absl::string_view kTooOldMark = "repotxn/too-old";
 // Whether a call has failed for one of these two reasons. The node runs then, so its data must not be given up.
 inline bool IsOfRunningNode(const absl::Status& status) { return IsStartingOrStopping(status) || status.GetPayload(kTooOldMark); }
+
+// Serves methods on `link`, which must outlive it, until it is destroyed. That waits for the calls under way, so declare it after
+// the members that the handlers use. Not thread-safe.
+class ServedMethods {
+ public:
+  explicit ServedMethods(PeerLink* link) : link_(link) {}
+  ServedMethods(const ServedMethods&) = delete;
+  ServedMethods& operator=(const ServedMethods&) = delete;
+  ~ServedMethods();
+
+  void Add(absl::Span<const absl::string_view> methods, const PeerLink::Handler& handler);
+  // For a method that uses neither stream, and needs only the header of the request.
+  void AddPlain(absl::string_view method, std::function<absl::StatusOr<std::string>(const std::string& header)> answer);
+
+ private:
+  PeerLink* const link_;
+  std::vector<std::string> methods_;
+};
 
 class PeerHandlers {
  public:
