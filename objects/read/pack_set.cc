@@ -43,6 +43,8 @@ absl::StatusOr<SharedPackSet> ListPackSet(storage::FileSystem& fs,
                                         &storage::DirectoryEntry::name);
     };
     if (index.kind != PathKind::kPackIndex || !has(PathKind::kPack)) continue;
+    // The stem of a file such as "..idx" is not a name.
+    if (!(objects / "pack").Child(index.pack).ok()) continue;
     set->packs.push_back(
         std::make_shared<const ListedPack>(objects, index.pack, has(PathKind::kCruftTimes)));
   }

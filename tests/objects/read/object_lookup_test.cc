@@ -195,6 +195,13 @@ TEST_F(ObjectLookupTest, DoesNotCallAbsentWhatAnUnreadableChainMayHold) {
   EXPECT_THAT(ObjectLookup::Open(&fs_, live_, {}), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
+TEST_F(ObjectLookupTest, IgnoresPacksWhoseStemIsNotAName) {
+  for (const char* stem : {"", ".", "..", "pack-1"}) WritePack(live_, stem, {"a"});
+
+  ASSERT_OK_AND_ASSIGN(const auto set, ListPackSet(fs_, live_));
+  EXPECT_THAT(set->Names(), ElementsAre("pack-1"));
+}
+
 TEST_F(ObjectLookupTest, ASetHasWhatIsPackedWhileItIsListed) {
   const ObjectId loose = WriteLoose(live_, ObjectType::kBlob, "l");
   const auto list_and_pack = [&](const StorePath& objects) {
