@@ -177,7 +177,9 @@ absl::Status Downloader::DoWithout(RepositoryState* state, const std::string& st
     return absl::OkStatus();
   storage::LogWarning(absl::StrCat("repository ", state->id().ToHex(),
                                    " goes on without a file: ", loss.message()));
-  return records_->files().Unmark(state->id(), stem);
+  const absl::Status unmarked = records_->files().Unmark(state->id(), stem);
+  records_->state().packs().Relist(state->id());
+  return unmarked;
 }
 
 absl::Status Downloader::Download(const RepositoryId& id, DownloadProgress* progress,

@@ -32,6 +32,25 @@ absl::StatusOr<std::vector<RepositoryId>> PoolsOnDisk(storage::FileSystem* fs,
   return pools;
 }
 
+// Whoever opens all packs by name would fail over one that was lost, until the next scrub. For such
+// work, one listing costs little.
+absl::Status RelistIfAnyIsLost(storage::FileSystem& fs, StorePacks& packs, const RepositoryId& id) {
+  // The caller meets the same error, unless it does not need the files.
+  const objects::SharedPackSet set = packs.Newest(id).value_or(nullptr);
+  if (set == nullptr || set->packs.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, set->objects / "pack"));
+  for (const auto& pack : set->packs) {
+    for (const objects::PathKind kind : {objects::PathKind::kPack, objects::PathKind::kPackIndex}) {
+      if (std::ranges::binary_search(entries, objects::PackFileName(pack->name, kind), {},
+                                     &storage::DirectoryEntry::name))
+        continue;
+      packs.Relist(id);
+      return absl::OkStatus();
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 // Questions take only this object's mutex for as long as no repository of the chain changes.
@@ -148,6 +167,7 @@ absl::StatusOr<objects::SharedPackSet> StorePacks::Newest(const RepositoryId& id
 }
 
 absl::StatusOr<std::vector<std::string>> StorePacks::NewestNames(const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(RelistIfAnyIsLost(*fs_, *this, id));
   REPOTXN_ASSIGN_OR_RETURN(const objects::SharedPackSet set, Newest(id));
   return set->Names();
 }
@@ -162,6 +182,7 @@ absl::StatusOr<objects::SharedPackSet> StorePacks::Readable(const RepositoryId& 
 
 absl::StatusOr<std::vector<std::string>> StorePacks::NamesAt(const RepositoryId& id, wal::Lsn at,
                                                              RemovedPacks removed) {
+  REPOTXN_RETURN_IF_ERROR(RelistIfAnyIsLost(*fs_, *this, id));
   return WithListing(id, [&](RepositoryPacks& packs) { return packs.NamesAt(at, removed); });
 }
 
@@ -173,9 +194,11 @@ bool StorePacks::HadPackAt(const RepositoryId& id, absl::string_view name, wal::
 
 objects::PackLister StorePacks::Lister(wal::Lsn at,
                                        std::function<wal::Lsn(const RepositoryId&)> held_since) {
-  return [this, at, held_since = std::move(held_since)](const storage::StorePath& objects) {
+  return [this, at, held_since = std::move(held_since)](
+             const storage::StorePath& objects) -> absl::StatusOr<objects::SharedPackSet> {
     const RepositoryFile file = SplitRepositoryFile(objects);
     if (file.name != "objects") return objects::ListPackSet(*fs_, objects);
+    if (at == wal::Lsn::Max()) REPOTXN_RETURN_IF_ERROR(RelistIfAnyIsLost(*fs_, *this, file.id));
     return Readable(file.id, at, held_since ? held_since(file.id) : at);
   };
 }

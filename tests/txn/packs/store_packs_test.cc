@@ -144,6 +144,18 @@ TEST_F(StorePacksTest, APackCountsFromItsPublicationEvenIfAListingSeesItBefore) 
   EXPECT_THAT(packs_.NamesAt(id_, Lsn(5)), IsOkAndHolds(ElementsAre("pack-1")));
 }
 
+TEST_F(StorePacksTest, WorkOnAllPacksLeavesOutOneThatWasLost) {
+  for (const char* name : {"pack-1", "pack-2", "pack-3", "pack-4"}) Write(id_, name, {name});
+  ASSERT_EQ(Newest().size(), 4);
+  ASSERT_OK(fs_.Remove(layout::PackFile(id_, "pack-1", ".pack")));
+  EXPECT_THAT(packs_.NamesAt(id_, Lsn(1)), IsOkAndHolds(ElementsAre("pack-2", "pack-3", "pack-4")));
+  ASSERT_OK(fs_.Remove(layout::PackFile(id_, "pack-2", ".idx")));
+  EXPECT_THAT(packs_.NewestNames(id_), IsOkAndHolds(ElementsAre("pack-3", "pack-4")));
+  ASSERT_OK(fs_.Remove(layout::PackFile(id_, "pack-3", ".idx")));
+  EXPECT_THAT(packs_.Lister()(layout::RepositoryDirectory(id_) / "objects").value()->Names(),
+              ElementsAre("pack-4"));
+}
+
 // Hard cases A4 and A5.
 TEST_F(StorePacksTest, ARemovedPackAnswersOnlyOlderSnapshotsUntilItIsAddedAgain) {
   Write(id_, "pack-1", {"a"});
