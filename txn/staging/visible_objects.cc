@@ -1,6 +1,7 @@
 #include "txn/staging/visible_objects.h"
 
 #include <functional>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -229,7 +230,9 @@ Lookup LookupOver(CommittedState& committed, const std::vector<storage::StorePat
                   ObjectFormat format, const objects::PackLister& list_packs, Lookup behind) {
   Lookup lookup = behind != nullptr ? std::move(behind)
                                     : objects::ObjectLookup::WithPending(nullptr, nullptr, format);
-  for (const storage::StorePath& directory : directories) {
+  // Each directory takes its set at its first question. Objects move from a member to its pool, so
+  // the member has to be asked first.
+  for (const storage::StorePath& directory : directories | std::views::reverse) {
     // Nothing would close the packs of a temporary directory among those of the store.
     const bool is_live = !SplitRepositoryFile(directory).name.empty();
     lookup = objects::ObjectLookup::WithQuarantine(
