@@ -1,5 +1,6 @@
 #include "txn/retention/pack_deletion.h"
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <utility>
@@ -67,12 +68,20 @@ absl::Status DeletePacks(CommittedState& committed, EntryApplier& applier, const
 absl::Status DeleteRemovedPacks(CommittedState& committed, EntryApplier& applier) {
   if (applier.materializer()->has_failed_sync())
     return absl::UnavailableError("sync of a materialized file failed");
+  if (committed.packs().removed_count() == 0) return absl::OkStatus();
   // A pack's row must be in the metadata store, so that it can be deleted there.
-  std::vector<PackRecord> packs = committed.packs().RemovedUpTo(applier.rows_lsn());
-  if (packs.empty()) return absl::OkStatus();
+  wal::Lsn up_to = applier.rows_lsn();
   // The registry is asked only once, because that visits every open transaction under the mutex
   // that Begin needs.
-  KeepUnheld(committed, HoldsByScope(committed.registry()->Holds()), &packs);
+  const auto holds = committed.registry()->Holds();
+  // Under a long hold on the whole store, each round would otherwise copy all that it keeps.
+  for (const HoldTerms& hold : holds) {
+    if (!hold.repository &&
+        (hold.strength == HoldStrength::kFiles || hold.strength == HoldStrength::kOnDisk))
+      up_to = std::min(up_to, hold.since);
+  }
+  std::vector<PackRecord> packs = committed.packs().RemovedUpTo(up_to);
+  KeepUnheld(committed, HoldsByScope(holds), &packs);
   std::map<RepositoryId, std::vector<PackRecord>> by_repository;
   for (PackRecord& pack : packs) by_repository[pack.id].push_back(std::move(pack));
   for (auto& [id, own] : by_repository) {
