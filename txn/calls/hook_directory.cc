@@ -8,11 +8,13 @@
 #include <set>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/pack_threads.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/write/quarantine.h"
+#include "refs/ref_backend.h"
 #include "refs/ref_copy.h"
 #include "refs/ref_reader.h"
 #include "storage/base/check.h"
@@ -148,8 +150,21 @@ class HookCopy final : public HookDirectory {
     return hold;
   }
 
+  absl::Status LoadImageIfDropped() {
+    if (copy_.image() != nullptr) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto image, refs::LoadRefImage(fs_, original_.path(), format_));
+    for (PrivateCopy* const each : {&original_, &copy_}) each->set_image(image);
+    return absl::OkStatus();
+  }
+
   // Changes the refs that others have changed, and leaves those that only this copy has written.
   absl::Status Follow(const AllRefs& newest, wal::Lsn lsn) {
+    // The repository has another image by now. Many copies may stay for an hour, and each would
+    // keep all refs in memory.
+    const absl::Cleanup drop_image = [this] {
+      for (PrivateCopy* const each : {&original_, &copy_}) each->set_image(nullptr);
+    };
+    REPOTXN_RETURN_IF_ERROR(LoadImageIfDropped());
     // The packs of the new values may still wait in memory, where Git cannot see them.
     REPOTXN_ASSIGN_OR_RETURN(newest_hold_, HoldSince(lsn, HoldStrength::kOnDisk));
     // A mirror would take the removal of a damaged ref for a deletion.
@@ -208,6 +223,7 @@ class HookCopy final : public HookDirectory {
   }
 
   absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
+    REPOTXN_RETURN_IF_ERROR(LoadImageIfDropped());
     REPOTXN_ASSIGN_OR_RETURN(CopyChanges changes, copy_.Compare());
     DirectoryDifference& difference = changes.paths;
     HookWrites writes;
@@ -266,9 +282,11 @@ class HookCopy final : public HookDirectory {
 
   absl::Status AddFile(const std::string& path, std::optional<FileValue> after,
                        HookWrites* writes) {
-    REPOTXN_ASSIGN_OR_RETURN(std::optional<FileValue> before, ReadBefore(path));
+    // An unreadable file must not fail the collection over a write that is dropped anyway.
+    absl::StatusOr<std::optional<FileValue>> before = ReadBefore(path);
     const auto read_old = [&]() -> absl::StatusOr<std::string> {
-      return before ? before->content : "";
+      REPOTXN_RETURN_IF_ERROR(before.status());
+      return *before ? (*before)->content : "";
     };
     const RepositoryFormats formats{format_, copy_.ref_format()};
     absl::Status allowed =
@@ -277,9 +295,10 @@ class HookCopy final : public HookDirectory {
     allowed.Update(CheckIsNotSharingMark(path));
     if (!allowed.ok()) {
       NoteDropped(path, allowed.message(), writes);
-    } else if (before != after) {
-      writes->files.push_back({path, std::move(before), std::move(after)});
+      return absl::OkStatus();
     }
+    REPOTXN_RETURN_IF_ERROR(before.status());
+    if (*before != after) writes->files.push_back({path, *std::move(before), std::move(after)});
     return absl::OkStatus();
   }
 

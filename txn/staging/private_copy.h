@@ -59,7 +59,8 @@ class PrivateCopy {
   absl::StatusOr<wal::Lsn> LinkNewest();
   // Adds the refs and files of `original`, and shares no inode with it.
   absl::Status CopyFrom(const PrivateCopy& original);
-  // The refs that the copy was filled with. An owner that writes others must pass their image.
+  // The refs that the copy was filled with. An owner that writes others must pass their image. It
+  // may drop the image while it compares nothing.
   const std::shared_ptr<const refs::RefImage>& image() const { return image_; }
   void set_image(std::shared_ptr<const refs::RefImage> image) { image_ = std::move(image); }
   // Ends the filling. kDataLoss if the copy's reftables are damaged.
