@@ -15,6 +15,7 @@
 #include "objects/git_stream.h"
 #include "objects/repack/rewrite_check.h"
 #include "objects/write/pack_indexer.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -34,7 +35,9 @@ void RemoveNewPackFiles(storage::FileSystem& fs, const StorePath& snapshot, cons
   for (const auto& entry : fs.List(directory).value_or(std::vector<storage::DirectoryEntry>())) {
     if (std::ranges::contains(before, entry.name, &storage::DirectoryEntry::name)) continue;
     const auto path = directory.Child(entry.name);
-    if (path.ok()) IgnoreBecause(fs.Remove(*path), "staging is wiped at open");
+    // Staging is wiped at open, so a file that stays goes then.
+    if (const absl::Status removed = path.ok() ? fs.Remove(*path) : path.status(); !removed.ok())
+      storage::LogWarning(absl::StrCat("cannot remove a file of a failed packing: ", removed.message()));
   }
 }
 

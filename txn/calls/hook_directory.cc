@@ -246,8 +246,8 @@ class HookCopy final : public HookDirectory {
       if (allowed.ok()) writes.made_directories.push_back(std::move(path));
     }
     writes.removed_directories = std::move(difference.removed_directories);
-    REPOTXN_ASSIGN_OR_RETURN(writes.objects, CollectObjects(id, std::move(difference.loose_objects),
-                                                            std::move(difference.packs)));
+    REPOTXN_ASSIGN_OR_RETURN(
+        writes.objects, CollectObjects(id, difference.loose_objects, std::move(difference.packs)));
 
     copy_.Accept(std::move(changes));
     overwritten_.clear();
@@ -354,9 +354,9 @@ class HookCopy final : public HookDirectory {
 
   // Packs the new and the pushed objects. Git runs in a directory of its own, since hooks may have
   // changed the copy's configuration or removed the pushed pack from it.
-  absl::StatusOr<std::shared_ptr<ObjectStaging>> CollectObjects(const TransactionId& id,
-                                                                std::vector<std::string> loose,
-                                                                std::vector<std::string> packs) {
+  absl::StatusOr<std::shared_ptr<ObjectStaging>> CollectObjects(
+      const TransactionId& id, const std::vector<std::string>& loose,
+      std::vector<std::string> packs) {
     const std::string pushed_pack = pushed_ != nullptr ? pushed_->pack_name() : "";
     std::erase(packs, pushed_pack);
     REPOTXN_ASSIGN_OR_RETURN(packs, PacksWithNewObjects(packs));

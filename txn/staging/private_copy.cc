@@ -21,7 +21,7 @@ constexpr absl::Duration kPackingTimeout = absl::Hours(1);
 
 // The output of `git pack-objects` for `ids`. It has an end only if Git has succeeded.
 absl::StatusOr<ByteSource> StartPacking(const objects::GitCommand& command,
-                                        std::shared_ptr<objects::IdFile> ids,
+                                        const std::shared_ptr<objects::IdFile>& ids,
                                         const storage::WaitLimit& limit) {
   REPOTXN_RETURN_IF_ERROR(ids->Finish());
   REPOTXN_ASSIGN_OR_RETURN(objects::InputSource lines, ids->Lines());

@@ -95,7 +95,7 @@ class StorePacksTest : public ::testing::Test {
     return packs_.OpenLookup(id_, ObjectFormat::kSha1).value();
   }
   // Runs `action` once, in the middle of the next listing.
-  void DuringListing(std::function<void()> action) {
+  void DuringListing(const std::function<void()>& action) {
     fs_.SetReadWatcher([this, action](FileOperation operation, const storage::StorePath& path) {
       if (operation == FileOperation::kList && path.Name() == "pack" && !has_interrupted_) {
         has_interrupted_ = true;
