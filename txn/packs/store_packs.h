@@ -48,8 +48,8 @@ class StorePacks {
   // What is known of the repository stays for as long as somebody has the result.
   std::shared_ptr<const RepositoryPacks> Pin(const RepositoryId& id);
 
-  // See RepositoryPacks. Each `at` is a snapshot in use. NewestNames(), NamesAt() and Lister()
-  // without arguments are for work on all packs, and first look whether one has lost its files.
+  // See RepositoryPacks. Each `at` is a snapshot in use. NewestNames(), NamesAt() and a Lister()
+  // of the newest packs also list the pack directory, and leave out a pack whose files are gone.
   absl::StatusOr<objects::SharedPackSet> Newest(const RepositoryId& id);
   absl::StatusOr<std::vector<std::string>> NewestNames(const RepositoryId& id);
   absl::StatusOr<objects::SharedPackSet> Readable(const RepositoryId& id, wal::Lsn at,

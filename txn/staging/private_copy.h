@@ -60,7 +60,7 @@ class PrivateCopy {
   // Adds the refs and files of `original`, and shares no inode with it.
   absl::Status CopyFrom(const PrivateCopy& original);
   // The refs that the copy was filled with. An owner that writes others must pass their image. It
-  // may drop the image while it compares nothing.
+  // may set null to save memory, and must restore the image before the next comparison.
   const std::shared_ptr<const refs::RefImage>& image() const { return image_; }
   void set_image(std::shared_ptr<const refs::RefImage> image) { image_ = std::move(image); }
   // Ends the filling. kDataLoss if the copy's reftables are damaged.

@@ -47,6 +47,8 @@ std::shared_ptr<objects::ObjectLookup> CommittedObjectsAtSnapshot(
     const ActiveTransaction& txn, const std::vector<RepositoryId>& chain, ObjectFormat format);
 
 // A lookup over just these object directories. Their alternates files are not followed.
+// They are searched in order. If `list_packs` gives the newest packs, a member must precede its
+// pool.
 std::shared_ptr<objects::ObjectLookup> LookupOver(
     CommittedState& committed, const std::vector<storage::StorePath>& directories,
     ObjectFormat format, const objects::PackLister& list_packs,
