@@ -22,6 +22,7 @@
 #include "storage/base/sync.h"
 #include "storage/os/address_probe.h"
 #include "storage/os/port_probe.h"
+#include "storage/random.h"
 #include "storage/status_macros.h"
 #include "wal/transfer/peer_handlers.h"
 
@@ -250,9 +251,12 @@ void RunVisiblyToTsan(const Work& work) {
 
 class Answering final : public pb::Peer::Service {
  public:
-  // `is_proved`: callers have certificates. `check_release` may refuse a caller that sends no protocol number.
-  Answering(NodeName name, bool is_proved, const Belonging* belonging, std::function<absl::Status(const NodeName&)> check_release)
-      : name_(std::move(name)), is_proved_(is_proved), belonging_(belonging), check_release_(std::move(check_release)) {}
+  // Sees each request before its handler does, and may refuse it.
+  using Admit = std::function<absl::Status(const NodeName& caller, const pb::CallHead&)>;
+
+  // `is_proved`: callers have certificates.
+  Answering(NodeName name, bool is_proved, const Belonging* belonging, Admit admit)
+      : name_(std::move(name)), is_proved_(is_proved), belonging_(belonging), admit_(std::move(admit)) {}
 
   wal::PeerHandlers& handlers() { return handlers_; }
 
@@ -290,7 +294,7 @@ class Answering final : public pb::Peer::Service {
       return absl::UnavailableError("the node's disk has been replaced");
     }
     belonging_->Hear(request.from, part->head());
-    if (part->head().protocol() == 0) REPOTXN_RETURN_IF_ERROR(check_release_(request.from));
+    REPOTXN_RETURN_IF_ERROR(admit_(request.from, part->head()));
     REPOTXN_RETURN_IF_ERROR(belonging_->CheckCaller(part->head()));
     request.method = std::move(*part->mutable_head()->mutable_method());
     request.header = std::move(*part->mutable_head()->mutable_header());
@@ -328,7 +332,7 @@ class Answering final : public pb::Peer::Service {
   const NodeName name_;
   const bool is_proved_;
   const Belonging* const belonging_;
-  const std::function<absl::Status(const NodeName&)> check_release_;
+  const Admit admit_;
   wal::PeerHandlers handlers_;
 };
 
@@ -341,9 +345,7 @@ class GrpcPeerLink::Impl {
         is_proved_(!options.certificates.is_empty()),
         timeouts_(options.lease),
         belonging_(options),
-        answering_(name_, is_proved_, &belonging_, [this](const NodeName& node) {
-          return releases_.Recheck(node, std::bind_front(&Impl::Ask, this, node, kRoundTripTimeout, storage::CancellationToken()));
-        }) {}
+        answering_(name_, is_proved_, &belonging_, std::bind_front(&Impl::Admit, this)) {}
 
   absl::Status Listen(const Options& options) {
     REPOTXN_RETURN_IF_ERROR(storage::CheckCanListen(options.listen_address));
@@ -443,6 +445,7 @@ class GrpcPeerLink::Impl {
     }
     head.set_from(name_.text());
     head.set_to(to.text());
+    head.set_incarnation(incarnation_);
     head.set_etcd_prefix(belonging_.etcd_prefix());
     belonging_.Describe(&head);
     Connection& connection = call->Prepare() ? node->bulk : node->usual;
@@ -503,6 +506,21 @@ class GrpcPeerLink::Impl {
     Connection usual, bulk;
   };
 
+  absl::Status Admit(const NodeName& caller, const pb::CallHead& head) {
+    RenewIfRestarted(caller, head.incarnation());
+    if (head.protocol() != 0) return absl::OkStatus();
+    return releases_.Recheck(caller, std::bind_front(&Impl::Ask, this, caller, kRoundTripTimeout, storage::CancellationToken()));
+  }
+
+  // Between two attempts to connect, gRPC fails every call with the last attempt's error, even though the node is back.
+  void RenewIfRestarted(const NodeName& name, uint64_t incarnation) ABSL_LOCKS_EXCLUDED(mutex_) {
+    const storage::MutexLock lock(&mutex_);
+    const auto known = nodes_.find(name.plain());
+    if (known != nodes_.end() && std::exchange(incarnations_[name], incarnation) != incarnation) {
+      known->second = Connect(known->first, known->second->address);
+    }
+  }
+
   // A window of a fixed size: one that grows with the line would have no bound.
   static std::map<std::string, int> StreamLimits() {
     return {{GRPC_ARG_HTTP2_BDP_PROBE, 0},
@@ -539,6 +557,7 @@ class GrpcPeerLink::Impl {
 
   const NodeName name_;
   const bool is_proved_;
+  const uint64_t incarnation_ = storage::NextUint64(*storage::SystemRandom());
   const Timeouts timeouts_;
   const Belonging belonging_;
   ServerCertificates server_certificates_;
@@ -551,6 +570,7 @@ class GrpcPeerLink::Impl {
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeName, std::shared_ptr<Node>> nodes_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<grpc::ChannelCredentials> credentials_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeName, uint64_t> incarnations_ ABSL_GUARDED_BY(mutex_);
   std::set<NodeName> unanswered_ ABSL_GUARDED_BY(mutex_);
   std::set<OutgoingCall*> calls_ ABSL_GUARDED_BY(mutex_);
 };

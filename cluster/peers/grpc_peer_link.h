@@ -14,7 +14,8 @@
 // under way, then it waits. What is above is refused, and the caller gets kUnavailable.
 //
 // Timeouts are stretched for the lease (cluster/base/timeouts.h). A connection that stays silent for a round trip is not used for new
-// calls, because after a partition TCP can take many seconds to recover.
+// calls, because after a partition TCP can take many seconds to recover. The first call from a node that has restarted renews the
+// connections to it, so that no later call fails because of its downtime.
 //
 // Thread-safe. Lifetime: must outlive the calls to others that are made with it.
 #ifndef REPOTXN_CLUSTER_GRPC_PEER_LINK_H_

@@ -185,6 +185,26 @@ TEST_F(GrpcPeerLinkTest, NodeThatMovedIsFoundAtItsNewAddress) {
               StatusIs(absl::StatusCode::kNotFound));
 }
 
+TEST_F(GrpcPeerLinkTest, RestartedNodeIsReachedAsSoonAsItHasCalled) {
+  const auto caller = Listen("a");
+  auto server = Listen("b");
+  GrpcPeerLink::Options options;
+  options.name = *NodeName::Parse("b");
+  options.listen_address = "127.0.0.1:" + std::to_string(server->port());
+  const auto greet = [&] { return caller->Call(options.name, kLinkHelloMethod, "", nullptr, nullptr, absl::Seconds(30)); };
+  ASSERT_OK(Ask(*caller, "b", *server));
+
+  for (int restart = 0; restart < 5; ++restart) {
+    server = nullptr;
+    // The first call finds the connection closed, and the second one fails to make another.
+    for (int call = 0; call < 2; ++call) ASSERT_THAT(greet(), StatusIs(absl::StatusCode::kUnavailable));
+    ASSERT_OK_AND_ASSIGN(server, GrpcPeerLink::Create(options));
+    ASSERT_OK(Ask(*server, "a", *caller));
+
+    EXPECT_THAT(greet(), IsOkAndHolds("b"));
+  }
+}
+
 TEST_F(GrpcPeerLinkTest, SilentNodeIsGivenUp) {
   // Outlives the handler, which may still be on its way when its call has been given up.
   Notification released;
