@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "storage/fs/forwarding_file_system.h"
 #include "storage/fs/private_modes.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
@@ -25,84 +26,16 @@ std::vector<StorePath> MovedParts() {
           layout::LostFound(),    layout::PendingDelete(), layout::CleanMarker()};
 }
 
-// Shows a directory as a root.
-class WorkFileSystem final : public storage::FileSystem {
- public:
-  WorkFileSystem(storage::FileSystem* base, StorePath root) : base_(base), root_(std::move(root)) {}
-
-  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenForRead(
-      const StorePath& path) override {
-    return base_->OpenForRead(In(path));
-  }
-  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenPastCache(
-      const StorePath& path) override {
-    return base_->OpenPastCache(In(path));
-  }
-  absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenForWrite(
-      const StorePath& path, storage::OpenMode mode, uint32_t permissions) override {
-    return base_->OpenForWrite(In(path), mode, permissions);
-  }
-  absl::StatusOr<storage::FileInfo> Stat(const StorePath& path) override {
-    return base_->Stat(In(path));
-  }
-  absl::StatusOr<std::vector<storage::DirectoryEntry>> List(const StorePath& path) override {
-    return base_->List(In(path));
-  }
-  absl::Status MakeDirectory(const StorePath& path, uint32_t permissions) override {
-    return base_->MakeDirectory(In(path), permissions);
-  }
-  absl::Status Remove(const StorePath& path) override { return base_->Remove(In(path)); }
-  absl::Status RemoveDirectory(const StorePath& path) override {
-    return base_->RemoveDirectory(In(path));
-  }
-  absl::Status Rename(const StorePath& from, const StorePath& to) override {
-    return base_->Rename(In(from), In(to));
-  }
-  absl::Status Link(const StorePath& from, const StorePath& to) override {
-    return base_->Link(In(from), In(to));
-  }
-  absl::Status Symlink(absl::string_view target, const StorePath& path) override {
-    return base_->Symlink(target, In(path));
-  }
-  absl::StatusOr<std::string> ReadLink(const StorePath& path) override {
-    return base_->ReadLink(In(path));
-  }
-  absl::Status SetModified(const StorePath& path, absl::Time time) override {
-    return base_->SetModified(In(path), time);
-  }
-  absl::Status SetPermissions(const StorePath& path, uint32_t permissions) override {
-    return base_->SetPermissions(In(path), permissions);
-  }
-  absl::Status SyncFile(const StorePath& path) override { return base_->SyncFile(In(path)); }
-  absl::Status SyncDirectory(const StorePath& path) override {
-    return base_->SyncDirectory(In(path));
-  }
-  absl::Status SyncAll() override { return base_->SyncAll(); }
-  absl::StatusOr<std::unique_ptr<storage::FileLock>> Lock(const StorePath& path,
-                                                          absl::string_view note) override {
-    return base_->Lock(In(path), note);
-  }
-  absl::StatusOr<int64_t> FreeBytes() override { return base_->FreeBytes(); }
-  absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
-    return base_->AbsolutePath(In(path));
-  }
-
- private:
-  // A path that gets too long becomes one whose parent does not exist, so that the call fails.
-  StorePath In(const StorePath& path) const {
-    if (path.IsRoot()) return root_;
-    absl::StatusOr<StorePath> below = root_.Child(path.text());
-    return below.ok() ? *std::move(below) : root_ / "STORE/path-too-long";
-  }
-
-  storage::FileSystem* const base_;
-  const StorePath root_;
-};
-
 }  // namespace
 
 std::unique_ptr<storage::FileSystem> FileSystemBelow(storage::FileSystem* fs, StorePath directory) {
-  return std::make_unique<WorkFileSystem>(fs, std::move(directory));
+  auto below = [root = std::move(directory)](const StorePath& path) {
+    if (path.IsRoot()) return root;
+    absl::StatusOr<StorePath> child = root.Child(path.text());
+    // A path that gets too long becomes one whose parent does not exist, so that the call fails.
+    return child.ok() ? *std::move(child) : root / "STORE/path-too-long";
+  };
+  return std::make_unique<storage::ForwardingFileSystem<decltype(below)>>(fs, below);
 }
 
 RestoreTarget::RestoreTarget(storage::FileSystem* fs)

@@ -10,7 +10,6 @@
 #include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/packs/marker_sync.h"
@@ -70,7 +69,7 @@ auto EvictableFileSystem::UseFile(const StorePath& path, Use use) -> decltype(us
   return MarkEvicted(absl::UnavailableError(absl::StrCat(path.text(), " is only in the bucket")));
 }
 
-absl::StatusOr<std::unique_ptr<storage::ReadableFile>> EvictableFileSystem::OpenForRead(
+EvictableFileSystem::Readable EvictableFileSystem::OpenForRead(
     const StorePath& path) {
   return UseFile(path, [&] { return disk_->OpenForRead(path); });
 }
@@ -107,7 +106,7 @@ absl::Status EvictableFileSystem::SetModified(const StorePath& path, absl::Time 
   return absl::IsNotFound(status) && PlaceOf(path) ? Stat(path).status() : status;
 }
 
-absl::StatusOr<std::vector<storage::DirectoryEntry>> EvictableFileSystem::ListDisk(
+EvictableFileSystem::Entries EvictableFileSystem::ListDisk(
     const RepositoryId& id, const StorePath& path) {
   while (true) {
     const uint64_t swaps = StripeOf(id).swaps.load();
@@ -116,7 +115,7 @@ absl::StatusOr<std::vector<storage::DirectoryEntry>> EvictableFileSystem::ListDi
   }
 }
 
-absl::StatusOr<std::vector<storage::DirectoryEntry>> EvictableFileSystem::List(
+EvictableFileSystem::Entries EvictableFileSystem::List(
     const StorePath& path) {
   const RepositoryFile directory = is_enabled() ? SplitRepositoryFile(path) : RepositoryFile();
   if (std::ranges::count(kBundleDirectories, directory.name) == 0) return disk_->List(path);

@@ -16,14 +16,12 @@
 #include <atomic>
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
-#include "storage/file_system.h"
+#include "storage/fs/forwarding_file_system.h"
 #include "txn/disk/leftovers.h"
 #include "txn/format/bundle.h"
 
@@ -42,14 +40,14 @@ using LocalBundles = std::map<std::string, LocalBundle>;  // By stem.
 absl::Status WriteMarker(storage::FileSystem& disk, const storage::StorePath& repository,
                          const Bundle& bundle);
 
-class EvictableFileSystem final : public storage::FileSystem {
+class EvictableFileSystem final : public storage::ForwardingFileSystem<> {
  public:
   using StorePath = storage::StorePath;
 
   // `leftovers` may be null, and must outlive the calls of Mark().
   explicit EvictableFileSystem(storage::FileSystem* disk, bool is_enabled = true,
                                Leftovers* leftovers = nullptr)
-      : disk_(disk), leftovers_(leftovers), is_enabled_(is_enabled) {}
+      : ForwardingFileSystem(disk), disk_(disk), leftovers_(leftovers), is_enabled_(is_enabled) {}
 
   // Until then it only forwards, which is right for a store that has never had a bucket.
   void Enable() { is_enabled_.store(true); }
@@ -73,63 +71,13 @@ class EvictableFileSystem final : public storage::FileSystem {
   // Durably removes a marker. The files that are not here are missing from then on.
   absl::Status Unmark(const RepositoryId& id, absl::string_view stem);
 
-  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenForRead(
-      const StorePath& path) override;
+  Readable OpenForRead(const StorePath& path) override;
   absl::StatusOr<storage::FileInfo> Stat(const StorePath& path) override;
-  absl::StatusOr<std::vector<storage::DirectoryEntry>> List(const StorePath& path) override;
+  Entries List(const StorePath& path) override;
   absl::Status Remove(const StorePath& path) override;
   absl::Status Rename(const StorePath& from, const StorePath& to) override;
   absl::Status Link(const StorePath& from, const StorePath& to) override;
   absl::Status SetModified(const StorePath& path, absl::Time time) override;
-
-  absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenPastCache(
-      const StorePath& path) override {
-    return disk_->OpenPastCache(path);
-  }
-  absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenForWrite(
-      const StorePath& path, storage::OpenMode mode, uint32_t permissions) override {
-    return disk_->OpenForWrite(path, mode, permissions);
-  }
-  absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenLog(const StorePath& path) override {
-    return disk_->OpenLog(path);
-  }
-  absl::Status MakeDirectory(const StorePath& path, uint32_t permissions) override {
-    return disk_->MakeDirectory(path, permissions);
-  }
-  absl::Status RemoveDirectory(const StorePath& path) override {
-    return disk_->RemoveDirectory(path);
-  }
-  absl::Status Symlink(absl::string_view target, const StorePath& path) override {
-    return disk_->Symlink(target, path);
-  }
-  absl::StatusOr<std::string> ReadLink(const StorePath& path) override {
-    return disk_->ReadLink(path);
-  }
-  absl::Status SetPermissions(const StorePath& path, uint32_t permissions) override {
-    return disk_->SetPermissions(path, permissions);
-  }
-  absl::Status SyncFile(const StorePath& path) override { return disk_->SyncFile(path); }
-  absl::Status SyncFiles(absl::Span<const StorePath> paths) override {
-    return disk_->SyncFiles(paths);
-  }
-  absl::Status SyncDirectory(const StorePath& path) override { return disk_->SyncDirectory(path); }
-  absl::Status SyncAll() override { return disk_->SyncAll(); }
-  absl::StatusOr<std::unique_ptr<storage::FileLock>> Lock(const StorePath& path,
-                                                          absl::string_view note) override {
-    return disk_->Lock(path, note);
-  }
-  absl::StatusOr<int64_t> FreeBytes() override { return disk_->FreeBytes(); }
-  absl::StatusOr<int64_t> FreeInodes() override { return disk_->FreeInodes(); }
-  absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override {
-    return disk_->AbsolutePath(path);
-  }
-  bool TryOverwrite(const StorePath& path, absl::string_view content,
-                    uint32_t permissions) override {
-    return disk_->TryOverwrite(path, content, permissions);
-  }
-  bool LooksUnchanged(const StorePath& path, const storage::FileInfo& seen) override {
-    return disk_->LooksUnchanged(path, seen);
-  }
 
  private:
   struct Place {
@@ -149,8 +97,7 @@ class EvictableFileSystem final : public storage::FileSystem {
   // Nothing unless the file can be part of a bundle.
   std::optional<Place> PlaceOf(const StorePath& path) const;
   // A listing that has a file or its marker, even if one replaces the other meanwhile.
-  absl::StatusOr<std::vector<storage::DirectoryEntry>> ListDisk(const RepositoryId& id,
-                                                                const StorePath& path);
+  Entries ListDisk(const RepositoryId& id, const StorePath& path);
   // Calls `use`, and turns its kNotFound into the error of an evicted file if `path` is one.
   template <typename Use>
   auto UseFile(const StorePath& path, Use use) -> decltype(use());

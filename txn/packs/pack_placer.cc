@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <tuple>
 #include <utility>
-#include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "storage/base/check.h"

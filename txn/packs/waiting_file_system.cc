@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
@@ -101,7 +100,7 @@ bool WaitingFileSystem::LooksUnchanged(const StorePath& path, const storage::Fil
                         : disk_->LooksUnchanged(path, seen);
 }
 
-absl::StatusOr<std::vector<storage::DirectoryEntry>> WaitingFileSystem::List(
+WaitingFileSystem::Entries WaitingFileSystem::List(
     const StorePath& path) {
   if (!absl::EndsWith(path.text(), "/objects/pack")) return disk_->List(path);
   // In this order, a pack that is written meanwhile is seen twice, instead of not at all.

@@ -15,27 +15,24 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
-#include "storage/file_system.h"
+#include "storage/fs/forwarding_file_system.h"
 #include "txn/packs/pack_keeper.h"
 
 namespace repotxn::txn {
 
-class WaitingFileSystem final : public storage::FileSystem {
+class WaitingFileSystem final : public storage::ForwardingFileSystem<> {
  public:
   using StorePath = storage::StorePath;
-  using Readable = absl::StatusOr<std::unique_ptr<storage::ReadableFile>>;
-  using Writable = absl::StatusOr<std::unique_ptr<storage::WritableFile>>;
 
-  WaitingFileSystem(storage::FileSystem* disk, PackKeeper* packs) : disk_(disk), packs_(packs) {}
+  WaitingFileSystem(storage::FileSystem* disk, PackKeeper* packs) : ForwardingFileSystem(disk), disk_(disk), packs_(packs) {}
 
   Readable OpenForRead(const StorePath& path) override;
   Readable OpenPastCache(const StorePath& path) override;
   absl::StatusOr<storage::FileInfo> Stat(const StorePath& path) override;
   bool LooksUnchanged(const StorePath& path, const storage::FileInfo& seen) override;
-  absl::StatusOr<std::vector<storage::DirectoryEntry>> List(const StorePath& path) override;
+  Entries List(const StorePath& path) override;
   absl::StatusOr<std::string> AbsolutePath(const StorePath& path) override;
 
   Writable OpenForWrite(const StorePath& path, storage::OpenMode mode,
@@ -50,25 +47,6 @@ class WaitingFileSystem final : public storage::FileSystem {
   absl::Status SyncFiles(absl::Span<const StorePath> paths) override;
   bool TryOverwrite(const StorePath& path, absl::string_view content,
                     uint32_t permissions) override;
-
-  Writable OpenLog(const StorePath& path) override { return disk_->OpenLog(path); }
-  absl::Status MakeDirectory(const StorePath& path, uint32_t permissions) override {
-    return disk_->MakeDirectory(path, permissions);
-  }
-  absl::Status Symlink(absl::string_view target, const StorePath& path) override {
-    return disk_->Symlink(target, path);
-  }
-  absl::StatusOr<std::string> ReadLink(const StorePath& path) override {
-    return disk_->ReadLink(path);
-  }
-  absl::Status SyncDirectory(const StorePath& path) override { return disk_->SyncDirectory(path); }
-  absl::Status SyncAll() override { return disk_->SyncAll(); }
-  absl::StatusOr<std::unique_ptr<storage::FileLock>> Lock(const StorePath& path,
-                                                          absl::string_view note) override {
-    return disk_->Lock(path, note);
-  }
-  absl::StatusOr<int64_t> FreeBytes() override { return disk_->FreeBytes(); }
-  absl::StatusOr<int64_t> FreeInodes() override { return disk_->FreeInodes(); }
 
  private:
   struct File {
