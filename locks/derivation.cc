@@ -165,7 +165,7 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   PassParents(id, path);
   if (path != "config" || facts_.alternates_of(id).empty()) return;
   // The settings of a member can forbid pruning. Any other pool reads those of each borrower.
-  for (const RepositoryId& pool : AlternatesChain(id, facts_, kWholeChain)) {
+  for (const RepositoryId& pool : *WalkChain(id, facts_.alternates_of)) {
     if (IsNetworkPool(pool, facts_.path_of(pool).value_or(""))) AnnounceUse(pool);
   }
 }
@@ -199,7 +199,7 @@ void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
   if (facts_.alternates_of(id).empty()) return ReadAlternates(id);
-  for (const RepositoryId& each : AlternatesChain(id, facts_, kWholeChain)) {
+  for (const RepositoryId& each : *WalkChain(id, facts_.alternates_of)) {
     ReadAlternates(each);
     if (each != id) AnnounceUse(each);
   }
@@ -411,22 +411,6 @@ std::vector<Lock> DeriveLocks(absl::Span<const wal::Operation> operations, const
 std::vector<Lock> DeriveLocks(const wal::Manifest& manifest, const DeclaredReads& reads,
                               const RepositoryFacts& facts) {
   return DeriveLocks(manifest.operations, manifest.note, manifest.request_id, reads, facts);
-}
-
-std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const RepositoryFacts& facts,
-                                          int depth_max) {
-  std::vector<RepositoryId> chain = {id};
-  size_t level_begin = 0;
-  for (int depth = 0; depth < depth_max && level_begin < chain.size(); ++depth) {
-    const size_t level_end = chain.size();
-    for (size_t i = level_begin; i < level_end; ++i) {
-      for (const RepositoryId& pool : facts.alternates_of(chain[i])) {
-        if (std::find(chain.begin(), chain.end(), pool) == chain.end()) chain.push_back(pool);
-      }
-    }
-    level_begin = level_end;
-  }
-  return chain;
 }
 
 std::string PathOfId(const RepositoryId& id) { return absl::StrCat("@id/", id.ToHex()); }

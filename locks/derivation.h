@@ -16,13 +16,14 @@
 #ifndef REPOTXN_LOCKS_DERIVATION_H_
 #define REPOTXN_LOCKS_DERIVATION_H_
 
+#include <algorithm>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "locks/footprint.h"
 #include "storage/id128.h"
@@ -79,12 +80,20 @@ std::vector<Lock> DeriveLocks(absl::Span<const wal::Operation> operations, const
 std::vector<Lock> DeriveLocks(const wal::Manifest& manifest, const DeclaredReads& reads,
                               const RepositoryFacts& facts);
 
-// Every repository on the alternates chain of `id`, itself first, each once, at most `depth_max` levels below it.
-inline constexpr int kAlternatesDepthMax = 4;
-// That limit binds only live repositories. The chain of a deleted one grows when its pools are linked further.
-inline constexpr int kWholeChain = std::numeric_limits<int>::max();
-std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const RepositoryFacts& facts,
-                                          int depth_max = kAlternatesDepthMax);
+// `id` and all that it borrows from, nearest first and each once. `pools_of` gives the direct alternates of one repository,
+// as a vector or a StatusOr of one, whose error ends the walk. The chain of a deleted repository has no limit on its depth.
+template <typename PoolsOf>
+absl::StatusOr<std::vector<RepositoryId>> WalkChain(const RepositoryId& id, const PoolsOf& pools_of) {
+  std::vector<RepositoryId> chain = {id};
+  for (size_t i = 0; i < chain.size(); ++i) {
+    const absl::StatusOr<std::vector<RepositoryId>> pools = pools_of(chain[i]);
+    if (!pools.ok()) return pools.status();
+    for (const RepositoryId& pool : *pools) {
+      if (!std::ranges::contains(chain, pool)) chain.push_back(pool);
+    }
+  }
+  return chain;
+}
 
 // A name that the creation of repository `id` writes. An id that is not found has no partition, so
 // its absence is declared as a read of this name. No repository path starts with "@id/".

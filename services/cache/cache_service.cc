@@ -240,12 +240,7 @@ CacheStatus CacheService::Status() {
 absl::StatusOr<std::vector<RepositoryId>> CacheService::ChainOf(const RepositoryPath& path) {
   CommittedState& state = records_.state();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, state.IdOf(path));
-  absl::Status failure;
-  std::vector<RepositoryId> chain =
-      state.ChainOf(id, ScopedSnapshot(state.registry()).lsn(), &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
-  REPOTXN_DCHECK(chain.front() == id);
-  return chain;
+  return state.ChainOf(id, ScopedSnapshot(state.registry()).lsn());
 }
 
 absl::StatusOr<bool> CacheService::IsCached(const RepositoryPath& path) {

@@ -288,9 +288,7 @@ absl::StatusOr<std::vector<NetworkMember>> ListForkNetwork(CommittedState& state
     stack.pop_back();
     REPOTXN_ASSIGN_OR_RETURN(const auto row, state.RowOf(next, snapshot.lsn()));
     if (!row) continue;
-    absl::Status failure;
-    std::vector<RepositoryId> neighbors = state.ChainOf(next, snapshot.lsn(), &failure);
-    REPOTXN_RETURN_IF_ERROR(failure);
+    REPOTXN_ASSIGN_OR_RETURN(auto neighbors, state.ChainOf(next, snapshot.lsn()));
     members.push_back({next, *row, neighbors});
     REPOTXN_ASSIGN_OR_RETURN(const auto links, state.LinksTo(next, snapshot.lsn()));
     for (const LinkRow& link : links) neighbors.push_back(link.member);

@@ -372,9 +372,8 @@ class StoreImports::Job {
     // While the snapshot is in use, the store remembers every later removal of objects.
     borrowed_at_ = snapshot_.emplace(owner_.state_->registry()).lsn();
     const StorePath objects = stored_objects_.directory() / "objects";
-    absl::Status status = storage::MakeDirectories(fs_, objects / "pack");
-    chain_ = owner_.state_->ChainOf(updated_, borrowed_at_, &status);
-    REPOTXN_RETURN_IF_ERROR(status);
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, objects / "pack"));
+    REPOTXN_ASSIGN_OR_RETURN(chain_, owner_.state_->ChainOf(updated_, borrowed_at_));
     for (const RepositoryId& id : chain_) {
       REPOTXN_RETURN_IF_ERROR(
           stored_objects_.LinkObjects(id, unpacked_.format(), borrowed_at_,

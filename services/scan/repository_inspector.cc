@@ -284,11 +284,10 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
       }));
   // Refs are written before a pack that waits in memory, so they can be ahead of one that is owed.
   if (applier_->deferred()->empty()) return damage;
-  absl::Status failure;
   const auto owes = [this](const RepositoryId& each) {
     return applier_->deferred()->Concerns(each);
   };
-  if (std::ranges::any_of(state_->ChainOf(id, wal::Lsn::Max(), &failure), owes)) {
+  if (std::ranges::any_of(state_->ChainOf(id, wal::Lsn::Max()).value_or(std::vector{id}), owes)) {
     std::erase_if(*damage,
                   [](const FileDamage& one) { return one.kind == DamageKind::kMissingObject; });
   }
@@ -336,7 +335,7 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
     settled = MaterializeIfDirty(state, snapshot->lsn());
     copied = copy.LinkPlainFiles(state->id());
   }
-  const std::vector<RepositoryId> chain = state_->ChainOf(state->id(), snapshot->lsn(), &copied);
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, state_->ChainOf(state->id(), snapshot->lsn()));
   std::vector<std::string> own_files;
   bool are_pools_intact = git->intact != nullptr && chain.size() > 1;
   for (const RepositoryId& id : chain) {
@@ -407,23 +406,21 @@ absl::Status RepositoryInspector::AwaitDirectoryWork(const objects::ReadPacer& p
 absl::Status RepositoryInspector::CheckNotRelinked(const RepositoryId& id, wal::Lsn at,
                                                    const objects::ReadPacer& pacer) {
   REPOTXN_RETURN_IF_ERROR(AwaitDirectoryWork(pacer));
-  absl::Status status;
-  for (const RepositoryId& one : state_->ChainOf(id, at, &status)) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, state_->ChainOf(id, at));
+  for (const RepositoryId& one : chain) {
     if (state_->rows()->ChangedSince(AlternatesKey(one), at) ||
         (state_->rows()->ChangedSince(RepositoryKey(one), at) &&
          absl::IsNotFound(RowOf(one).status()))) {
       return Relinked();
     }
   }
-  return status;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, RowOf(id));
   if (!row.is_removed()) return false;
-  absl::Status status;
-  const auto chain = state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn(), &status);
-  REPOTXN_RETURN_IF_ERROR(status);
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn()));
   const auto has_left = [&](const RepositoryId& one) {
     return absl::IsNotFound(RowOf(one).status());
   };

@@ -1,7 +1,6 @@
 #include "txn/apply/alternates_file.h"
 
 #include <algorithm>
-#include <string>
 
 #include "absl/strings/str_cat.h"
 #include "objects/read/alternates.h"
@@ -40,8 +39,9 @@ int AlternatesWriter::Repair(const RepositoryId& id) {
   if (!state_->inventories()->is_caught_up()) return 0;
   const ScopedSnapshot snapshot(state_->registry());
   int count = 0;
-  absl::Status status;
-  for (const RepositoryId& each : state_->ChainOf(id, snapshot.lsn(), &status)) {
+  const auto chain = state_->ChainOf(id, snapshot.lsn());
+  absl::Status status = chain.status();
+  for (const RepositoryId& each : chain.value_or(std::vector{id})) {
     const absl::StatusOr<bool> has_written = RepairAt(each, snapshot.lsn());
     status.Update(has_written.status());
     if (!has_written.value_or(false)) continue;

@@ -88,12 +88,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       rows_lsn_(applied.value()) {
   root->keeper()->set_surroundings({
       .make_directory = std::bind_front(&Materializer::EnsurePackDirectory, materializer_.get()),
-      .chain_of = [state](const RepositoryId& id) -> absl::StatusOr<std::vector<RepositoryId>> {
-        absl::Status failure;
-        std::vector<RepositoryId> chain = state->ChainOf(id, wal::Lsn::Max(), &failure);
-        REPOTXN_RETURN_IF_ERROR(failure);
-        return chain;
-      },
+      .chain_of = [state](const RepositoryId& id) { return state->ChainOf(id, wal::Lsn::Max()); },
       .on_written = std::bind_front(&StorePacks::Close, &state->packs()),
   });
 }

@@ -71,13 +71,13 @@ std::optional<LostRace> LostObjects::FindRemoval(const User& repository, const O
 std::optional<LostRace> LostObjects::FindUnlink(const User& repository, const ObjectId& oid) {
   constexpr const char* kAlternates = "objects/info/alternates";
   if (state_.unlinks() == 0) return std::nullopt;
-  absl::Status failure;
+  const auto committed = state_.ChainOf(repository.id, snapshot_);
+  if (!committed.ok()) return std::nullopt;
   // The transaction may have found the object before or after its own change of a link.
   std::set<RepositoryId> chain = repository.chain;
-  for (const RepositoryId& member : state_.ChainOf(repository.id, snapshot_, &failure))
-    chain.insert(member);
+  chain.insert(committed->begin(), committed->end());
   for (const RepositoryId& lender : repository.lenders) {
-    if (!failure.ok() || lender == repository.id || !Sees(lender, oid).value_or(false)) continue;
+    if (lender == repository.id || !Sees(lender, oid).value_or(false)) continue;
     locks::DeclaredReads links;
     for (const RepositoryId& member : chain) links.files.push_back({member, kAlternates});
     absl::Status changed = pipeline_.CheckReadsSince(links, snapshot_);

@@ -56,7 +56,7 @@ absl::Status DropObjectsOfBorrowers(ActiveTransaction& txn, const std::set<Repos
       std::erase_if(*pools, [&](const auto& pool) { return !borrowers.contains(pool); });
     return pools;
   };
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, WalkChain(user, among_borrowers));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, locks::WalkChain(user, among_borrowers));
   for (const RepositoryId& id : chain) {
     if (objects->empty()) break;
     // The user keeps these objects only while it borrows from `id`.

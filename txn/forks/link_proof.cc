@@ -97,7 +97,7 @@ class ChainListings {
 
   // `id` and all that it borrows from, nearest first.
   absl::StatusOr<std::vector<RepositoryId>> Chain(const RepositoryId& id, Moment moment) {
-    return WalkChain(id, [&](const RepositoryId& each) {
+    return locks::WalkChain(id, [&](const RepositoryId& each) {
       return moment == Moment::kAfter ? PeekPools(txn_, each)
                                       : txn_.committed().AlternatesOf(each, txn_.snapshot_lsn());
     });

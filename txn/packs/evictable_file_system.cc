@@ -69,8 +69,7 @@ auto EvictableFileSystem::UseFile(const StorePath& path, Use use) -> decltype(us
   return MarkEvicted(absl::UnavailableError(absl::StrCat(path.text(), " is only in the bucket")));
 }
 
-EvictableFileSystem::Readable EvictableFileSystem::OpenForRead(
-    const StorePath& path) {
+EvictableFileSystem::Readable EvictableFileSystem::OpenForRead(const StorePath& path) {
   return UseFile(path, [&] { return disk_->OpenForRead(path); });
 }
 
@@ -106,8 +105,8 @@ absl::Status EvictableFileSystem::SetModified(const StorePath& path, absl::Time 
   return absl::IsNotFound(status) && PlaceOf(path) ? Stat(path).status() : status;
 }
 
-EvictableFileSystem::Entries EvictableFileSystem::ListDisk(
-    const RepositoryId& id, const StorePath& path) {
+EvictableFileSystem::Entries EvictableFileSystem::ListDisk(const RepositoryId& id,
+                                                           const StorePath& path) {
   while (true) {
     const uint64_t swaps = StripeOf(id).swaps.load();
     auto entries = disk_->List(path);
@@ -115,8 +114,7 @@ EvictableFileSystem::Entries EvictableFileSystem::ListDisk(
   }
 }
 
-EvictableFileSystem::Entries EvictableFileSystem::List(
-    const StorePath& path) {
+EvictableFileSystem::Entries EvictableFileSystem::List(const StorePath& path) {
   const RepositoryFile directory = is_enabled() ? SplitRepositoryFile(path) : RepositoryFile();
   if (std::ranges::count(kBundleDirectories, directory.name) == 0) return disk_->List(path);
   REPOTXN_ASSIGN_OR_RETURN(std::vector<storage::DirectoryEntry> entries,

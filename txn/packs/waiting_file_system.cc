@@ -100,8 +100,7 @@ bool WaitingFileSystem::LooksUnchanged(const StorePath& path, const storage::Fil
                         : disk_->LooksUnchanged(path, seen);
 }
 
-WaitingFileSystem::Entries WaitingFileSystem::List(
-    const StorePath& path) {
+WaitingFileSystem::Entries WaitingFileSystem::List(const StorePath& path) {
   if (!absl::EndsWith(path.text(), "/objects/pack")) return disk_->List(path);
   // In this order, a pack that is written meanwhile is seen twice, instead of not at all.
   const PackKeeper::Packs packs = PacksBelow(path);

@@ -26,7 +26,8 @@ class WaitingFileSystem final : public storage::ForwardingFileSystem<> {
  public:
   using StorePath = storage::StorePath;
 
-  WaitingFileSystem(storage::FileSystem* disk, PackKeeper* packs) : ForwardingFileSystem(disk), disk_(disk), packs_(packs) {}
+  WaitingFileSystem(storage::FileSystem* disk, PackKeeper* packs)
+      : ForwardingFileSystem(disk), disk_(disk), packs_(packs) {}
 
   Readable OpenForRead(const StorePath& path) override;
   Readable OpenPastCache(const StorePath& path) override;

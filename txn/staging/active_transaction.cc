@@ -134,14 +134,6 @@ WriteSnapshot* ActiveTransaction::AddWriteSnapshot(std::unique_ptr<WriteDirector
   return write_snapshot_handles_.emplace_back(std::move(handle)).get();
 }
 
-absl::StatusOr<std::vector<RepositoryId>> ActiveTransaction::ChainAtSnapshot(
-    const RepositoryId& id) const {
-  absl::Status failure;
-  std::vector<RepositoryId> chain = committed().ChainOf(id, snapshot_lsn_, &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
-  return chain;
-}
-
 absl::Status ActiveTransaction::Validate() const {
   PendingCommit check;
   REPOTXN_RETURN_IF_ERROR(DeriveFootprint(&check));

@@ -251,7 +251,9 @@ class ActiveTransaction {
   absl::StatusOr<std::optional<RepositoryRow>> RowOf(const RepositoryId& id) const {
     return committed().RowOf(id, snapshot_lsn_);
   }
-  absl::StatusOr<std::vector<RepositoryId>> ChainAtSnapshot(const RepositoryId& id) const;
+  absl::StatusOr<std::vector<RepositoryId>> ChainAtSnapshot(const RepositoryId& id) const {
+    return committed().ChainOf(id, snapshot_lsn_);
+  }
 
   // kAborted with the conflict if something that it read or staged was written after its snapshot.
   absl::Status Validate() const;

@@ -30,9 +30,8 @@ wal::Lsn FirstLookAtObjects(const ActiveTransaction& txn) {
 
 // LinkGraph::Chain(), but it declares no reads, and ends at links that cannot be read.
 std::set<RepositoryId> StagedChainOf(const ActiveTransaction& txn, const RepositoryId& id) {
-  const auto chain = WalkChain(id, [&](const RepositoryId& each) {
-    return absl::StatusOr<std::vector<RepositoryId>>(
-        PeekPools(txn, each).value_or(std::vector<RepositoryId>()));
+  const auto chain = locks::WalkChain(id, [&](const RepositoryId& each) {
+    return PeekPools(txn, each).value_or(std::vector<RepositoryId>());
   });
   return {chain->begin(), chain->end()};
 }

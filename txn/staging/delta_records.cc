@@ -73,13 +73,12 @@ absl::StatusOr<std::vector<PackDeltas>> DeltasOfAll(CommittedState& committed,
 absl::StatusOr<std::vector<PackDeltas>> DeltasOfChain(CommittedState& committed,
                                                       const RepositoryId& id, wal::Lsn at) {
   std::vector<PackDeltas> packs;
-  absl::Status failure;
-  for (const RepositoryId& each : committed.ChainOf(id, at, &failure)) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, committed.ChainOf(id, at));
+  for (const RepositoryId& each : chain) {
     REPOTXN_ASSIGN_OR_RETURN(const auto live, committed.StateOf(each, at));
     REPOTXN_ASSIGN_OR_RETURN(const auto own, DeltasOfAll(committed, *live));
     packs.insert(packs.end(), own.begin(), own.end());
   }
-  REPOTXN_RETURN_IF_ERROR(failure);
   return packs;
 }
 

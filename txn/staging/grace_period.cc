@@ -48,9 +48,8 @@ bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) 
   };
   const auto alternates = committed.AlternatesOf(live, at);
   if (alternates.ok() && alternates->empty()) return has_cruft(live->id());
-  absl::Status failure;
-  return std::ranges::any_of(committed.ChainOf(live->id(), at, &failure), has_cruft) ||
-         !failure.ok();
+  const auto chain = committed.ChainOf(live->id(), at);
+  return !chain.ok() || std::ranges::any_of(*chain, has_cruft);
 }
 
 absl::Status RenewTipsOf(const ActiveTransaction& txn, StagedRepository* repository) {

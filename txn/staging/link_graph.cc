@@ -35,7 +35,7 @@ absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& i
 }
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& id) {
-  return WalkChain(id, [this](const RepositoryId& each) { return Pools(each); });
+  return locks::WalkChain(id, [this](const RepositoryId& each) { return Pools(each); });
 }
 
 absl::StatusOr<std::set<RepositoryId>> LinkGraph::Members(const RepositoryId& pool,

@@ -9,27 +9,12 @@
 #include <set>
 #include <vector>
 
-#include "absl/algorithm/container.h"
 #include "absl/status/statusor.h"
+#include "locks/derivation.h"
 #include "storage/id128.h"
-#include "storage/status_macros.h"
 #include "txn/staging/active_transaction.h"
 
 namespace repotxn::txn {
-
-// `id` and all that it borrows from, nearest first. `pools_of` gives the direct alternates of one
-// repository, as a StatusOr of a vector.
-template <typename PoolsOf>
-absl::StatusOr<std::vector<RepositoryId>> WalkChain(const RepositoryId& id, PoolsOf pools_of) {
-  std::vector<RepositoryId> chain = {id};
-  for (size_t i = 0; i < chain.size(); ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, pools_of(chain[i]));
-    for (const RepositoryId& pool : pools) {
-      if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
-    }
-  }
-  return chain;
-}
 
 // LinkGraph::Pools() without the declared read.
 absl::StatusOr<std::vector<RepositoryId>> PeekPools(const ActiveTransaction& txn,

@@ -142,15 +142,8 @@ absl::StatusOr<std::vector<RepositoryId>> CommittedState::AlternatesOf(Repositor
   return alternates;
 }
 
-std::vector<RepositoryId> CommittedState::ChainOf(const RepositoryId& id, wal::Lsn at,
-                                                  absl::Status* failure) {
-  locks::RepositoryFacts facts;
-  facts.alternates_of = [&](const RepositoryId& each) {
-    auto alternates = AlternatesOf(each, at);
-    failure->Update(alternates.status());
-    return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
-  };
-  return locks::AlternatesChain(id, facts, locks::kWholeChain);
+absl::StatusOr<std::vector<RepositoryId>> CommittedState::ChainOf(const RepositoryId& id, wal::Lsn at) {
+  return locks::WalkChain(id, [&](const RepositoryId& each) { return AlternatesOf(each, at); });
 }
 
 absl::StatusOr<std::vector<LinkRow>> CommittedState::LinksTo(const RepositoryId& pool,
@@ -185,13 +178,12 @@ absl::StatusOr<std::set<RepositoryId>> CommittedState::BorrowersOf(const Reposit
 
 bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
   if (packs_->removed_count() == 0) return false;
-  absl::Status failure;
-  const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
+  const auto chain = ChainOf(id, committed_lsn());
   // What cannot be read is looked at again at the commit.
-  if (!failure.ok()) return true;
+  if (!chain.ok()) return true;
   // A repository may have removed a pack because a pool had its objects, and lost them only later.
   wal::Lsn last_loss;
-  for (const RepositoryId& each : chain) {
+  for (const RepositoryId& each : *chain) {
     std::shared_ptr<RepositoryState> state = repositories_->Find(each);
     if (state == nullptr) {
       const auto row = RowOf(each, wal::Lsn::Max());
@@ -201,13 +193,11 @@ bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
     last_loss = std::max(last_loss, state->objects_removed());
   }
   return std::ranges::any_of(
-      chain, [&](const RepositoryId& each) { return packs_->HasRemovedUpTo(each, last_loss); });
+      *chain, [&](const RepositoryId& each) { return packs_->HasRemovedUpTo(each, last_loss); });
 }
 
 absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since) {
-  absl::Status failure;
-  const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
-  REPOTXN_RETURN_IF_ERROR(failure);
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(id, committed_lsn()));
   const auto has_lost = [&](const RepositoryId& each) {
     const auto state = repositories_->Find(each);
     return state != nullptr && state->objects_removed() > since;
@@ -385,10 +375,10 @@ absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids
     const wal::Lsn since = is_first ? request.since.value_or(newest->lsn()) : hold.lsn();
     const wal::Lsn at = is_first ? std::min(since, newest->lsn()) : newest->lsn();
     std::vector<RepositoryId> all = hold.repositories();
-    absl::Status failure;
-    for (const RepositoryId& id : ids)
-      std::ranges::copy(ChainOf(id, at, &failure), std::back_inserter(all));
-    REPOTXN_RETURN_IF_ERROR(failure);
+    for (const RepositoryId& id : ids) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto chain, ChainOf(id, at));
+      all.insert(all.end(), chain.begin(), chain.end());
+    }
     std::ranges::sort(all);
     all.erase(std::unique(all.begin(), all.end()), all.end());
     if (!is_first && all == hold.repositories()) return hold;

@@ -79,8 +79,8 @@ class CommittedState {
   absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const RepositoryId& id, wal::Lsn at);
   // The same, and usually reads no row if there are none.
   absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(RepositoryState* state, wal::Lsn at);
-  // The repository and all that it borrows from. A read error leaves some out and sets `*failure`.
-  std::vector<RepositoryId> ChainOf(const RepositoryId& id, wal::Lsn at, absl::Status* failure);
+  // The repository and all that it borrows from, nearest first.
+  absl::StatusOr<std::vector<RepositoryId>> ChainOf(const RepositoryId& id, wal::Lsn at);
   absl::StatusOr<std::vector<LinkRow>> LinksTo(const RepositoryId& pool, wal::Lsn at);
   // Direct and indirect borrowers, deleted ones included.
   absl::StatusOr<std::set<RepositoryId>> BorrowersOf(const RepositoryId& id, wal::Lsn at);
