@@ -96,12 +96,9 @@ absl::Status BucketRecords::VisitPages(
 
 absl::Status BucketRecords::VisitRepositories(
     absl::FunctionRef<absl::Status(const RepositoryId&)> visit) {
-  return VisitPages("r/", [&](const std::vector<Row>& rows) -> absl::Status {
-    for (const Row& row : rows) {
-      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(row.key.substr(2)));
-      REPOTXN_RETURN_IF_ERROR(visit(id));
-    }
-    return absl::OkStatus();
+  return state_->VisitRows("r/", std::nullopt, [&](const Row& row) {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(row.key.substr(2)));
+    return visit(id);
   });
 }
 

@@ -59,15 +59,10 @@ wal::RecoveryChecks LogChecks(storage::FileSystem* fs, storage::MetadataStore* m
 absl::Status LoadSetAside(CommittedState& committed, EntryApplier& applier, wal::Lsn applied,
                           std::set<RepositoryId>* set_aside) {
   std::vector<RepositoryEffects> all;
-  absl::Status damage;
-  REPOTXN_RETURN_IF_ERROR(committed.metadata()->Scan(kSetAsidePrefix, storage::PrefixEnd(kSetAsidePrefix),
-                                                     [&](absl::string_view key, absl::string_view value) {
-                                                       auto effects = DecodeSetAside(key, value);
-                                                       damage = effects.status();
-                                                       if (effects.ok()) all.push_back(*std::move(effects));
-                                                       return damage.ok();
-                                                     }));
-  REPOTXN_RETURN_IF_ERROR(damage);
+  REPOTXN_RETURN_IF_ERROR(committed.metadata()->VisitPrefix(kSetAsidePrefix, [&](auto key, auto value) {
+    REPOTXN_ASSIGN_OR_RETURN(all.emplace_back(), DecodeSetAside(key, value));
+    return absl::OkStatus();
+  }));
   for (const RepositoryEffects& effects : all) {
     set_aside->insert(effects.id);
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(effects.id, applied));

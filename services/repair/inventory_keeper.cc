@@ -21,7 +21,6 @@ namespace repotxn::txn {
 namespace {
 
 constexpr int kInventoryAttemptsMax = 50;
-constexpr int kInventoryRowsAtOnce = 1000;
 constexpr size_t kMissingInventoriesListedMax = 100;
 
 absl::StatusOr<InventoryItem> ReadItem(storage::FileSystem& fs, const storage::StorePath& path,
@@ -251,28 +250,19 @@ absl::StatusOr<std::vector<RepositoryId>> InventoryKeeper::FindMissing(bool look
   InventoryTable* const table = state_->inventories();
   if (!table->TakeMissing() && !had_missing && !looks_always) return std::vector<RepositoryId>();
   std::map<RepositoryId, Missing> found;
-  const auto look = [&]() -> absl::Status {
-    for (std::string after;;) {
-      REPOTXN_ASSIGN_OR_RETURN(
-          const std::vector<Row> rows,
-          state_->rows()->Scan("r/", after, ScopedSnapshot(state_->registry()).lsn(),
-                               kInventoryRowsAtOnce));
-      if (rows.empty()) return absl::OkStatus();
-      after = rows.back().key;
-      for (const Row& row : rows) {
-        REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(row.key.substr(2)));
-        REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row.value));
-        absl::Status stored = state_->metadata()->Get(InventoryKey(id)).status();
-        if (decoded.is_removed() || stored.ok()) continue;
-        if (!absl::IsNotFound(stored)) return stored;
-        // Only an open repository can have an inventory that is not stored.
-        const auto state = state_->FindState(id);
-        if (state != nullptr && state->SummaryOfInventory().value_or(std::nullopt)) continue;
-        found[id].path = decoded.path;
-      }
-    }
+  const auto look = [&](const Row& row) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(row.key.substr(2)));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row.value));
+    if (decoded.is_removed()) return absl::OkStatus();
+    absl::Status stored = state_->metadata()->Get(InventoryKey(id)).status();
+    if (!absl::IsNotFound(stored)) return stored;
+    // Only an open repository can have an inventory that is not stored.
+    const auto state = state_->FindState(id);
+    if (state == nullptr || !state->SummaryOfInventory().value_or(std::nullopt))
+      found[id].path = decoded.path;
+    return absl::OkStatus();
   };
-  if (absl::Status looked = look(); !looked.ok()) {
+  if (absl::Status looked = state_->VisitRows("r/", std::nullopt, look); !looked.ok()) {
     table->NoteMissing();
     return looked;
   }

@@ -17,18 +17,13 @@ absl::StatusOr<std::vector<Bundle>> ReadUploadedBundles(storage::MetadataStore& 
   REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(*row));
   REPOTXN_ASSIGN_OR_RETURN(const Attachment attachment, DecodeAttachment(versioned.second));
   if (attachment.state != Attachment::State::kAttached) return bundles;
-  std::vector<std::string> values;
-  const std::string prefix = RowOfBucketKey(UploadedKey(id, ""));
-  REPOTXN_RETURN_IF_ERROR(rows.Scan(prefix, storage::PrefixEnd(prefix),
-                                    [&values](absl::string_view, absl::string_view value) {
-                                      values.emplace_back(value);
-                                      return true;
-                                    }));
-  for (const std::string& value : values) {
+  const auto add = [&bundles](absl::string_view, absl::string_view value) {
     REPOTXN_ASSIGN_OR_RETURN(const auto record, SplitVersion(value));
     REPOTXN_ASSIGN_OR_RETURN(bundles.emplace_back(), DecodeBundle(record.second));
     bundles.back().modified = storage::Clock::System()->Now();
-  }
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(rows.VisitPrefix(RowOfBucketKey(UploadedKey(id, "")), add));
   return bundles;
 }
 

@@ -32,7 +32,6 @@ namespace repotxn::txn::backup {
 namespace {
 
 constexpr int64_t kRestoredRowBatchBytes = 4 << 20;
-constexpr int kInspectedRowsMax = 1000;
 // The packs of the archive that may collect on the disk before they go to a bucket.
 constexpr int64_t kReplayedPackBytesMax = 32 << 20;
 
@@ -201,25 +200,17 @@ class StoreBuilder {
     RepositoryInspector inspector = BackupService::Of(store).source().inspector();
     CommittedState* const state = inspector.state();
     const ScopedSnapshot snapshot(state->registry());
-    for (std::string after;;) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto rows,
-                               state->rows()->Scan("r/", after, snapshot.lsn(), kInspectedRowsMax));
-      if (rows.empty()) return absl::OkStatus();
-      after = rows.back().key;
-      for (const Row& stored : rows) {
-        REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(stored.key.substr(2)));
-        if (!filter_.Keeps(id)) continue;
-        REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored.value));
-        const std::shared_ptr<RepositoryState> repository = state->OpenState(id, row);
-        if (!repository->fault().ok()) built_.set_aside.insert(id);
-        const absl::Status checked = CheckRepository(inspector, *repository);
-        if (absl::IsDataLoss(checked)) {
-          built_.damaged[id] = {id, row.path, backup_.info.id, std::string(checked.message())};
-        } else {
-          REPOTXN_RETURN_IF_ERROR(checked);
-        }
-      }
-    }
+    return state->VisitRows("r/", snapshot.lsn(), [&](const Row& stored) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(stored.key.substr(2)));
+      if (!filter_.Keeps(id)) return absl::OkStatus();
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored.value));
+      const std::shared_ptr<RepositoryState> repository = state->OpenState(id, row);
+      if (!repository->fault().ok()) built_.set_aside.insert(id);
+      absl::Status checked = CheckRepository(inspector, *repository);
+      if (!absl::IsDataLoss(checked)) return checked;
+      built_.damaged[id] = {id, row.path, backup_.info.id, std::string(checked.message())};
+      return absl::OkStatus();
+    });
   }
 
   // kDataLoss if it is damaged.

@@ -28,13 +28,9 @@ bool IsRowOfThisNode(absl::string_view key) {
 absl::Status VisitCopiedRows(
     storage::MetadataStore& metadata, absl::string_view prefix,
     absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit) {
-  absl::Status visited;
-  const auto take = [&](absl::string_view key, absl::string_view value) {
-    if (!IsRowOfThisNode(key)) visited = visit(key, value);
-    return visited.ok();
-  };
-  REPOTXN_RETURN_IF_ERROR(metadata.Scan(prefix, storage::PrefixEnd(prefix), take));
-  return visited;
+  return metadata.VisitPrefix(prefix, [&](absl::string_view key, absl::string_view value) {
+    return IsRowOfThisNode(key) ? absl::OkStatus() : visit(key, value);
+  });
 }
 
 absl::Status VisitCopiedItems(

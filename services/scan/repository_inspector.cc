@@ -420,7 +420,8 @@ absl::Status RepositoryInspector::CheckNotRelinked(const RepositoryId& id, wal::
 absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, RowOf(id));
   if (!row.is_removed()) return false;
-  REPOTXN_ASSIGN_OR_RETURN(const auto chain, state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain,
+                           state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn()));
   const auto has_left = [&](const RepositoryId& one) {
     return absl::IsNotFound(RowOf(one).status());
   };

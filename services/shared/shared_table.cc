@@ -76,18 +76,12 @@ SharedTable::SharedTable(storage::MetadataStore* metadata, ConsumerTable* consum
 
 absl::Status SharedTable::Load() {
   std::map<std::string, Item> items;
-  absl::Status decoded;
-  const auto visit = [&](absl::string_view key, absl::string_view value) {
+  REPOTXN_RETURN_IF_ERROR(metadata_->VisitPrefix(kSharedPrefix, [&](auto key, auto value) {
     key.remove_prefix(kSharedPrefix.size());
-    if (absl::ConsumePrefix(&key, kSharedItemPrefix) && IsSharedKey(key)) {
-      auto item = DecodeSharedItem(value);
-      decoded = item.status();
-      if (item.ok()) items.emplace(key, *std::move(item));
-    }
-    return decoded.ok();
-  };
-  REPOTXN_RETURN_IF_ERROR(metadata_->Scan(kSharedPrefix, storage::PrefixEnd(kSharedPrefix), visit));
-  REPOTXN_RETURN_IF_ERROR(decoded);
+    if (!absl::ConsumePrefix(&key, kSharedItemPrefix) || !IsSharedKey(key)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(items[std::string(key)], DecodeSharedItem(value));
+    return absl::OkStatus();
+  }));
   const storage::MutexLock lock(&mutex_);
   items_ = std::move(items);
   on_pause_(!items_[std::string(kSharedPauseKey)].row.is_removed);

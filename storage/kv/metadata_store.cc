@@ -465,6 +465,13 @@ absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::OpenWith(FileSyste
   return store;
 }
 
+absl::Status MetadataStore::VisitPrefix(absl::string_view prefix, absl::FunctionRef<absl::Status(absl::string_view, absl::string_view)> visit) {
+  absl::Status visited;
+  const auto take = [&](absl::string_view key, absl::string_view value) { return (visited = visit(key, value)).ok(); };
+  REPOTXN_RETURN_IF_ERROR(Scan(prefix, PrefixEnd(prefix), take));
+  return visited;
+}
+
 std::string PrefixEnd(absl::string_view prefix) {
   std::string end(prefix);
   while (!end.empty() && static_cast<unsigned char>(end.back()) == 0xff) end.pop_back();

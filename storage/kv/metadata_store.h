@@ -27,6 +27,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -94,6 +95,8 @@ class MetadataStore {
   using Visitor = std::function<bool(absl::string_view key, absl::string_view value)>;
   virtual absl::Status Scan(absl::string_view begin, absl::string_view end,
                             const Visitor& visit) = 0;
+  // The same for the keys that begin with `prefix`. The first error of `visit` ends it, and is the result.
+  absl::Status VisitPrefix(absl::string_view prefix, absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit);
 
   // Makes every batch so far durable.
   virtual absl::Status Sync() = 0;

@@ -39,19 +39,15 @@ absl::Status RestoreDirectoriesOfRepository(storage::FileSystem& fs, absl::strin
 }  // namespace
 
 absl::Status RestoreEmptyDirectories(storage::FileSystem& fs, storage::MetadataStore& metadata) {
-  absl::Status status;
   for (const absl::string_view prefix : {"p/", "r/"}) {
-    REPOTXN_RETURN_IF_ERROR(metadata.Scan(
-        prefix, storage::PrefixEnd(prefix), [&](absl::string_view key, absl::string_view value) {
-          key.remove_prefix(prefix.size());
-          const absl::Status restored = prefix == "p/" ? RestoreDirectoriesOfGroup(fs, key, value)
-                                                       : RestoreDirectoriesOfRepository(fs, key);
-          // One missing or obstructed directory must not keep the store closed.
-          if (!absl::IsNotFound(restored) && !absl::IsFailedPrecondition(restored))
-            status = restored;
-          return status.ok();
-        }));
-    REPOTXN_RETURN_IF_ERROR(status);
+    REPOTXN_RETURN_IF_ERROR(metadata.VisitPrefix(prefix, [&](auto key, auto value) {
+      key.remove_prefix(prefix.size());
+      const absl::Status restored = prefix == "p/" ? RestoreDirectoriesOfGroup(fs, key, value)
+                                                   : RestoreDirectoriesOfRepository(fs, key);
+      // One missing or obstructed directory must not keep the store closed.
+      return absl::IsNotFound(restored) || absl::IsFailedPrecondition(restored) ? absl::OkStatus()
+                                                                                : restored;
+    }));
   }
   return fs.SyncAll();
 }

@@ -10,13 +10,11 @@
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
-#include "txn/staging/live_objects.h"
 #include "wal/format/delta_key.h"
 
 namespace repotxn::txn {
 namespace {
 
-constexpr int kOriginRowsAtOnce = 1000;
 constexpr absl::string_view kSearchedRecord = "searched";
 constexpr absl::string_view kJoinedRecord = "joined";
 
@@ -109,16 +107,10 @@ absl::Status StageRemovalOfOrigins(CommittedState& committed, wal::Lsn snapshot,
                                    StagedRepository* repository) {
   const std::string prefix =
       KeyOfKeySpace(OriginPartition(*repository), OriginKey(repository->id, ""));
-  for (std::string after;;) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             committed.rows()->Scan(prefix, after, snapshot, kOriginRowsAtOnce));
-    for (const Row& row : rows) {
-      const std::string pack = row.key.substr(prefix.size());
-      repository->operations.emplace_back(OriginRemoval(*repository, pack));
-    }
-    if (std::ssize(rows) < kOriginRowsAtOnce) return absl::OkStatus();
-    after = rows.back().key;
-  }
+  return committed.VisitRows(prefix, snapshot, [&](const Row& row) {
+    repository->operations.emplace_back(OriginRemoval(*repository, row.key.substr(prefix.size())));
+    return absl::OkStatus();
+  });
 }
 
 }  // namespace repotxn::txn

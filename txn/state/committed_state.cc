@@ -59,6 +59,18 @@ void CommittedState::Start(const wal::LogTail& tail) {
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
 }
 
+absl::Status CommittedState::VisitRows(absl::string_view prefix, std::optional<wal::Lsn> at,
+                                       absl::FunctionRef<absl::Status(const Row&)> visit) {
+  for (std::string after;;) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const std::vector<Row> rows,
+        rows_->Scan(prefix, after, at ? *at : ScopedSnapshot(registry()).lsn(), kRowsPerScan));
+    for (const Row& row : rows) REPOTXN_RETURN_IF_ERROR(visit(row));
+    if (std::ssize(rows) < kRowsPerScan) return absl::OkStatus();
+    after = rows.back().key;
+  }
+}
+
 absl::StatusOr<std::optional<PathRow>> CommittedState::LookUpPath(absl::string_view path,
                                                                   wal::Lsn at) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(PathKey(path), at));
@@ -142,23 +154,19 @@ absl::StatusOr<std::vector<RepositoryId>> CommittedState::AlternatesOf(Repositor
   return alternates;
 }
 
-absl::StatusOr<std::vector<RepositoryId>> CommittedState::ChainOf(const RepositoryId& id, wal::Lsn at) {
+absl::StatusOr<std::vector<RepositoryId>> CommittedState::ChainOf(const RepositoryId& id,
+                                                                  wal::Lsn at) {
   return locks::WalkChain(id, [&](const RepositoryId& each) { return AlternatesOf(each, at); });
 }
 
 absl::StatusOr<std::vector<LinkRow>> CommittedState::LinksTo(const RepositoryId& pool,
                                                              wal::Lsn at) {
   std::vector<LinkRow> links;
-  std::string after;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             rows_->Scan(LinksToPoolPrefix(pool), after, at, kRowsPerScan));
-    for (const Row& row : rows) {
-      REPOTXN_ASSIGN_OR_RETURN(links.emplace_back(), DecodeLinkRow(row.key, row.value));
-    }
-    if (std::ssize(rows) < kRowsPerScan) return links;
-    after = rows.back().key;
-  }
+  REPOTXN_RETURN_IF_ERROR(VisitRows(LinksToPoolPrefix(pool), at, [&](const Row& row) {
+    REPOTXN_ASSIGN_OR_RETURN(links.emplace_back(), DecodeLinkRow(row.key, row.value));
+    return absl::OkStatus();
+  }));
+  return links;
 }
 
 absl::StatusOr<std::set<RepositoryId>> CommittedState::BorrowersOf(const RepositoryId& id,
@@ -253,19 +261,12 @@ absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> CommittedState::Op
 }
 
 absl::Status CommittedState::LoadRemovedPacks() {
-  absl::Status damage;
-  REPOTXN_RETURN_IF_ERROR(metadata_->Scan(kRemovedPackPrefix,
-                                          storage::PrefixEnd(kRemovedPackPrefix),
-                                          [&](absl::string_view key, absl::string_view value) {
-                                            const auto row = DecodeRemovedPackKey(key);
-                                            const auto split = SplitVersion(value);
-                                            damage.Update(row.status());
-                                            damage.Update(split.status());
-                                            if (damage.ok())
-                                              packs_->LoadRemoval(row->id, row->pack, split->first);
-                                            return damage.ok();
-                                          }));
-  return damage;
+  return metadata_->VisitPrefix(kRemovedPackPrefix, [this](auto key, auto value) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, DecodeRemovedPackKey(key));
+    REPOTXN_ASSIGN_OR_RETURN(const auto split, SplitVersion(value));
+    packs_->LoadRemoval(row.id, row.pack, split.first);
+    return absl::OkStatus();
+  });
 }
 
 absl::Status CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
@@ -351,19 +352,14 @@ absl::StatusOr<RepositoryId> CommittedState::IdOf(const RepositoryPath& path) {
 
 absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListDeleted(wal::Lsn snapshot) {
   std::vector<RepositoryInfo> deleted;
-  std::string after;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> keys,
-                             rows_->Scan("d/", after, snapshot, kRowsPerScan));
-    if (keys.empty()) return deleted;
-    for (const Row& key : keys) {
-      REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(key.key));
-      REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(removed.id, snapshot));
-      if (row && row->is_removed())
-        deleted.push_back({removed.id, row->path, row->format, key.version, row->partition});
-    }
-    after = keys.back().key;
-  }
+  REPOTXN_RETURN_IF_ERROR(VisitRows("d/", snapshot, [&](const Row& key) {
+    REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(key.key));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(removed.id, snapshot));
+    if (row && row->is_removed())
+      deleted.push_back({removed.id, row->path, row->format, key.version, row->partition});
+    return absl::OkStatus();
+  }));
+  return deleted;
 }
 
 absl::StatusOr<FileHold> CommittedState::Hold(absl::Span<const RepositoryId> ids,

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "storage/kv/metadata_store.h"
 #include "txn/packs/pack_gate.h"
@@ -48,6 +49,11 @@ class CommittedState {
   void Start(const wal::LogTail& tail);
   // Reads which packs await deletion.
   absl::Status LoadRemovedPacks();
+
+  // Visits the rows whose keys begin with `prefix` in order, until `visit` fails. Without `at`,
+  // each page is read at a snapshot of its own, so that a long walk keeps no old versions.
+  absl::Status VisitRows(absl::string_view prefix, std::optional<wal::Lsn> at,
+                         absl::FunctionRef<absl::Status(const Row&)> visit);
 
   absl::StatusOr<std::optional<PathRow>> LookUpPath(absl::string_view path, wal::Lsn at);
   // The repository at `path` now; kNotFound.
