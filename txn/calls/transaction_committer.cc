@@ -33,11 +33,10 @@ bool ChangesFiles(const StagedChanges& changes) {
 }
 
 // In a cluster, a new repository has an inventory only if its entry says so.
-void LogNewInventories(const StagedChanges& changes, const CommitPipeline& pipeline,
-                       wal::Note* note) {
-  for (const auto& [id, repository] : changes.repositories) {
+void LogNewInventories(const ActiveTransaction& txn, wal::Note* note) {
+  for (const auto& [id, repository] : txn.changes().repositories) {
     if (!repository.created) continue;
-    if (note->inventories.empty() && !pipeline.MayLogInventories()) return;
+    if (note->inventories.empty() && !txn.pipeline().MayLogInventories()) return;
     note->inventories.push_back({id, ""});
   }
 }
@@ -53,6 +52,88 @@ absl::Status CheckNoneIsBlocked(const ActiveTransaction& txn, const EntryEffects
   return absl::OkStatus();
 }
 
+CommitResult CommitNothing(const ActiveTransaction& txn) {
+  if (absl::Status current = txn.ConfirmReads(/*holds_snapshot=*/true); !current.ok())
+    return NotCommitted(txn.id(), std::move(current));
+  if (absl::Status admitted = txn.record()->Admit(); !admitted.ok())
+    return NotCommitted(txn.id(), std::move(admitted));
+  txn.outcomes().empty_commits()->Add(txn.id());
+  CommitResult result;
+  result.outcome = CommitOutcome::kCommitted;
+  result.transaction_id = txn.id();
+  result.read_lsn = txn.snapshot_lsn();
+  return result;
+}
+
+absl::Status Prepare(const ActiveTransaction& txn, const wal::Manifest& manifest,
+                     std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit) {
+  commit->snapshot_lsn = txn.snapshot_lsn();
+  commit->limit = txn.limit();
+  REPOTXN_RETURN_IF_ERROR(txn.pipeline().PrepareManifest(manifest, txn.reads(), payload, commit));
+  const auto content = [&](const wal::PutFile& put) {
+    return txn.changes().repositories.at(put.id).files.at(put.path).content;
+  };
+  if (absl::Status made = FillEffectsToPublish(manifest, content, &commit->effects); !made.ok()) {
+    commit->effects = {};  // The caller cleans up what they name.
+    return made;
+  }
+  commit->effects.only_merges_packs =
+      std::ranges::all_of(commit->effects.removed_packs, [&](const wal::RemovePack& pack) {
+        return txn.changes().repositories.at(pack.id).merges_packs;
+      });
+  commit->effects.history = txn.applier().history()->Encode(manifest);
+  for (const wal::CreateRepository& created : commit->effects.created) {
+    if (created.is_adopted()) continue;
+    REPOTXN_RETURN_IF_ERROR(txn.applier().materializer()->StageSkeleton(created));
+  }
+  return absl::OkStatus();
+}
+
+// kUnavailable if the entry changes a repository whose directory cannot be written.
+absl::Status CheckNotSetAside(CommittedState& committed, const EntryEffects& effects) {
+  if (committed.repositories()->set_aside_count() == 0) return absl::OkStatus();
+  const auto check = [&committed](const RepositoryId& id) -> absl::Status {
+    const auto state = committed.repositories()->Find(id);
+    if (state == nullptr) return absl::OkStatus();
+    return CheckUsable(committed, *state, RepositoryUse::kWriteDirectory,
+                       committed.committed_lsn());
+  };
+  for (const RepositoryEffects& changed : effects.repositories)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  for (const wal::AddPack& pack : effects.packs) REPOTXN_RETURN_IF_ERROR(check(pack.id));
+  for (const wal::ReplaceDerived& derived : effects.derived)
+    REPOTXN_RETURN_IF_ERROR(check(derived.id));
+  for (const ChangedAlternates& changed : effects.alternates)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  return absl::OkStatus();
+}
+
+// Refuses a commit that may depend on a directory whose work is, or was, deferred.
+absl::Status CheckNotDeferred(const ActiveTransaction& txn, const EntryEffects& effects) {
+  // These decide from the directories of a whole fork network which objects are needed.
+  const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
+  if (!txn.applier().deferred()->empty() &&
+      (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
+    for (const auto& [id, repository] : txn.changes().repositories) {
+      std::set<RepositoryId> related;
+      if (moves_objects) {
+        REPOTXN_ASSIGN_OR_RETURN(related, txn.committed().BorrowersOf(id, txn.snapshot_lsn()));
+      }
+      REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
+      related.insert(chain.begin(), chain.end());
+      for (const RepositoryId& other : related) {
+        if (!txn.applier().deferred()->Concerns(other)) continue;
+        return MarkUnusable(Unusable::kDeferred, absl::UnavailableError(absl::StrCat(
+                                                     "the transaction depends on repository ",
+                                                     other.ToHex(), ", which is set aside")));
+      }
+    }
+  }
+  if (!moves_objects || txn.applier().deferred()->generation() == txn.deferred_generation())
+    return absl::OkStatus();
+  return absl::AbortedError("a repository was set aside or restored during the transaction");
+}
+
 }  // namespace
 
 CommitResult TransactionCommitter::CommitChanges(ActiveTransaction& txn) {
@@ -64,7 +145,7 @@ CommitResult TransactionCommitter::CommitChanges(ActiveTransaction& txn) {
       result = *std::move(ended);
       return true;
     }
-    if (!pipeline_->committer()->Await(pending, &result)) return false;
+    if (!txn.pipeline().committer()->Await(pending, &result)) return false;
     CleanUp(cleanup, result);
     return true;
   };
@@ -78,7 +159,7 @@ CommitResult TransactionCommitter::CommitChanges(ActiveTransaction& txn) {
   auto commit = std::make_unique<PendingCommit>();
   if (run(commit.get())) return result;
   PrepareToDetach(txn, std::move(cleanup), commit.get());
-  pipeline_->committer()->Detach(std::move(commit));
+  txn.pipeline().committer()->Detach(std::move(commit));
   // Nobody may come by: then the background carries it on.
   wake_background_();
   return result;
@@ -152,19 +233,6 @@ std::optional<CommitResult> TransactionCommitter::Reserve(ActiveTransaction& txn
   return ended;
 }
 
-CommitResult TransactionCommitter::CommitNothing(const ActiveTransaction& txn) {
-  if (absl::Status current = txn.ConfirmReads(/*holds_snapshot=*/true); !current.ok())
-    return NotCommitted(txn.id(), std::move(current));
-  if (absl::Status admitted = txn.record()->Admit(); !admitted.ok())
-    return NotCommitted(txn.id(), std::move(admitted));
-  outcomes_->empty_commits()->Add(txn.id());
-  CommitResult result;
-  result.outcome = CommitOutcome::kCommitted;
-  result.transaction_id = txn.id();
-  result.read_lsn = txn.snapshot_lsn();
-  return result;
-}
-
 std::optional<CommitResult> TransactionCommitter::ReserveEntry(ActiveTransaction& txn,
                                                                PendingCommit* commit,
                                                                Cleanup* cleanup) {
@@ -195,7 +263,7 @@ std::optional<CommitResult> TransactionCommitter::ReserveEntry(ActiveTransaction
 }
 
 absl::Status TransactionCommitter::FinishStaging(ActiveTransaction& txn) {
-  if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
+  if (txn.committed().OverlayBytes() > root_->options().overlay_bytes_max) {
     return absl::ResourceExhaustedError(
         "too many committed changes are waiting to be materialized, or kept for old snapshots");
   }
@@ -219,9 +287,9 @@ absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const ActiveTransact
   // The manifest can be large, so it does not live on while the commit waits.
   REPOTXN_ASSIGN_OR_RETURN(wal::Manifest manifest, BuildManifest(txn, cleanup->payload.get()));
   EntryLevels levels{.required = wal::FormatLevelOf(manifest)};
-  if (logs_inventories && pipeline_->is_replicated()) {
+  if (logs_inventories && txn.pipeline().is_replicated()) {
     const bool had_none = manifest.note.inventories.empty();
-    LogNewInventories(txn.changes(), *pipeline_, &manifest.note);
+    LogNewInventories(txn, &manifest.note);
     levels.has_optional_inventories = had_none && !manifest.note.inventories.empty();
   }
   cleanup->file_bytes = LargeFileBytes(manifest);
@@ -235,7 +303,7 @@ absl::StatusOr<EntryLevels> TransactionCommitter::MakeEntry(const ActiveTransact
 }
 
 absl::Status TransactionCommitter::CheckEntry(ActiveTransaction& txn, const PendingCommit& commit) {
-  REPOTXN_RETURN_IF_ERROR(CheckNotSetAside(commit.effects));
+  REPOTXN_RETURN_IF_ERROR(CheckNotSetAside(txn.committed(), commit.effects));
   REPOTXN_RETURN_IF_ERROR(CheckNoneIsBlocked(txn, commit.effects));
   REPOTXN_RETURN_IF_ERROR(CheckNoneIsReadOnly(txn));
   return YieldToLines(txn, commit);
@@ -244,7 +312,7 @@ absl::Status TransactionCommitter::CheckEntry(ActiveTransaction& txn, const Pend
 absl::StatusOr<bool> TransactionCommitter::TakeLsn(ActiveTransaction& txn,
                                                    const EntryLevels& levels,
                                                    PendingCommit* commit) {
-  pipeline_->AwaitPackMerge(commit->effects, txn.limit());
+  txn.pipeline().AwaitPackMerge(commit->effects, txn.limit());
   ObjectLooks looks(txn, intents_, commit);
   absl::Status reserved;
   // The critical section only tests whether the looks are still current, and cannot repeat them.
@@ -252,12 +320,12 @@ absl::StatusOr<bool> TransactionCommitter::TakeLsn(ActiveTransaction& txn,
     REPOTXN_RETURN_IF_ERROR(looks.Take());
     REPOTXN_RETURN_IF_ERROR(CheckNotDeferred(txn, commit->effects));
     REPOTXN_RETURN_IF_ERROR(txn.record()->Admit());
-    absl::StatusOr<bool> has_levels = pipeline_->RaiseLevelsFor(levels, commit);
+    absl::StatusOr<bool> has_levels = txn.pipeline().RaiseLevelsFor(levels, commit);
     if (!has_levels.value_or(false)) {
       txn.record()->Reopen();
       return has_levels;
     }
-    reserved = pipeline_->committer()->Reserve(commit);
+    reserved = txn.pipeline().committer()->Reserve(commit);
     if (!reserved.ok()) txn.record()->Reopen();
   } while (commit->are_looks_outdated());
   if (!reserved.ok() && commit->lost_on) NoteLoss(txn, *commit, *commit->lost_on);
@@ -314,75 +382,6 @@ void TransactionCommitter::NoteLoss(ActiveTransaction& txn, const PendingCommit&
   for (const PendingCommit::Part& part : commit.parts) {
     for (const locks::Lock& lock : part.footprint.locks()) AddSlowWritersLine(lock.key, lines);
   }
-}
-
-absl::Status TransactionCommitter::Prepare(const ActiveTransaction& txn,
-                                           const wal::Manifest& manifest,
-                                           std::shared_ptr<TransactionPayload>* payload,
-                                           PendingCommit* commit) {
-  commit->snapshot_lsn = txn.snapshot_lsn();
-  commit->limit = txn.limit();
-  REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, txn.reads(), payload, commit));
-  const auto content = [&](const wal::PutFile& put) {
-    return txn.changes().repositories.at(put.id).files.at(put.path).content;
-  };
-  if (absl::Status made = FillEffectsToPublish(manifest, content, &commit->effects); !made.ok()) {
-    commit->effects = {};  // The caller cleans up what they name.
-    return made;
-  }
-  commit->effects.only_merges_packs =
-      std::ranges::all_of(commit->effects.removed_packs, [&](const wal::RemovePack& pack) {
-        return txn.changes().repositories.at(pack.id).merges_packs;
-      });
-  commit->effects.history = applier_->history()->Encode(manifest);
-  for (const wal::CreateRepository& created : commit->effects.created) {
-    if (created.is_adopted()) continue;
-    REPOTXN_RETURN_IF_ERROR(applier_->materializer()->StageSkeleton(created));
-  }
-  return absl::OkStatus();
-}
-
-absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects) const {
-  if (state_->repositories()->set_aside_count() == 0) return absl::OkStatus();
-  const auto check = [this](const RepositoryId& id) -> absl::Status {
-    const auto state = state_->repositories()->Find(id);
-    if (state == nullptr) return absl::OkStatus();
-    return CheckUsable(*state_, *state, RepositoryUse::kWriteDirectory, state_->committed_lsn());
-  };
-  for (const RepositoryEffects& changed : effects.repositories)
-    REPOTXN_RETURN_IF_ERROR(check(changed.id));
-  for (const wal::AddPack& pack : effects.packs) REPOTXN_RETURN_IF_ERROR(check(pack.id));
-  for (const wal::ReplaceDerived& derived : effects.derived)
-    REPOTXN_RETURN_IF_ERROR(check(derived.id));
-  for (const ChangedAlternates& changed : effects.alternates)
-    REPOTXN_RETURN_IF_ERROR(check(changed.id));
-  return absl::OkStatus();
-}
-
-absl::Status TransactionCommitter::CheckNotDeferred(const ActiveTransaction& txn,
-                                                    const EntryEffects& effects) {
-  // These decide from the directories of a whole fork network which objects are needed.
-  const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
-  if (!applier_->deferred()->empty() &&
-      (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
-    for (const auto& [id, repository] : txn.changes().repositories) {
-      std::set<RepositoryId> related;
-      if (moves_objects) {
-        REPOTXN_ASSIGN_OR_RETURN(related, state_->BorrowersOf(id, txn.snapshot_lsn()));
-      }
-      REPOTXN_ASSIGN_OR_RETURN(const auto chain, txn.ChainAtSnapshot(id));
-      related.insert(chain.begin(), chain.end());
-      for (const RepositoryId& other : related) {
-        if (!applier_->deferred()->Concerns(other)) continue;
-        return MarkUnusable(Unusable::kDeferred, absl::UnavailableError(absl::StrCat(
-                                                     "the transaction depends on repository ",
-                                                     other.ToHex(), ", which is set aside")));
-      }
-    }
-  }
-  if (!moves_objects || applier_->deferred()->generation() == txn.deferred_generation())
-    return absl::OkStatus();
-  return absl::AbortedError("a repository was set aside or restored during the transaction");
 }
 
 }  // namespace repotxn::txn

@@ -23,10 +23,8 @@ class TransactionCommitter {
                        locks::IntentQueue* intents, const SlowWriters* slow_writers,
                        std::function<void()> wake_background)
       : root_(root),
-        state_(context.committed),
         applier_(context.applier),
         payloads_(payloads),
-        pipeline_(context.pipeline),
         outcomes_(context.outcomes),
         intents_(intents),
         slow_writers_(slow_writers),
@@ -58,8 +56,7 @@ class TransactionCommitter {
   // the final result.
   std::optional<CommitResult> Reserve(ActiveTransaction& txn, PendingCommit* commit,
                                       Cleanup* cleanup);
-  // The two cases of Reserve().
-  CommitResult CommitNothing(const ActiveTransaction& txn);
+  // The same for a transaction that needs an entry.
   std::optional<CommitResult> ReserveEntry(ActiveTransaction& txn, PendingCommit* commit,
                                            Cleanup* cleanup);
   // The steps of ReserveEntry(), in order. The first adds the packs that the calls have left for
@@ -78,18 +75,10 @@ class TransactionCommitter {
   void CleanUp(const Cleanup& cleanup, const CommitResult& result);
   // Lets a reserved commit outlive its transaction.
   void PrepareToDetach(ActiveTransaction& txn, Cleanup cleanup, PendingCommit* commit);
-  absl::Status Prepare(const ActiveTransaction& txn, const wal::Manifest& manifest,
-                       std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
-  // kUnavailable if the entry changes a repository whose directory cannot be written.
-  absl::Status CheckNotSetAside(const EntryEffects& effects) const;
-  // Refuses a commit that may depend on a directory whose work is, or was, deferred.
-  absl::Status CheckNotDeferred(const ActiveTransaction& txn, const EntryEffects& effects);
 
   StoreRoot* const root_;
-  CommittedState* const state_;
   EntryApplier* const applier_;
   PayloadManager* const payloads_;
-  CommitPipeline* const pipeline_;
   OutcomeTable* const outcomes_;
   locks::IntentQueue* const intents_;
   const SlowWriters* const slow_writers_;
