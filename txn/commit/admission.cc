@@ -13,9 +13,7 @@ namespace {
 std::vector<wal::PartitionId> QueuesOf(const std::vector<wal::PartitionId>& partitions) {
   if (partitions.empty()) return {wal::kNameSpacePartition};
   std::vector<wal::PartitionId> queues = partitions;
-  if (queues.size() > 1) {
-    queues.erase(std::remove(queues.begin(), queues.end(), wal::kNameSpacePartition), queues.end());
-  }
+  if (queues.size() > 1) std::erase(queues, wal::kNameSpacePartition);
   return queues;
 }
 

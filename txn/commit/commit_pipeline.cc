@@ -20,7 +20,6 @@
 #include "storage/status_macros.h"
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/feature_level.h"
-#include "txn/commit/freshness.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/transaction_id.h"
 #include "txn/history/history_row.h"
@@ -55,7 +54,7 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
   };
   queue_ = std::make_unique<wal::LogQueue>(replicator_.get(), tail, std::move(queue));
   if (const absl::Status outside = role_->CheckNotOutsideCluster(); !outside.ok()) Suspend(outside);
-  if (role_->is_replica()) freshness_ = std::make_shared<Freshness>(root_, queue_.get());
+  if (role_->is_replica()) freshness_ = std::make_unique<Freshness>(root_, queue_.get());
   Committer::Options committer;
   committer.admission.queue_max = root_->options().admission_queue_max;
   committer.admission.in_flight_max = root_->options().commits_in_flight_max;
@@ -63,10 +62,7 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
   committer.set_time = std::bind_front(&CommitPipeline::SetEntryTime, this);
   committer_ = std::make_unique<Committer>(
       queue_.get(), state_->publisher(), state_->registry(),
-      [applier](const PendingCommit& commit) {
-        applier->ApplyCommitted(commit);
-        return absl::OkStatus();
-      },
+      [applier](const PendingCommit& commit) { applier->ApplyCommitted(commit); },
       [this] { return replicator_->PrepareSpace(); }, committer);
   async_ = std::make_unique<AsyncCommits>(
       committer_.get(), AsyncCommits::Options{root_->options().background_thread,
@@ -465,7 +461,7 @@ void CommitPipeline::AddTo(StoreMetrics* metrics) const {
   metrics->commits_waiting = committer_->admission()->waiting();
   metrics->commits_in_flight = committer_->admission()->in_flight();
   metrics->commits_detached = committer_->detached();
-  metrics->poisoned = !committer_->poison().ok();
+  metrics->poisoned = !poison().ok();
 }
 
 }  // namespace repotxn::txn

@@ -15,6 +15,7 @@
 #include "txn/apply/payload_manager.h"
 #include "txn/commit/async_commits.h"
 #include "txn/commit/committer.h"
+#include "txn/commit/freshness.h"
 #include "txn/commit/pack_pressure.h"
 #include "txn/commit/read_barrier.h"
 #include "txn/state/committed_state.h"
@@ -22,8 +23,6 @@
 #include "txn/state/store_root.h"
 
 namespace repotxn::txn {
-
-class Freshness;
 
 CommitResult NotCommitted(const TransactionId& id, absl::Status why);
 
@@ -135,7 +134,7 @@ class CommitPipeline {
   const std::unique_ptr<wal::Replicator> replicator_;
   const std::unique_ptr<PartitionTable> partitions_;
   std::unique_ptr<wal::LogQueue> queue_;
-  std::shared_ptr<Freshness> freshness_;  // Shared, because its header is not installed.
+  std::unique_ptr<Freshness> freshness_;
   std::unique_ptr<Committer> committer_;
   PackPressure pack_pressure_;
   ReadBarrier read_barrier_{[this] { return replicator_->ReadBarrier(); }};

@@ -7,11 +7,9 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "locks/check_result.h"
 #include "storage/base/check.h"
 #include "storage/base/critical_section.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"
 #include "txn/history/time_cut.h"
@@ -172,7 +170,6 @@ void Committer::AwaitNoneUnderWay() {
 }
 
 absl::Status Committer::RenewTime(PendingCommit* commit) {
-  if (!set_time_) return absl::OkStatus();
   // A manifest in a payload file has to be synced and sent again, which is itself a delay. The new time allows for as long as the
   // last writing took. That is unknown at first if packs have travelled with it. The third round only takes back a time that has
   // turned out to lie in the future.
@@ -275,9 +272,7 @@ absl::Status Committer::Reserve(PendingCommit* commit) {
   }
   if (!commit->dropped.empty()) DropPackedRefs(commit->dropped, &commit->effects);
   if (REPOTXN_PLANT("txn.publish_before_durable")) publisher_->OnDurable(commit->ticket.lsn());
-  if (REPOTXN_PLANT("txn.apply_before_durable") && commit->effects.has_directory_work()) {
-    IgnoreBecause(directory_work_(*commit), "planted: it is done again below");
-  }
+  if (REPOTXN_PLANT("txn.apply_before_durable") && commit->effects.has_directory_work()) directory_work_(*commit);
   return absl::OkStatus();
 }
 
@@ -316,24 +311,15 @@ CommitResult Committer::Commit(PendingCommit* commit) {
 }
 
 void Committer::DoDirectoryWork(PendingCommit* commit) {
-  if (commit->effects.has_directory_work()) {
-    // I2: the entry is durable.
-    if (absl::Status work = directory_work_(*commit); !work.ok()) {
-      storage::LogError(absl::StrCat("directory work of a committed entry failed: ", work.message()));
-      Poison(absl::UnavailableError("directory work of a committed entry failed"));
-    }
-  }
+  // I2: the entry is durable.
+  if (commit->effects.has_directory_work()) directory_work_(*commit);
   if (!commit->is_ready.load(std::memory_order_relaxed)) publisher_->MarkReady(commit);
 }
 
 CommitResult Committer::NotDurable(const PendingCommit& commit, wal::AppendOutcome appended, absl::Status why) {
   publisher_->NoteLogFailed();
-  CommitResult result;
-  result.transaction_id = commit.id;
-  result.outcome = appended == wal::AppendOutcome::kUnknown ? CommitOutcome::kUnknown
-                                                            : CommitOutcome::kNotCommitted;
-  result.status = std::move(why);
-  return result;
+  const CommitOutcome outcome = appended == wal::AppendOutcome::kUnknown ? CommitOutcome::kUnknown : CommitOutcome::kNotCommitted;
+  return {outcome, wal::Lsn::Zero(), commit.id, std::move(why)};
 }
 
 CommitResult Committer::AwaitPublished(PendingCommit* commit) {

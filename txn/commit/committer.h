@@ -19,8 +19,7 @@
 //   I1  The critical section makes no system call but the futex of its mutexes, starts no child and allocates nothing
 //       that grows with history or repository. Its two looks at the clock are read from the vDSO, without the kernel.
 //   I2  Until step 3 succeeded no live repository is touched.
-//   I3  A store defers directory work that fails (txn/apply/deferred_work.h), so the entry is committed all the same. Only
-//       an error that the callback returns poisons the log, and makes the outcome unknown.
+//   I3  A store defers directory work that fails (txn/apply/deferred_work.h), so the entry is committed all the same.
 //   I4  A reserved commit passes steps 3 to 5 whether its caller waits or not.
 //
 // Thread-safe.
@@ -59,11 +58,11 @@ class Committer {
   struct Options {
     Admission::Options admission;
     storage::Clock* clock = storage::Clock::System();  // must outlive the committer
-    // Gives a prepared entry another time; may do I/O. If it is unset, entries keep theirs.
-    std::function<absl::Status(absl::Time, PendingCommit*)> set_time = nullptr;
+    // Gives a prepared entry another time; may do I/O.
+    std::function<absl::Status(absl::Time, PendingCommit*)> set_time;
   };
   // Does the directory work of a durable entry.
-  using DirectoryWork = std::function<absl::Status(const PendingCommit&)>;
+  using DirectoryWork = std::function<void(const PendingCommit&)>;
   // Makes log space ahead of need; may do I/O.
   using PrepareSpace = std::function<absl::Status()>;
 
@@ -109,10 +108,6 @@ class Committer {
   // The check of step 2 alone.
   absl::Status DryRun(const PendingCommit& commit);
 
-  // Why nothing is committed any more, or OK.
-  absl::Status poison() const { return queue_->poison(); }
-  // The same, or why nothing can be committed on this node now.
-  absl::Status refusal() const { return queue_->refusal(); }
   // Refuses every later commit and wakes whoever waits.
   void Poison(const absl::Status& why);
 
@@ -123,7 +118,6 @@ class Committer {
 
   bool is_draining() const { return is_draining_.load(); }
   Admission* admission() { return &admission_; }
-  const Admission& admission() const { return admission_; }
   int detached() const { return detached_count_.load(); }
 
   int64_t conflicts() const { return conflicts_.load(std::memory_order_relaxed); }

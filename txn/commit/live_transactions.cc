@@ -1,5 +1,7 @@
 #include "txn/commit/live_transactions.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
@@ -105,7 +107,7 @@ LiveTransactions::State LiveTransactions::StateOf(const TransactionId& id) const
   return live_.contains(id) ? State::kLive : unknown_.contains(id) ? State::kUnknown : State::kFenced;
 }
 
-absl::StatusOr<LiveTransactions::State> LiveTransactions::Fence(const TransactionId& id) {
+LiveTransactions::State LiveTransactions::Fence(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
   if (live_.contains(id)) return State::kLive;
   if (unknown_.contains(id)) return State::kUnknown;
@@ -130,10 +132,7 @@ void LiveTransactions::Expire(absl::Time oldest) {
 
 bool LiveTransactions::HasRequest(absl::string_view request_id) const {
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [id, live] : live_) {
-    if (absl::string_view(live.request_id) == request_id) return true;
-  }
-  return false;
+  return std::ranges::any_of(live_, [request_id](const auto& each) { return each.second.request_id == request_id; });
 }
 
 void LiveTransactions::SettleUnknown() {

@@ -50,8 +50,8 @@ class LiveTransactions {
   enum class State : uint8_t { kLive, kUnknown, kFenced };
   // kFenced stands for any id that neither lives nor is unknown.
   State StateOf(const TransactionId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence(). Never fails.
-  absl::StatusOr<State> Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence().
+  State Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Unfence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Forgets the ids drawn before `oldest` that were given up.
   void Expire(absl::Time oldest) ABSL_LOCKS_EXCLUDED(mutex_);

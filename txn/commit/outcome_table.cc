@@ -112,7 +112,7 @@ absl::Status OutcomeTable::CheckRequestId(absl::string_view request_id) {
 CommitResult OutcomeTable::OutcomeOf(const TransactionId& id, absl::FunctionRef<bool()> is_follower, Recorder record) {
   if (root_->is_closed()) return Answer(id, CommitOutcome::kUnknown, root_->CheckNotClosed());
   // Fence, then look: whatever was committed before the fence has its row.
-  const LiveTransactions::State state = *live_.Fence(id);
+  const LiveTransactions::State state = live_.Fence(id);
   if (state == LiveTransactions::State::kLive) return Answer(id, CommitOutcome::kPending, absl::OkStatus());
   const auto unfence = absl::MakeCleanup([&] {
     if (state == LiveTransactions::State::kFenced) live_.Unfence(id);

@@ -110,7 +110,7 @@ TEST_F(OutcomeTest, FencesAnIdBeforeItSaysNotCommitted) {
 TEST_F(OutcomeTest, KeepsNoFenceInMemoryOnceTheQuestionIsAnswered) {
   txn::LiveTransactions live;
   const TransactionId id = txn::DrawTransactionId(world_.random(), world_.clock().Now());
-  for (int asker = 0; asker < 2; ++asker) ASSERT_EQ(*live.Fence(id), txn::LiveTransactions::State::kFenced);
+  for (int asker = 0; asker < 2; ++asker) ASSERT_EQ(live.Fence(id), txn::LiveTransactions::State::kFenced);
   live.Unfence(id);
   EXPECT_THAT(live.Enter(id, ""), StatusIs(absl::StatusCode::kFailedPrecondition));
   live.Unfence(id);
