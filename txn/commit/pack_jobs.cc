@@ -13,7 +13,7 @@ bool PackJobs::HasLongJob(const RepositoryId& id) const {
   if (!ClaimedIn(id).empty()) return true;
   return std::ranges::any_of(jobs_, [&id](const PackJob* job) {
     return job->id_ == id &&
-           (job->stage_ == PackJob::Stage::kLong || job->scope_ == PackJob::Scope::kAllPacks);
+           (job->stage_ == PackJob::Stage::kLong || job->terms_.scope == PackJob::Scope::kAllPacks);
   });
 }
 
@@ -36,12 +36,7 @@ std::set<std::string> PackJobs::ClaimedIn(const RepositoryId& id) const {
 }
 
 PackJob::PackJob(PackJobs* jobs, const RepositoryId& id, Terms terms)
-    : table_(jobs),
-      id_(id),
-      scope_(terms.scope),
-      whole_history_bytes_max_(terms.whole_history_bytes_max),
-      filter_terms_(terms.filters),
-      is_background_(terms.is_background) {
+    : table_(jobs), id_(id), terms_(terms) {
   const storage::MutexLock lock(&table_->mutex_);
   table_->jobs_.push_back(this);
 }
@@ -67,7 +62,7 @@ absl::Status PackJob::AwaitNoOther(const storage::WaitLimit& limit, Predicate is
 }
 
 absl::Status PackJob::AwaitTurn(const storage::WaitLimit& limit) {
-  const bool needs_all = scope_ == Scope::kAllPacks;
+  const bool needs_all = terms_.scope == Scope::kAllPacks;
   const storage::CancellationWaker waker(limit, &table_->mutex_, &table_->changed_);
   const storage::MutexLock lock(&table_->mutex_);
   REPOTXN_RETURN_IF_ERROR(AwaitNoOther(limit, [needs_all](const PackJob& job) {
@@ -81,7 +76,7 @@ absl::Status PackJob::AwaitTurn(const storage::WaitLimit& limit) {
 std::set<std::string> PackJob::ReservedByOthers() const {
   std::set<std::string> packs;
   const storage::MutexLock lock(&table_->mutex_);
-  if (is_background_) packs = table_->ClaimedIn(id_);
+  if (is_background()) packs = table_->ClaimedIn(id_);
   for (const PackJob* job : table_->jobs_) {
     if (job != this && job->id_ == id_) packs.insert(job->packs_.begin(), job->packs_.end());
   }
@@ -90,8 +85,8 @@ std::set<std::string> PackJob::ReservedByOthers() const {
 
 bool PackJob::MayBeLong() const {
   const storage::MutexLock lock(&table_->mutex_);
-  return scope_ != Scope::kSmallPacks && !IsAnyOther([](const PackJob& job) {
-           return job.scope_ == Scope::kAllPacks && job.stage_ <= Stage::kChoosing;
+  return terms_.scope != Scope::kSmallPacks && !IsAnyOther([](const PackJob& job) {
+           return job.terms_.scope == Scope::kAllPacks && job.stage_ <= Stage::kChoosing;
          });
 }
 
@@ -111,7 +106,7 @@ absl::Status PackJob::Reserve(const std::vector<std::string>& packs, bool is_lon
 }
 
 absl::Status PackJob::CheckNoneIsClaimed() const {
-  if (!is_background_) return absl::OkStatus();
+  if (!is_background()) return absl::OkStatus();
   const storage::MutexLock lock(&table_->mutex_);
   for (const std::string& pack : table_->ClaimedIn(id_)) {
     if (packs_.contains(pack))

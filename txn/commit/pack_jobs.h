@@ -11,7 +11,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -86,9 +85,9 @@ class PackJob {
   std::set<std::string> ReservedByOthers() const;
   // False also while a job waits for all packs, which long merges in a row would starve.
   bool MayBeLong() const;
-  int64_t whole_history_bytes_max() const { return whole_history_bytes_max_; }
-  const FilterTerms& filter_terms() const { return filter_terms_; }
-  bool takes_loose_objects() const { return scope_ >= Scope::kFreePacksAndLooseObjects; }
+  int64_t whole_history_bytes_max() const { return terms_.whole_history_bytes_max; }
+  const FilterTerms& filter_terms() const { return terms_.filters; }
+  bool takes_loose_objects() const { return terms_.scope >= Scope::kFreePacksAndLooseObjects; }
   // Replaces the job's reservation. kAborted if one of `packs` is in ReservedByOthers().
   absl::Status Reserve(const std::vector<std::string>& packs, bool is_long);
   // kAborted if the job has to give way. Call it just before the commit.
@@ -96,7 +95,7 @@ class PackJob {
   // Sets aside the `bytes` that the job is about to write, in place of any earlier amount. Returns
   // the sum for all jobs of the store.
   int64_t SetRoomAside(int64_t bytes);
-  bool is_background() const { return is_background_; }
+  bool is_background() const { return terms_.is_background; }
   // Why the job has staged only a part of its work, or OK.
   const absl::Status& put_off() const { return put_off_; }
   void set_put_off(absl::Status why) { put_off_ = std::move(why); }
@@ -112,10 +111,7 @@ class PackJob {
 
   PackJobs* const table_;
   const RepositoryId id_;
-  const Scope scope_;
-  const int64_t whole_history_bytes_max_;
-  const FilterTerms filter_terms_;
-  const bool is_background_;
+  const Terms terms_;
   absl::Status put_off_;
   // The table's mutex guards the rest.
   int64_t room_bytes_ = 0;

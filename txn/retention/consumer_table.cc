@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/cord.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
@@ -81,19 +80,21 @@ wal::Lsn ConsumerTable::DurableFilesMark() const {
   return durable_files_mark_;
 }
 
-absl::Status ConsumerTable::Write(const wal::Positions& positions, storage::MetadataSync sync,
-                                  storage::MetadataBatch batch) {
-  batch.Put(kPositionsKey, wal::EncodePositions(positions));
+absl::Status ConsumerTable::Write(wal::Positions next, storage::MetadataSync sync, storage::MetadataBatch batch) {
+  batch.Put(kPositionsKey, wal::EncodePositions(next));
   // The log cannot restore the positions, so they must not stay where damage would look like a torn write.
   const bool needs_flush = sync == storage::MetadataSync::kSynced &&
                            (batch.edits().size() > 1 || batch.edits().back().value != flushed_);
   REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, sync));
-  if (sync == storage::MetadataSync::kSynced) durable_files_mark_ = FilesMarkOf(positions);
-  if (!needs_flush) return absl::OkStatus();
-  const absl::Status flushed = metadata_->Flush();
-  if (flushed.ok()) flushed_ = batch.edits().back().value;
-  // The batch is durable, and resuming flushes too. On a full disk the log has to be truncated first.
-  return metadata_->CanResume() ? absl::OkStatus() : flushed;
+  if (sync == storage::MetadataSync::kSynced) durable_files_mark_ = FilesMarkOf(next);
+  if (needs_flush) {
+    const absl::Status flushed = metadata_->Flush();
+    if (flushed.ok()) flushed_ = batch.edits().back().value;
+    // The batch is durable, and resuming flushes too. On a full disk the log has to be truncated first.
+    if (!metadata_->CanResume()) REPOTXN_RETURN_IF_ERROR(flushed);
+  }
+  positions_ = std::move(next);
+  return absl::OkStatus();
 }
 
 absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPosition& acknowledged, bool large_files) {
@@ -115,9 +116,7 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
     large_files_.erase(std::string(name));
     batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
   }
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
-  positions_ = std::move(next);
-  return absl::OkStatus();
+  return Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch));
 }
 
 absl::StatusOr<bool> ConsumerTable::IsLossPresumed(absl::Time now) {
@@ -148,8 +147,7 @@ absl::StatusOr<bool> ConsumerTable::CreateIfPresumedLost(absl::string_view name,
   wal::Positions next = positions_;
   wal::AddLostConsumer(&next, name, wal::Lsn::Zero());
   if (next == positions_) return false;
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));
-  positions_ = std::move(next);
+  REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced));
   return true;
 }
 
@@ -162,9 +160,8 @@ absl::Status ConsumerTable::Remove(absl::string_view name) {
   batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
   // Whoever removes a consumer knows that its next one starts anew.
   if (metadata_->Get(kLostConsumersPrefix).ok()) batch.Put(absl::StrCat(kLostConsumersPrefix, name), "");
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
+  REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch)));
   large_files_.erase(std::string(name));
-  positions_ = std::move(next);
   ResetReader(name);
   return absl::OkStatus();
 }
@@ -189,9 +186,7 @@ absl::Status ConsumerTable::Advance(absl::string_view name, const wal::LogPositi
   if (found == nullptr || found->dropped || acknowledged.lsn <= found->acknowledged.lsn) return absl::OkStatus();
   wal::Positions next = positions_;
   REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, name, acknowledged));
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kUnsynced));
-  positions_ = std::move(next);
-  return absl::OkStatus();
+  return Write(std::move(next), storage::MetadataSync::kUnsynced);
 }
 
 absl::Status ConsumerTable::Replace(const wal::ConsumerPosition& consumer, const Replacement& how,
@@ -214,8 +209,7 @@ absl::Status ConsumerTable::Replace(const wal::ConsumerPosition& consumer, const
     large_files_.erase(consumer.name);
     batch.Delete(absl::StrCat(kLargeFilesPrefix, consumer.name));
   }
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
-  positions_ = std::move(next);
+  REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch)));
   ResetReader(how.former);
   if (resets) ResetReader(consumer.name);
   return absl::OkStatus();
@@ -249,8 +243,7 @@ absl::Status ConsumerTable::Acknowledge(absl::string_view name, wal::Lsn lsn) {
   const size_t index = static_cast<size_t>(lsn.value() - delivered.front().lsn.value());
   wal::Positions next = positions_;
   REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, name, delivered[index]));
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kUnsynced));
-  positions_ = std::move(next);
+  REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kUnsynced));
   delivered.erase(delivered.begin(), delivered.begin() + static_cast<std::ptrdiff_t>(index) + 1);
   return absl::OkStatus();
 }
@@ -300,8 +293,7 @@ absl::StatusOr<wal::LogPosition> ConsumerTable::AdvanceApplied(const wal::LogPos
   const storage::MutexLock lock(&mutex_);
   wal::Positions next = positions_;
   next.applied = applied;
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
-  positions_ = std::move(next);
+  REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced, std::move(batch)));
   return wal::LowWaterMark(positions_);
 }
 
@@ -313,10 +305,11 @@ absl::StatusOr<wal::LogPosition> ConsumerTable::SyncMark(
       &next, [&](const wal::ConsumerPosition& consumer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
         return lags(consumer, large_files_.contains(consumer.name));
       });
-  if (!REPOTXN_PLANT("txn.low_water_from_memory")) {
-    REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));  // I1
+  if (REPOTXN_PLANT("txn.low_water_from_memory")) {
+    positions_ = std::move(next);
+  } else {
+    REPOTXN_RETURN_IF_ERROR(Write(std::move(next), storage::MetadataSync::kSynced));  // I1
   }
-  positions_ = std::move(next);
   for (const std::string& name : dropped) {
     storage::LogWarning(absl::StrCat("consumer ", name, " exceeded its lag limit and was dropped"));
     if (const auto reader = readers_.find(name); reader != readers_.end()) {

@@ -120,7 +120,8 @@ class ConsumerTable {
 
  private:
   absl::StatusOr<bool> IsLossPresumed(absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::Status Write(const wal::Positions& positions, storage::MetadataSync sync, storage::MetadataBatch batch = {})
+  // Stores `next` together with `batch`. Unless that fails, they are the positions from now on.
+  absl::Status Write(wal::Positions next, storage::MetadataSync sync, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Whoever waits with the reader is interrupted. The next call gets a new one.
   void ResetReader(absl::string_view name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -47,17 +47,9 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   // Somebody may still look at it as it was.
   if (waits_for_readers && state_->registry()->HolderOf({.repository = due.id, .lsn = stored->version})) return false;
   wal::Manifest manifest = pipeline_->NewOwnManifest();
-  wal::RemoveRepository purge;
-  purge.id = due.id;
-  purge.path = row.path;
-  purge.purge = true;
-  purge.released_to = released_to;
-  purge.facts.partition = row.partition;
-  purge.facts.format = row.format;
-  purge.facts.removed_at_ns = row.removed_at_ns;
-  REPOTXN_ASSIGN_OR_RETURN(purge.facts.alternates, state_->AlternatesOf(due.id, snapshot));
-  const std::vector<RepositoryId> pools = purge.facts.alternates;
-  manifest.operations.push_back(std::move(purge));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, state_->AlternatesOf(due.id, snapshot));
+  const wal::RowFacts facts{.partition = row.partition, .format = row.format, .alternates = pools, .removed_at_ns = row.removed_at_ns};
+  manifest.operations.push_back(wal::RemoveRepository{due.id, row.path, facts, /*purge=*/true, released_to});
   LeftKeys keys{row.partition, KeyPrefixOfRepository(due.id)};
   REPOTXN_ASSIGN_OR_RETURN(const bool has_all_keys, AddDeletions(snapshot, &keys, &manifest));
   const CommitResult result = pipeline_->CommitOwn(manifest, snapshot);
@@ -151,12 +143,7 @@ absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool wai
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot.lsn(), "", waits_for_readers);
     // The deletion conflicts with a repository that links to it meanwhile.
-    wal::RemoveRepository removal;
-    removal.id = id;
-    removal.path = row->path;
-    removal.facts.partition = row->partition;
-    removal.facts.format = row->format;
-    manifest.operations.push_back(std::move(removal));
+    manifest.operations.push_back(wal::RemoveRepository{id, row->path, {.partition = row->partition, .format = row->format}});
     const absl::Status deleted = pipeline_->CommitOwn(manifest, snapshot.lsn()).status;
     if (absl::IsAborted(deleted)) return false;
     REPOTXN_RETURN_IF_ERROR(deleted);
@@ -254,9 +241,7 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(pools, state_->AlternatesOf(id, snapshot.lsn()));
     // Open, so that readers learn of the purge before the directory moves.
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
-    RemovedRow removed;
-    removed.id = id;
-    removed.removed_at_ns = row->removed_at_ns;
+    const RemovedRow removed{row->removed_at_ns, id};
     REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot.lsn(), "", /*waits_for_readers=*/false));
     if (!is_purged) {
       return absl::AbortedError("the repository was undeleted or purged concurrently");
