@@ -137,12 +137,10 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
       }
     }
     // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
-    const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), active_->snapshot_lsn());
-    REPOTXN_RETURN_IF_ERROR(head.status());
-    CreateOptions create;
-    create.format = live->format();
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head, live->ReadRef(refs::RefName::Head(), active_->snapshot_lsn()));
+    CreateOptions create{.format = live->format()};
     REPOTXN_ASSIGN_OR_RETURN(create.ref_format, options.ref_format ? *options.ref_format : RefFormatOf(*active_, *original));
-    if (head->is_symbolic()) create.head_target = head->target().text();
+    if (head.is_symbolic()) create.head_target = head.target().text();
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(*active_, path, create, live->partition()));
     auto undo = absl::MakeCleanup([&] { active_->changes().repositories.erase(id); });
     active_->changes().repositories[id].is_fork = true;
@@ -161,8 +159,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
         // Such a ref would dangle in the fork, and tell the hidden name to its readers.
         if (ref.value.is_symbolic() && objects::IsRefHidden(hidden, ref.value.target().text()))
           continue;
-        refs::RefUpdate update{.name = ref.name, .value = ref.value};
-        update.no_deref = true;
+        const refs::RefUpdate update{.name = ref.name, .value = ref.value, .no_deref = true};
         REPOTXN_RETURN_IF_ERROR(ConflictOr(*active_, source, UpdateRef(id, update)));
       }
     }

@@ -158,15 +158,12 @@ absl::StatusOr<DerivedIndexes> StageIndexes(ActiveTransaction& txn, StagedReposi
     if (now != loose) return LostToPackChange("loose objects were packed concurrently", id);
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(txn, id, files.status()));
-  const objects::DerivedFiles& written = *files;
-  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(txn, repository, written));
-  DerivedIndexes indexes;
-  indexes.has_commit_graph = written.has_commit_graph;
-  indexes.has_multi_pack_index = written.has_multi_pack_index;
-  indexes.has_bitmap = written.has_bitmap;
-  indexes.is_changed = !written.changes.empty();
-  indexes.missing_path_filters = written.missing_path_filters;
-  return indexes;
+  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(txn, repository, *files));
+  return DerivedIndexes{.has_commit_graph = files->has_commit_graph,
+                        .has_multi_pack_index = files->has_multi_pack_index,
+                        .has_bitmap = files->has_bitmap,
+                        .is_changed = !files->changes.empty(),
+                        .missing_path_filters = files->missing_path_filters};
 }
 
 }  // namespace

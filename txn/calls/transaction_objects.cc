@@ -174,18 +174,14 @@ absl::Status SetRoomAsideForMerge(const ActiveTransaction& txn, const Repository
   return SetRoomAsideForJob(txn, bytes, input.objects + std::ssize(loose));
 }
 
-absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndexOf(storage::FileSystem& fs, const RepositoryState& live,
-                                                                const std::string& name) {
-  return objects::PackIndex::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPackIndex), live.format());
-}
-
 // Packs `ids` and all objects of `packs`.
 absl::StatusOr<objects::PackedObjects> MergeWithGit(storage::FileSystem& fs, const RepositoryState& live,
                                                     const StagedObjects& staged, std::vector<ObjectId> ids,
                                                     const std::vector<std::string>& packs,
                                                     const objects::ObjectPackingOptions& options) {
   for (const std::string& name : packs) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndexOf(fs, live, name));
+    const storage::StorePath file = layout::PackFile(live.id(), name, objects::PathKind::kPackIndex);
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs, file, live.format()));
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&ids](const ObjectId& oid, int64_t) {
       ids.push_back(oid);
       return absl::OkStatus();
@@ -238,9 +234,8 @@ std::optional<objects::IndexedPack> CopySmallPacks(const ActiveTransaction& txn,
 // A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
 // get them back meanwhile; the pool cannot.
 absl::Status CheckPushedPackInPool(ActiveTransaction& txn, const StagedObjects& pushed, const StagedRepository& pool) {
-  storage::FileSystem& fs = txn.fs();
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(txn, pool));
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup, txn.limit()));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(txn.fs(), pushed, *lookup, txn.limit()));
   if (!missing) return absl::OkStatus();
   return objects::WithDetail(
       absl::FailedPreconditionError("an object that the staged pack depends on is missing"), "oid",
@@ -412,9 +407,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
     REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*active_));
     REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*active_, member));
     REPOTXN_RETURN_IF_ERROR(StageUsedSpares(*active_));
-    CreateOptions create;
-    create.format = live->format();
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(*active_, path, create, live->partition()));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(*active_, path, {.format = live->format()}, live->partition()));
     auto undo = absl::MakeCleanup([&] { active_->changes().repositories.erase(id); });
     StagedRepository& pool = active_->changes().repositories[id];
     REPOTXN_RETURN_IF_ERROR(active_->GuardPacks(member, {}));

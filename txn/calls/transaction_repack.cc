@@ -374,10 +374,9 @@ class RepackStaging {
         return StagePacked({cruft_pack, packed.cruft}, std::move(cruft), of_cruft, repository_, /*is_cruft=*/true);
       }));
     }
-    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&] {
+    return txn_.RunLongStep([&] {
       return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged_), origin, repository_);
-    }));
-    return absl::OkStatus();
+    });
   }
 
   absl::Status StageRemovals(objects::RepackedObjects packed) {

@@ -50,9 +50,7 @@ absl::StatusOr<std::string> PathOf(const ActiveTransaction& txn, const StagedRep
 }
 
 absl::StatusOr<wal::RowFacts> FactsOf(ActiveTransaction& txn, const StagedRepository& repository) {
-  wal::RowFacts facts;
-  facts.partition = repository.live->partition();
-  facts.format = repository.live->format();
+  wal::RowFacts facts{.partition = repository.live->partition(), .format = repository.live->format()};
   REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(txn).Pools(repository.id));
   return facts;
 }
@@ -329,10 +327,7 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
       return absl::FailedPreconditionError("repository was already used in the same transaction");
     }
     REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*active_, path));
-    wal::RowFacts facts;
-    facts.partition = row->partition;
-    facts.format = row->format;
-    facts.removed_at_ns = row->removed_at_ns;
+    wal::RowFacts facts{.partition = row->partition, .format = row->format, .removed_at_ns = row->removed_at_ns};
     REPOTXN_ASSIGN_OR_RETURN(facts.alternates, active_->committed().AlternatesOf(id, active_->snapshot_lsn()));
     for (const RepositoryId& pool : facts.alternates) {
       if (absl::Status there = active_->Touch(pool).status(); !there.ok()) {

@@ -10,7 +10,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
-#include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/borrowed_objects.h"
 #include "objects/repack/unused_copies.h"
@@ -132,8 +131,7 @@ class Unlink {
     // A pack that the transaction adds again stays.
     for (const StagedObjects* staging : member_.stagings()) std::erase(packs, staging->pack_name());
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> remembered,
-                             HistoryRoots(history_, copier_.users(),
-                                          history_.ObjectsKeptSince(absl::InfiniteDuration()), {}));
+                             HistoryRoots(history_, copier_.users(), history_.ObjectsKeptSince()));
     if (REPOTXN_PLANT("txn.unlink_lists_pool_twice")) {
       REPOTXN_ASSIGN_OR_RETURN(lost_, ListChainOf(pool_));
     }

@@ -21,98 +21,89 @@
 namespace repotxn::txn {
 namespace {
 
+// This often holds for the founder of a network once it has outgrown the pool.
+absl::StatusOr<bool> HasAllOfOurs(const objects::ObjectSet& own, const objects::ObjectSet& theirs) {
+  if (theirs.count() < own.count()) return false;
+  for (objects::ObjectSet::Cursor cursor(&own);;) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, cursor.Next(1024));
+    if (ids.empty()) return true;
+    for (const ObjectId& oid : ids) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs.Holds(oid));
+      if (!is_theirs) return false;
+    }
+  }
+}
+
 // What a borrower needs of `own`, the objects of the repository: named by an object or a ref of its, and not its own.
-class NeedsOfBorrower {
- public:
-  NeedsOfBorrower(ActiveTransaction& txn, const objects::ObjectSet& own) : txn_(txn), own_(own) {}
-
-  absl::Status Collect(const std::shared_ptr<RepositoryState>& borrower, const BorrowerScan& how, WatchedUser* watched,
-                       std::vector<ObjectId>* needs) {
-    REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, HoldBorrower(txn_, borrower->id()));
-    storage::FileSystem& fs = txn_.fs();
-    const storage::StorePath objects = borrower->directory() / "objects";
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, txn_.packs().NewestNames(borrower->id()));
-    watched->live = borrower;
-    watched->packs.insert(packs.begin(), packs.end());
-    watched->refs_seen = txn_.snapshot_lsn();
-    objects::ObjectPackingOptions options = PackingOptions(txn_.committed(), borrower->format(), txn_.limit());
-    if (how.skips_staged_removals && txn_.Find(borrower->id()) != nullptr) {
-      options.list_packs = WithoutStagedRemovals(std::move(options.list_packs), txn_.changes());
-      for (const storage::StorePath& file : StagedPackRemovals(txn_.changes())) {
-        if (file.IsWithin(objects)) std::erase(packs, objects::ClassifyInPacks(file.Name()).pack);
-      }
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const auto theirs,
-                             objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.list_packs));
-    // Its table takes longer to set up than a small fork to read.
-    std::optional<objects::RecentIds> recent;
-    if (objects::Reaches(theirs->count(), objects::Threshold::kLargeBorrowerObjects)) recent.emplace();
-    const auto consider = [&](const ObjectId& oid) -> absl::Status {
-      if (recent && !recent->Insert(oid)) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_ours, own_.Holds(oid));
-      if (!is_ours) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs->Holds(oid));
-      if (!is_theirs) needs->push_back(oid);
-      return absl::OkStatus();
-    };
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), txn_.snapshot_lsn()));
-    for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
-    if (theirs->count() == 0) return absl::OkStatus();
-    CutParents behind;
-    if (how.stops_at_shallow_commits) {
-      REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(txn_, borrower->id(), borrower->format()));
-    }
-    // While the borrower is still held, this may also hold its own borrowers, one at a time.
-    const auto consider_parents = [&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(txn_));
-      for (const ObjectId& parent : parents) REPOTXN_RETURN_IF_ERROR(consider(parent));
-      return absl::OkStatus();
-    };
-    const auto visit = [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
-      links = behind.HoldBack(oid, type, links);
-      absl::Status status;
-      for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
-      return status;
-    };
-    bool is_done = false;
-    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(is_done, HasAllOfOurs(*theirs));
-      if (is_done || objects::Reaches(theirs->count(), objects::Threshold::kHugeBorrowerObjects)) return absl::OkStatus();
-      // Two Git processes for each small fork would cost more than the repack. They still take loose objects, and judge damage.
-      const auto table = objects::PackTable::Open(fs, objects / "pack", packs, borrower->format(), options.cancellation);
-      is_done = table.ok() && std::ssize((*table)->entries()) == theirs->count() && (*table)->VisitLinks(/*with_trees=*/true, visit).ok();
-      return absl::OkStatus();
-    }));
-    if (is_done) return consider_parents();
-    recent.emplace();  // The last id may have been noted before its lookup failed.
-    // Git reads there, in a directory of the transaction's own.
-    REPOTXN_ASSIGN_OR_RETURN(const auto staged, txn_.StageObjects(borrower, borrower->format()));
-    objects::LinkScan scan;
-    REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(staged->directory()));
-    scan.format = borrower->format();
-    scan.lock_fd = options.lock_fd;
-    scan.cancellation = options.cancellation;
-    REPOTXN_RETURN_IF_ERROR(txn_.RunLongStep([&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); }));
-    return consider_parents();
-  }
-
- private:
-  // This often holds for the founder of a network once it has outgrown the pool.
-  absl::StatusOr<bool> HasAllOfOurs(const objects::ObjectSet& theirs) const {
-    if (theirs.count() < own_.count()) return false;
-    for (objects::ObjectSet::Cursor cursor(&own_);;) {
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, cursor.Next(1024));
-      if (ids.empty()) return true;
-      for (const ObjectId& oid : ids) {
-        REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs.Holds(oid));
-        if (!is_theirs) return false;
-      }
+absl::Status CollectNeedsOf(ActiveTransaction& txn, const std::shared_ptr<RepositoryState>& borrower, const objects::ObjectSet& own,
+                            const BorrowerScan& how, WatchedUser* watched, std::vector<ObjectId>* needs) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileHold hold, HoldBorrower(txn, borrower->id()));
+  storage::FileSystem& fs = txn.fs();
+  const storage::StorePath objects = borrower->directory() / "objects";
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> packs, txn.packs().NewestNames(borrower->id()));
+  watched->live = borrower;
+  watched->packs.insert(packs.begin(), packs.end());
+  watched->refs_seen = txn.snapshot_lsn();
+  objects::ObjectPackingOptions options = PackingOptions(txn.committed(), borrower->format(), txn.limit());
+  if (how.skips_staged_removals && txn.Find(borrower->id()) != nullptr) {
+    options.list_packs = WithoutStagedRemovals(std::move(options.list_packs), txn.changes());
+    for (const storage::StorePath& file : StagedPackRemovals(txn.changes())) {
+      if (file.IsWithin(objects)) std::erase(packs, objects::ClassifyInPacks(file.Name()).pack);
     }
   }
-
-  ActiveTransaction& txn_;
-  const objects::ObjectSet& own_;
-};
+  REPOTXN_ASSIGN_OR_RETURN(const auto theirs,
+                           objects::ObjectSet::Open(fs, {objects}, borrower->format(), options.list_packs));
+  // Its table takes longer to set up than a small fork to read.
+  std::optional<objects::RecentIds> recent;
+  if (objects::Reaches(theirs->count(), objects::Threshold::kLargeBorrowerObjects)) recent.emplace();
+  const auto consider = [&](const ObjectId& oid) -> absl::Status {
+    if (recent && !recent->Insert(oid)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_ours, own.Holds(oid));
+    if (!is_ours) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_theirs, theirs->Holds(oid));
+    if (!is_theirs) needs->push_back(oid);
+    return absl::OkStatus();
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(borrower.get(), txn.snapshot_lsn()));
+  for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(consider(tip));
+  if (theirs->count() == 0) return absl::OkStatus();
+  CutParents behind;
+  if (how.stops_at_shallow_commits) {
+    REPOTXN_ASSIGN_OR_RETURN(behind, CutParents::Read(txn, borrower->id(), borrower->format()));
+  }
+  // While the borrower is still held, this may also hold its own borrowers, one at a time.
+  const auto consider_parents = [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const std::set<ObjectId> parents, behind.Needed(txn));
+    for (const ObjectId& parent : parents) REPOTXN_RETURN_IF_ERROR(consider(parent));
+    return absl::OkStatus();
+  };
+  const auto visit = [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
+    links = behind.HoldBack(oid, type, links);
+    absl::Status status;
+    for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
+    return status;
+  };
+  bool is_done = false;
+  REPOTXN_RETURN_IF_ERROR(txn.RunLongStep([&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(is_done, HasAllOfOurs(own, *theirs));
+    if (is_done || objects::Reaches(theirs->count(), objects::Threshold::kHugeBorrowerObjects)) return absl::OkStatus();
+    // Two Git processes for each small fork would cost more than the repack. They still take loose objects, and judge damage.
+    const auto table = objects::PackTable::Open(fs, objects / "pack", packs, borrower->format(), options.cancellation);
+    is_done = table.ok() && std::ssize((*table)->entries()) == theirs->count() && (*table)->VisitLinks(/*with_trees=*/true, visit).ok();
+    return absl::OkStatus();
+  }));
+  if (is_done) return consider_parents();
+  recent.emplace();  // The last id may have been noted before its lookup failed.
+  // Git reads there, in a directory of the transaction's own.
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged, txn.StageObjects(borrower, borrower->format()));
+  objects::LinkScan scan;
+  REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(staged->directory()));
+  scan.format = borrower->format();
+  scan.lock_fd = options.lock_fd;
+  scan.cancellation = options.cancellation;
+  REPOTXN_RETURN_IF_ERROR(txn.RunLongStep([&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); }));
+  return consider_parents();
+}
 
 }  // namespace
 
@@ -125,7 +116,7 @@ absl::Status CollectNeedsOfBorrowers(ActiveTransaction& txn, const std::set<Repo
     if (!row) continue;  // purged, or created by this transaction
     std::vector<ObjectId> needs;
     const absl::Status collected =
-        NeedsOfBorrower(txn, offered).Collect(txn.committed().OpenState(borrower, *row), scan, &(*watched)[borrower], &needs);
+        CollectNeedsOf(txn, txn.committed().OpenState(borrower, *row), offered, scan, &(*watched)[borrower], &needs);
     if (!collected.ok() && row->is_removed()) {
       // The snapshot does not keep a deleted borrower's directory from being purged.
       txn.reads().files.push_back({borrower, ""});

@@ -2,10 +2,10 @@
 
 #include <map>
 #include <memory>
+#include <type_traits>
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/functional/function_ref.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/checksum.h"
@@ -71,7 +71,8 @@ class ObjectLinker {
     PackOrigin origin;
   };
 
-  absl::Status Step(absl::FunctionRef<absl::Status()> step) {
+  template <typename Work>
+  std::invoke_result_t<Work> Step(Work step) {
     return request_.is_long_step ? txn_.RunLongStep(step) : step();
   }
 
@@ -92,11 +93,15 @@ class ObjectLinker {
     return held_->Holds(oid);
   }
 
+  absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndex(const storage::StorePath& packs,
+                                                                const std::string& name) const {
+    return objects::PackIndex::Open(
+        fs_, packs / objects::PackFileName(name, objects::PathKind::kPackIndex), to_->format());
+  }
+
   absl::StatusOr<std::string> ChecksumOf(const storage::StorePath& packs,
                                          const std::string& name) const {
-    const storage::StorePath file =
-        packs / objects::PackFileName(name, objects::PathKind::kPackIndex);
-    REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, to_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(packs, name));
     return index->PackChecksum();
   }
 
@@ -125,9 +130,7 @@ class ObjectLinker {
           ChecksumOf(directory / "pack", name).value_or("") == checksum)
         return true;
     }
-    const storage::StorePath file =
-        packs / objects::PackFileName(name, objects::PathKind::kPackIndex);
-    REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, to_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(packs, name));
     bool is_held = true;
     const absl::Status walked = index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(is_held, IsHeld(oid));
@@ -142,11 +145,7 @@ class ObjectLinker {
   absl::StatusOr<bool> TakeIfWanted(const RepositoryId& id, const storage::StorePath& packs,
                                     const std::string& name) {
     if (request_.only == nullptr) return true;
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto index,
-        objects::PackIndex::Open(fs_,
-                                 packs / objects::PackFileName(name, objects::PathKind::kPackIndex),
-                                 to_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(packs, name));
     bool is_wanted = true;
     std::vector<ObjectId> brought;
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
@@ -292,14 +291,11 @@ class ObjectLinker {
   absl::Status PackWithGit(const std::shared_ptr<RepositoryState>& from,
                            const std::vector<ObjectId>& wanted) {
     REPOTXN_ASSIGN_OR_RETURN(auto staged, txn_.StageObjects(from, to_->format()));
-    objects::PackedObjects packed;
-    REPOTXN_RETURN_IF_ERROR(Step([&]() -> absl::Status {
-      REPOTXN_ASSIGN_OR_RETURN(
-          packed,
-          objects::PackObjects(fs_, staged->directory(), wanted,
-                               PackingOptions(txn_.committed(), to_->format(), txn_.limit())));
-      return absl::OkStatus();
-    }));
+    const auto options = PackingOptions(txn_.committed(), to_->format(), txn_.limit());
+    const auto pack = [&] {
+      return objects::PackObjects(fs_, staged->directory(), wanted, options);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed, Step(pack));
     return StagePacked(packed, std::move(staged), PackOrigin::kJoined, to_);
   }
 

@@ -120,9 +120,8 @@ absl::StatusOr<UsedObjects> FindUsedObjects(ActiveTransaction& txn, const Histor
   absl::flat_hash_set<ObjectId> remembered;
   for (const RepositoryId& user : users) {
     if (history == nullptr) break;
-    REPOTXN_ASSIGN_OR_RETURN(
-        auto roots,
-        HistoryRoots(*history, {user}, history->ObjectsKeptSince(absl::InfiniteDuration()), {}));
+    REPOTXN_ASSIGN_OR_RETURN(auto roots,
+                             HistoryRoots(*history, {user}, history->ObjectsKeptSince()));
     // Forks mostly remember the same objects.
     std::erase_if(roots, [&](const ObjectId& oid) { return remembered.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(DropObjectsOfBorrowers(txn, borrowers, user, &roots));
