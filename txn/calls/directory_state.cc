@@ -1,8 +1,5 @@
 #include "txn/directory_state.h"
 
-#include <utility>
-#include <vector>
-
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 

@@ -7,7 +7,6 @@
 #define REPOTXN_TXN_EMPTY_COMMITS_H_
 
 #include <optional>
-#include <string>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"

@@ -8,7 +8,6 @@
 #ifndef REPOTXN_TXN_PACK_PRESSURE_H_
 #define REPOTXN_TXN_PACK_PRESSURE_H_
 
-#include <cstdint>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"

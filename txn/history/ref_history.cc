@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,7 +15,6 @@
 #include "storage/status_macros.h"
 #include "txn/format/lost_race.h"
 #include "txn/format/not_found.h"
-#include "txn/history/history_roots.h"
 #include "txn/history/history_table.h"
 #include "txn/history/time_cut.h"
 #include "txn/state/committed_state.h"
