@@ -61,9 +61,7 @@ class FrameReader {
   // Takes the first frame off `*extent` and returns its content, which is kept in `*buffer`.
   absl::StatusOr<absl::string_view> ReadFrame(Extent* extent, std::string* buffer) const;
 
-  FileId id() const { return id_; }
   int64_t size() const { return size_; }
-  const storage::StorePath& path() const { return path_; }
 
  private:
   FrameReader(std::unique_ptr<storage::ReadableFile> file, storage::StorePath path, FileId id,

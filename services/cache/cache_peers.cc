@@ -33,15 +33,9 @@ constexpr absl::Duration kGrantTimeout = absl::Seconds(1);
 
 void CachePeers::Start() {
   if (link_ == nullptr) return;
-  for (const absl::string_view method : kCacheMethods) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                const wal::ByteSink& reply) { return Answer(request, reply); });
-  }
-}
-
-void CachePeers::Stop() {
-  if (link_ == nullptr) return;
-  for (const absl::string_view method : kCacheMethods) link_->Serve(method, nullptr);
+  const auto answer = [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                             const wal::ByteSink& reply) { return Answer(request, reply); };
+  served_.emplace(link_).Add(kCacheMethods, answer);
 }
 
 absl::StatusOr<std::set<wal::NodeName>> CachePeers::Others() {

@@ -13,6 +13,7 @@
 #define REPOTXN_SERVICES_CACHE_CACHE_PEERS_H_
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -25,6 +26,7 @@
 #include "services/replica/replica_engine.h"
 #include "txn/retention/checkpointer.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn::cache {
 
@@ -46,7 +48,7 @@ class CachePeers {
 
   void Start();
   // No call of another node runs any more when it returns.
-  void Stop();
+  void Stop() { served_.reset(); }
 
   bool is_cluster() const { return replica_ != nullptr; }
   // One for the disk of each other node. A node that lacks the files gives kDataLoss.
@@ -76,6 +78,7 @@ class CachePeers {
   ReplicaEngine* const replica_;
   wal::PeerLink* const link_;
   const Hooks hooks_;
+  std::optional<wal::ServedMethods> served_;
 };
 
 }  // namespace repotxn::txn::cache

@@ -112,9 +112,9 @@ absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLeve
 
 }  // namespace
 
-CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
+CopySource::CopySource(CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
                        ReplicaEngine* replica, wal::PeerLink* link)
-    : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), served_(link) {
+    : state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), served_(link) {
   served_.Add(kCopyMethods, std::bind_front(&CopySource::Answer, this));
 }
 
@@ -132,14 +132,14 @@ absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request, 
 }
 
 absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
-  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, root_->format_level()));
+  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, state_->root().format_level()));
   // The hold first: what the checkpoint covers is still there when it is read.
   FileHold hold(state_->registry(), HoldOwner::kNodeCopy);
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   Copy closed;  // removes its files outside the mutex
   {
     const storage::MutexLock lock(&mutex_);
-    closed = std::exchange(copies_[request.from], Copy{std::move(hold), root_->clock()->Monotonic(), nullptr});
+    closed = std::exchange(copies_[request.from], Copy{std::move(hold), state_->root().clock()->Monotonic(), nullptr});
   }
   begun_.fetch_add(1, std::memory_order_relaxed);
   const wal::LogPosition position = checkpointer_->AppliedPosition();
@@ -160,7 +160,7 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
     copies_.erase(found);
   }
   // It may have risen during the copy.
-  const wal::FormatLevel level = root_->format_level();
+  const wal::FormatLevel level = state_->root().format_level();
   REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, level));
   std::string reply;
   wal::Append64(state_->committed_lsn().value(), &reply);
@@ -172,28 +172,25 @@ absl::Status CopySource::Hear(const wal::PeerRequest& request) {
   const storage::MutexLock lock(&mutex_);
   const auto found = copies_.find(request.from);
   if (found == copies_.end()) return NoCopySession();
-  found->second.heard_at = root_->clock()->Monotonic();
+  found->second.heard_at = state_->root().clock()->Monotonic();
   return absl::OkStatus();
 }
 
 void CopySource::EndSilent() {
   std::vector<std::shared_ptr<CopyView>> closed;  // remove their files outside the mutex
   const storage::MutexLock lock(&mutex_);
-  const absl::Duration now = root_->clock()->Monotonic();
-  for (auto copy = copies_.begin(); copy != copies_.end();) {
-    if (now - copy->second.heard_at < kCopySilenceMax) {
-      ++copy;
-      continue;
-    }
-    closed.push_back(std::move(copy->second.view));
-    copy = copies_.erase(copy);
-  }
+  const absl::Duration now = state_->root().clock()->Monotonic();
+  std::erase_if(copies_, [&](const auto& each) {
+    const bool is_silent = now - each.second.heard_at >= kCopySilenceMax;
+    if (is_silent) closed.push_back(each.second.view);
+    return is_silent;
+  });
 }
 
 absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
   Gatherer gatherer(reply);
   if (prefix == kDisputeRowPrefix) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(root_->file_system()).List());
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(state_->file_system()).List());
     for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
     return gatherer.Pass(1);
   }
@@ -293,7 +290,7 @@ absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& requ
   if (view == nullptr && absl::StrContains(path.text(), "/refs/")) view = views_->Open();
   REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr             ? view->OpenForRead(path)
                                             : state_->gate() != nullptr ? state_->gate()->Stream(path)
-                                                                        : root_->file_system()->OpenForRead(path));
+                                                                        : state_->file_system()->OpenForRead(path));
   REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
                              return reply ? reply(bytes) : absl::OkStatus();
                            }));

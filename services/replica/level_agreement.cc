@@ -47,27 +47,19 @@ LevelAgreement::LevelAgreement(StoreRoot* root, const Replication& replication,
       log_(log),
       key_(wal::ReplicaKeys(replication.store).format_level()) {}
 
-LevelAgreement::~LevelAgreement() {
-  link_->Serve(kNewestLevelMethod, nullptr);
-  link_->Serve(kRaiseLevelMethod, nullptr);
-}
-
 void LevelAgreement::Serve() {
-  link_->Serve(kNewestLevelMethod,
-               [](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-                 return absl::StatusOr<std::string>(absl::StrCat(wal::kNewestFormatLevel));
-               });
-  link_->Serve(kRaiseLevelMethod,
-               [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                      const wal::ByteSink&) -> absl::StatusOr<std::string> {
-                 wal::FormatLevel level = 0;
-                 if (!absl::SimpleAtoi(request.header, &level) || level > wal::kNewestFormatLevel) {
-                   return absl::InvalidArgumentError(absl::StrCat(
-                       "invalid format level: expected at most ", wal::kNewestFormatLevel));
-                 }
-                 REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
-                 return std::string();
-               });
+  served_.AddPlain(kNewestLevelMethod,
+                   [](const std::string&) { return absl::StrCat(wal::kNewestFormatLevel); });
+  const auto raise_level = [this](const std::string& header) -> absl::StatusOr<std::string> {
+    wal::FormatLevel level = 0;
+    if (!absl::SimpleAtoi(header, &level) || level > wal::kNewestFormatLevel) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("invalid format level: expected at most ", wal::kNewestFormatLevel));
+    }
+    REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
+    return std::string();
+  };
+  served_.AddPlain(kRaiseLevelMethod, raise_level);
 }
 
 absl::Status LevelAgreement::RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level) {

@@ -20,6 +20,7 @@
 #include "txn/state/store_root.h"
 #include "wal/format/format_level.h"
 #include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::txn {
 
@@ -29,9 +30,6 @@ inline constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
 class LevelAgreement {
  public:
   LevelAgreement(StoreRoot* root, const Replication& replication, wal::SequencedReplicator* log);
-  ~LevelAgreement();
-  LevelAgreement(const LevelAgreement&) = delete;
-  LevelAgreement& operator=(const LevelAgreement&) = delete;
 
   // Starts to answer other nodes. Call it once the store has recovered.
   void Serve();
@@ -64,6 +62,7 @@ class LevelAgreement {
   wal::SequencedReplicator* const log_;
   const std::string key_;
   std::atomic<wal::FormatLevel> agreed_{wal::kBaseFormatLevel};
+  wal::ServedMethods served_{link_};
 };
 
 }  // namespace repotxn::txn

@@ -50,23 +50,24 @@ absl::Status RepeatDuringLongTrim(wal::SequencedReplicator* log, storage::Clock*
   }
 }
 
-// Returns the encoded position of the node's checkpoint.
-absl::StatusOr<std::string> CallForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
-  // A node catches up to the head, and checkpoints what is said to be trimmed.
-  const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);
-  return link->Call(node, kCatchUpMethod, both, {}, {}, kCatchUpTimeout);
+// The node catches up to `head`, and takes a checkpoint unless it has one that covers `trim`.
+// Returns the encoded position of its checkpoint.
+absl::StatusOr<std::string> CallCatchUp(wal::PeerLink* link, const wal::NodeName& node,
+                                        const wal::LogPosition& head, const wal::LogPosition& trim,
+                                        absl::Duration timeout = kCatchUpTimeout) {
+  const std::string header = wal::EncodeReplicaPosition(head) + wal::EncodeReplicaPosition(trim);
+  return link->Call(node, kCatchUpMethod, header, {}, {}, timeout);
 }
 
 }  // namespace
 
 absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
-  return CallForCheckpoint(link, node, position).status();
+  return CallCatchUp(link, node, position, position).status();
 }
 
-Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
+Membership::Membership(CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
                        ReplicaEngine* replica, LevelAgreement* levels, wal::PeerLink* link)
-    : root_(root),
-      state_(state),
+    : state_(state),
       payloads_(payloads),
       checkpointer_(checkpointer),
       replica_(replica),
@@ -84,16 +85,11 @@ absl::StatusOr<std::string> Membership::Answer(absl::string_view bytes) {
   return wal::EncodeReplicaPosition(checkpointer_->AppliedPosition());
 }
 
-absl::Status Membership::Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout) {
-  const std::string header = wal::EncodeReplicaPosition(needs.head) + wal::EncodeReplicaPosition(needs.trim);
-  return link_->Call(node, kCatchUpMethod, header, {}, {}, timeout).status();
-}
-
 absl::Status Membership::CatchUp(const Needs& needs) {
-  const absl::Duration until = root_->clock()->Monotonic() + kCatchUpPatience;
+  const absl::Duration until = state_->root().clock()->Monotonic() + kCatchUpPatience;
   while (state_->committed_lsn() < needs.head.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
-    if (applied > 0 && root_->clock()->Monotonic() < until) continue;
+    if (applied > 0 && state_->root().clock()->Monotonic() < until) continue;
     const wal::Lsn here = state_->committed_lsn();
     if (here >= needs.head.lsn) break;
     return absl::UnavailableError(
@@ -120,7 +116,7 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
   if (REPOTXN_PLANT("txn.member_without_payload")) return absl::OkStatus();
   // The owner gives up on an answer and asks again, so a call ends in time and the next one goes on
   // where any earlier one stopped.
-  const absl::Duration until = root_->clock()->Monotonic() + kCatchUpPatience;
+  const absl::Duration until = state_->root().clock()->Monotonic() + kCatchUpPatience;
   while (true) {
     wal::LogPosition behind;
     {
@@ -133,7 +129,7 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
         return absl::OkStatus();
       }
       behind = brought_->through;
-      if (root_->clock()->Monotonic() >= until) {
+      if (state_->root().clock()->Monotonic() >= until) {
         return absl::UnavailableError(absl::StrCat("has the payload only up to LSN ", behind.lsn.value(),
                                                    " of ", has_payload_above_.value()));
       }
@@ -159,8 +155,9 @@ absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t 
   for (const wal::NodeName& node : replicas) {
     if (counted >= wanted && node != joins) continue;
     if (is_final && std::find(absent->begin(), absent->end(), node) != absent->end()) continue;
+    const absl::Duration timeout = is_final ? kFinalTimeout : kCatchUpTimeout;
     // This one owns the log: it knows the head, and a checkpoint may wait for its own groups.
-    const absl::Status counts = node != self ? Ask(node, needs, is_final ? kFinalTimeout : kCatchUpTimeout)
+    const absl::Status counts = node != self ? CallCatchUp(link_, node, needs.head, needs.trim, timeout).status()
                                 : is_final   ? CheckHasState(needs)
                                              : CatchUp({{}, needs.trim});
     if (counts.ok()) {
@@ -195,7 +192,7 @@ absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal:
   std::vector<wal::ReplicaPosition> positions;
   for (const wal::NodeName& node : next.replicas) {
     if (node == log->self()) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const std::string answer, CallForCheckpoint(link_, node, target));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string answer, CallCatchUp(link_, node, target, target));
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition applied, wal::DecodeReplicaPosition(answer));
     positions.push_back({node, applied});
   }
@@ -215,7 +212,7 @@ absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal:
 }
 
 absl::Status Membership::Change(const wal::MemberChange& change) {
-  return RepeatDuringLongTrim(replica_->log(), root_->clock(), [&] { return TryChange(change); });
+  return RepeatDuringLongTrim(replica_->log(), state_->root().clock(), [&] { return TryChange(change); });
 }
 
 absl::Status Membership::TryChange(const wal::MemberChange& change) {
@@ -225,7 +222,7 @@ absl::Status Membership::TryChange(const wal::MemberChange& change) {
     const auto record = log->record();
     if (!log->is_owner() || !record) return absl::UnavailableError("this node does not own the store");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord next, wal::ChangedRecord(*record, change));
-    const wal::FormatLevel level = root_->format_level();
+    const wal::FormatLevel level = state_->root().format_level();
     if (!change.joins.IsNone()) {
       REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
       if (const absl::Status shortened = i == 0 ? ShortenLog(*record, next, kRowsFetchedAgainMax) : absl::OkStatus();
@@ -243,7 +240,7 @@ absl::Status Membership::TryChange(const wal::MemberChange& change) {
     if (!counted.ok()) return counted;
     changed = log->ChangeRecord([&](const wal::ReplicaRecord& own, const wal::LogHead& head,
                                     const wal::LogPosition& trim) -> absl::StatusOr<wal::ReplicaRecord> {
-      if (root_->format_level() != level) return absl::AbortedError("the format level was raised concurrently");
+      if (state_->root().format_level() != level) return absl::AbortedError("the format level was raised concurrently");
       REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaRecord made, wal::ChangedRecord(own, change));
       REPOTXN_RETURN_IF_ERROR(CheckCount(made.replicas, made.majority(), change.joins, {head.position, trim}, /*is_final=*/true, &absent));
       return made;
@@ -257,7 +254,7 @@ absl::Status Membership::TryChange(const wal::MemberChange& change) {
 }
 
 absl::Status Membership::SetDrained(const wal::NodeName& node, bool is_drained) {
-  return RepeatDuringLongTrim(replica_->log(), root_->clock(), [&] {
+  return RepeatDuringLongTrim(replica_->log(), state_->root().clock(), [&] {
     const absl::Status changed = replica_->log()->ChangeRecord(
         [&](const wal::ReplicaRecord& own, const wal::LogHead&, const wal::LogPosition&) {
           return wal::DrainedRecord(own, node, is_drained);

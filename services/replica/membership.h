@@ -39,7 +39,6 @@ class CommittedState;
 class LevelAgreement;
 class PayloadManager;
 class ReplicaEngine;
-class StoreRoot;
 
 // Has another node apply the log up to `position` and take a checkpoint, unless it has one that new. Every release answers this.
 // kUnavailable: it is unreachable or still behind. Else the errors of its checkpoint.
@@ -48,7 +47,7 @@ absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, co
 class Membership {
  public:
   // Answers other nodes that ask whether this one counts.
-  Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
+  Membership(CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
              ReplicaEngine* replica, LevelAgreement* levels, wal::PeerLink* link);
 
   // Of the owner. OK: the replicas are those.
@@ -81,13 +80,11 @@ class Membership {
   absl::Status ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next, uint64_t rows_ignored);
   absl::Status CheckHasState(const Needs& needs) const ABSL_LOCKS_EXCLUDED(payload_mutex_);
   absl::StatusOr<std::string> Answer(absl::string_view bytes);
-  absl::Status Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout);
   // Whether `joins` and at least `wanted` of `replicas` count. `is_final`: the log stands still for it, so who did
   // not count before is not asked again. `absent`: those.
   absl::Status CheckCount(std::vector<wal::NodeName> replicas, size_t wanted, const wal::NodeName& joins, const Needs& needs,
                           bool is_final, std::vector<wal::NodeName>* absent);
 
-  StoreRoot* const root_;
   CommittedState* const state_;
   PayloadManager* const payloads_;
   Checkpointer* const checkpointer_;

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -20,10 +21,8 @@ storage::StorePath PromiseFile(const storage::StorePath& directory, uint64_t epo
 
 absl::StatusOr<uint64_t> PromiseIn(storage::FileSystem& fs, const storage::StorePath& directory) {
   uint64_t newest = 0;
-  const auto entries = fs.List(directory);
-  if (absl::IsNotFound(entries.status())) return newest;
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, directory));
+  for (const storage::DirectoryEntry& entry : entries) {
     absl::string_view name = entry.name;
     uint64_t epoch = 0;
     if (absl::ConsumePrefix(&name, kPromisePrefix) && absl::SimpleAtoi(name, &epoch)) {

@@ -60,8 +60,8 @@ std::vector<std::string> DigestsOfItem(const std::vector<std::vector<DigestedIte
 
 }  // namespace
 
-ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link)
-    : root_(root), state_(state), replica_(replica), link_(link) {
+ReplicaComparison::ReplicaComparison(CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link)
+    : state_(state), replica_(replica), link_(link) {
   served_.Add({kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod},
               [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink& reply) { return Answer(request, reply); });
 }
@@ -110,14 +110,14 @@ absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, abs
   const auto enter = [&] { held = std::make_shared<ScopedSnapshot>(state_->registry()); };
   if (replica_->log()->is_owner()) {
     if (!state_->publisher()->AwaitCommitted(
-            wanted, {.clock = root_->clock(), .deadline = root_->clock()->Now() + kStandMax})) {
+            wanted, {.clock = state_->root().clock(), .deadline = state_->root().clock()->Now() + kStandMax})) {
       return absl::UnavailableError("owner has not published its newest entries yet");
     }
     enter();
   } else {
     REPOTXN_RETURN_IF_ERROR(replica_->StandAt(wanted, enter));
   }
-  const absl::Duration now = root_->clock()->Monotonic();
+  const absl::Duration now = state_->root().clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
   snapshots_[asker] = {held, now, now};
   return held->lsn();
@@ -127,12 +127,12 @@ absl::StatusOr<ReplicaComparison::Snapshot> ReplicaComparison::Hear(const wal::N
   const storage::MutexLock lock(&mutex_);
   const auto found = snapshots_.find(asker);
   if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has expired or was not started");
-  found->second.heard_at = root_->clock()->Monotonic();
+  found->second.heard_at = state_->root().clock()->Monotonic();
   return found->second;
 }
 
 void ReplicaComparison::EndSilent() {
-  const absl::Duration now = root_->clock()->Monotonic();
+  const absl::Duration now = state_->root().clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
   std::erase_if(snapshots_, [now](const auto& item) {
     return now - item.second.heard_at > kDigestSilenceMax || now - item.second.taken_at > kSnapshotMax;

@@ -37,12 +37,11 @@ namespace repotxn::txn {
 class CommittedState;
 class ReplicaEngine;
 class ScopedSnapshot;
-class StoreRoot;
 
 class ReplicaComparison {
  public:
   // Answers other nodes from now on.
-  ReplicaComparison(StoreRoot* root, CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link);
+  ReplicaComparison(CommittedState* state, ReplicaEngine* replica, wal::PeerLink* link);
 
   // kUnavailable: fewer than two nodes can be compared, or one went away meanwhile. Call again.
   absl::StatusOr<ComparedReplicas> Run(const std::vector<wal::NodeName>& nodes);
@@ -72,7 +71,6 @@ class ReplicaComparison {
   absl::StatusOr<ReplicaDifference> Explain(const ComparedReplicas& compared, const std::string& part,
                                             const std::vector<std::string>& digests);
 
-  StoreRoot* const root_;
   CommittedState* const state_;
   ReplicaEngine* const replica_;
   wal::PeerLink* const link_;

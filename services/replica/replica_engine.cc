@@ -44,9 +44,9 @@ ReplicaEngine::ReplicaEngine(StoreRoot* root, CommittedState* state, PayloadMana
       log_(role->log()),
       kept_payload_(std::make_unique<KeptPayload>(root->file_system(), payloads, log_, checkpointer->applied_lsn())),
       complete_at_ns_(absl::ToInt64Nanoseconds(root->clock()->Monotonic())) {
-  copy_source_ = std::make_unique<CopySource>(root, state, applier->materializer()->copy_views(), checkpointer, this, link);
-  comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
-  membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, role->levels(), link);
+  copy_source_ = std::make_unique<CopySource>(state, applier->materializer()->copy_views(), checkpointer, this, link);
+  comparison_ = std::make_unique<ReplicaComparison>(state, this, link);
+  membership_ = std::make_unique<Membership>(state, payloads, checkpointer, this, role->levels(), link);
   role->levels()->Serve();
   freshness()->SetSource([this](const storage::WaitLimit& limit, bool /*is_patient*/) { return AwaitHead(limit); });
 }
@@ -144,10 +144,7 @@ absl::Status ReplicaEngine::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then
   if (log_->is_owner()) return absl::AbortedError("this node owns the log");
   while (state_->committed_lsn() < lsn) {
     const uint64_t left = lsn.value() - state_->committed_lsn().value();
-    REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(static_cast<int>(std::min<uint64_t>(left, kFollowedMax))));
-    if (applied == 0) {
-      return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
-    }
+    REPOTXN_RETURN_IF_ERROR(FollowAtLeastOne(static_cast<int>(std::min<uint64_t>(left, kFollowedMax))));
   }
   if (state_->committed_lsn() != lsn) {
     return absl::AbortedError("this node is already past the requested LSN");
@@ -166,6 +163,12 @@ absl::StatusOr<int> ReplicaEngine::FollowOnce(int entries_max) {
   if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
   if (pulled_.empty()) state_->inventories()->NoteCaughtUp();
   return ApplyPulled(entries_max);
+}
+
+absl::Status ReplicaEngine::FollowAtLeastOne(int entries_max) {
+  REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(entries_max));
+  if (applied > 0) return absl::OkStatus();
+  return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
 }
 
 absl::StatusOr<int> ReplicaEngine::ApplyPulled(int entries_max) {
@@ -239,8 +242,7 @@ absl::Status ReplicaEngine::FollowBeforeClaim(const std::optional<wal::ReplicaRe
           return absl::AbortedError("another node took ownership first");
         }
       }
-      REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
-      if (applied == 0) return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
+      REPOTXN_RETURN_IF_ERROR(FollowAtLeastOne(kFollowedMax));
     }
   }
   return absl::OkStatus();
@@ -254,12 +256,8 @@ absl::Status ReplicaEngine::TakeOver(const std::optional<wal::ReplicaRecord>& ju
   StepAside();
   REPOTXN_RETURN_IF_ERROR(FollowBeforeClaim(judged));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogHead head, Claim(judged));
-  while (state_->committed_lsn() < head.position.lsn) {
-    REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
-    if (applied == 0) {
-      return absl::UnavailableError("the etcd sequencer has not returned the newest entries yet");
-    }
-  }
+  while (state_->committed_lsn() < head.position.lsn)
+    REPOTXN_RETURN_IF_ERROR(FollowAtLeastOne(kFollowedMax));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, log_->Own());
   // Who was turned away meanwhile is gone before the new histories count.
   pipeline_->committer()->AwaitNoneUnderWay();

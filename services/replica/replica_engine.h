@@ -161,6 +161,7 @@ class ReplicaEngine final : public Replica {
   // The head as it stands still under a new epoch of this node.
   absl::StatusOr<wal::LogHead> Claim(const std::optional<wal::ReplicaRecord>& judged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::StatusOr<int> FollowOnce(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
+  absl::Status FollowAtLeastOne(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::StatusOr<int> ApplyPulled(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::Status Apply(const wal::DecodedEntry& entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
 

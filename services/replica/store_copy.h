@@ -61,12 +61,11 @@ class CommittedState;
 class CopyView;
 class CopyViews;
 class ReplicaEngine;
-class StoreRoot;
 
 // Answers other nodes while the store is open.
 class CopySource {
  public:
-  CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer, ReplicaEngine* replica,
+  CopySource(CommittedState* state, CopyViews* views, Checkpointer* checkpointer, ReplicaEngine* replica,
              wal::PeerLink* link);
   // Lets copies go of which nothing was heard for so long. Now and then.
   void EndSilent() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -93,7 +92,6 @@ class CopySource {
   // Its digest; the bytes go to `reply` when there is one.
   absl::StatusOr<std::string> ReadThrough(const wal::PeerRequest& request, const wal::ByteSink& reply) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  StoreRoot* const root_;
   CommittedState* const state_;
   CopyViews* const views_;
   Checkpointer* const checkpointer_;

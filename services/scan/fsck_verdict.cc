@@ -41,7 +41,10 @@ bool IsAboutUnparsableObject(absl::string_view line) {
 // Empty unless `line` is an error about something that Git serves.
 absl::string_view NoteForFsckError(absl::string_view line) {
   if (absl::StartsWith(line, "error in ")) return "contains objects that fail Git's strict checks";
-  if (IsFsckComplaintAboutHead(line) || absl::StartsWith(line, "error: HEAD: not a commit")) {
+  // A HEAD outside refs/heads/ is no damage: Gerrit points HEAD at refs/meta/config.
+  if (absl::StrContains(line, "error: HEAD points to something strange (refs/") ||
+      absl::StrContains(line, "error: HEAD: badHeadTarget: ") ||
+      absl::StartsWith(line, "error: HEAD: not a commit")) {
     return "HEAD points to a ref that is not a branch";
   }
   // Git says the same of a damaged ref file, which every caller finds by reading the refs itself.
@@ -72,11 +75,6 @@ void JudgeFsckLine(absl::string_view line, FsckVerdict* verdict) {
 }
 
 }  // namespace
-
-bool IsFsckComplaintAboutHead(absl::string_view text) {
-  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
-         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
-}
 
 std::vector<std::string> FsckArguments() {
   return {"fsck", "--full", "--strict", "--no-dangling", "--no-progress", "--no-reflogs"};

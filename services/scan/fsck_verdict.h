@@ -39,10 +39,6 @@ FsckVerdict JudgeFsck(const objects::GitResult& result);
 // The same, but kResourceExhausted if Git was killed or met a shortage, which proves no damage.
 absl::StatusOr<FsckVerdict> JudgeFinishedFsck(const objects::GitResult& result);
 
-// Whether `text` has the error for a HEAD outside refs/heads/. That is no damage: Gerrit points
-// HEAD at refs/meta/config. Released as a part of txn/adoption_survey.h.
-bool IsFsckComplaintAboutHead(absl::string_view text);
-
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_SERVICES_SCAN_FSCK_VERDICT_H_

@@ -6,12 +6,12 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "wal/format/segment.h"
+#include "wal/log/payload_store.h"
 
 namespace repotxn::txn::verify {
 
 absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenRoot(const std::string& root) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto fs, storage::OpenPosixFileSystem(absl::string_view(root.data(), root.size())));
+  REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(root));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_store, storage::Exists(*fs, layout::StoreFile()));
   if (!is_store) return absl::NotFoundError("directory does not contain a store");
   return fs;
@@ -21,9 +21,7 @@ absl::StatusOr<std::unique_ptr<storage::FileLock>> TakeLock(storage::FileSystem&
   const storage::StorePath path = layout::LockFile();
   auto lock = fs.Lock(path, "repotxn");
   if (!absl::IsUnavailable(lock.status())) return lock;
-  const auto holder = storage::ReadFile(fs, path, 4096);
-  const absl::string_view note =
-      holder.ok() ? absl::string_view(holder->data(), holder->size()) : "";
+  const std::string note = storage::ReadFile(fs, path, 4096).value_or("");
   return absl::UnavailableError(
       absl::StrCat("the store is in use by another process: ", absl::StripAsciiWhitespace(note)));
 }
@@ -51,9 +49,8 @@ absl::StatusOr<LogRecord> ReadLogRecord(storage::FileSystem& fs, const storage::
       all.substr(wal::kEntryHeaderBytes + header.body_bytes, header.dropped_bytes);
   absl::StatusOr<std::string> payload;
   if (header.body_is_payload) {
-    const storage::StorePath path =
-        layout::Payload() / header.transaction_id.ToHex() / absl::StrCat(header.payload_index);
-    payload = storage::ReadFile(fs, path);
+    payload = storage::ReadFile(
+        fs, wal::PayloadPath(layout::Payload(), header.transaction_id, header.payload_index));
     if (absl::IsNotFound(payload.status())) return record;
     REPOTXN_RETURN_IF_ERROR(payload.status());
     body = *payload;

@@ -1,7 +1,8 @@
 #include "services/verify/layout_check.h"
 
-#include <set>
+#include <algorithm>
 #include <string>
+#include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -17,13 +18,20 @@ namespace {
 using storage::StorePath;
 
 // What a store's root may hold (docs/internals/formats.md, store layout).
-const std::set<std::string>& RootNames() {
-  static const std::set<std::string>* const names = new std::set<std::string>{
-      "STORE", "NODE", "CLEAN",   "LOCK",           "repositories", "log", "payload",
-      "snapshots", "staging", "pending-delete", "lost-found",   "meta", "RESERVE",
-      "lost+found", "RESERVE.d"};
-  return *names;
-}
+constexpr absl::string_view kRootNames[] = {
+    "STORE",      "NODE",    "CLEAN",     "LOCK",       "repositories",
+    "log",        "payload", "snapshots", "staging",    "pending-delete",
+    "lost-found", "meta",    "RESERVE",   "lost+found", "RESERVE.d"};
+
+// What the store keeps in lost-found/ on purpose, by prefix. The first that matches counts.
+constexpr std::pair<absl::string_view, absl::string_view> kKeptOnPurpose[] = {
+    {"adopt-", "set aside by an adoption; remove it when no longer needed"},
+    {txn::kOldCataloguePrefix,
+     "the meta/ that rebuild-catalogue replaced; remove it when no longer needed"},
+    {"repair-disputed-",
+     "the other nodes disagree about this repository; keep it, and see `cluster status`"},
+    {"repair-", "replaced by a repair; remove it when no longer needed"},
+};
 
 absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
                         absl::string_view text, Findings& findings) {
@@ -33,27 +41,13 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
   REPOTXN_RETURN_IF_ERROR(entries.status());
   for (const storage::DirectoryEntry& entry : *entries) {
     const std::string subject = absl::StrCat(directory, "/", entry.name);
-    if (absl::StartsWith(subject, "lost-found/adopt-")) {
-      findings.AddNote("left-over", subject,
-                       "set aside by an adoption; remove it when no longer needed");
-      continue;
+    const auto kept = std::ranges::find_if(
+        kKeptOnPurpose, [&](const auto& each) { return absl::StartsWith(entry.name, each.first); });
+    if (directory == "lost-found" && kept != std::end(kKeptOnPurpose)) {
+      findings.AddNote("left-over", subject, kept->second);
+    } else {
+      findings.Add("left-over", subject, text);
     }
-    if (absl::StartsWith(subject, absl::StrCat("lost-found/", txn::kOldCataloguePrefix))) {
-      findings.AddNote(
-          "left-over", subject,
-          "the meta/ that rebuild-catalogue replaced; remove it when no longer needed");
-      continue;
-    }
-    if (absl::StartsWith(subject, "lost-found/repair-disputed-")) {
-      findings.AddNote("left-over", subject, "the other nodes disagree about this repository; keep it, and see `cluster status`");
-      continue;
-    }
-    if (absl::StartsWith(subject, "lost-found/repair-")) {
-      findings.AddNote("left-over", subject,
-                       "replaced by a repair; remove it when no longer needed");
-      continue;
-    }
-    findings.Add("left-over", subject, text);
   }
   return absl::OkStatus();
 }
@@ -68,7 +62,7 @@ absl::Status CheckLayout(storage::FileSystem& fs, Findings& findings, bool is_op
   REPOTXN_ASSIGN_OR_RETURN(const auto root, fs.List(StorePath()));
   for (const storage::DirectoryEntry& entry : root) {
     findings.Looked("layout");
-    if (RootNames().count(entry.name) == 0) {
+    if (!std::ranges::contains(kRootNames, entry.name)) {
       findings.Add("layout", entry.name, "does not belong to a store");
     }
   }

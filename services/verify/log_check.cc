@@ -11,6 +11,7 @@
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
 #include "txn/format/layout.h"
+#include "txn/state/open_checks.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/segment.h"
 #include "wal/log/recovery.h"
@@ -87,9 +88,7 @@ absl::StatusOr<LogSummary> CheckLog(storage::FileSystem& fs, Findings& findings,
 absl::Status CheckLogEnd(storage::FileSystem& fs, const LogSummary& log, Findings& findings) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string clean,
                            storage::ReadFile(fs, txn::layout::CleanMarker(), 4096));
-  const std::string found =
-      absl::StrCat("lsn ", log.end.lsn.value(), "\nchain ", log.end.chain.ToHex(), "\n");
-  if (clean != found) {
+  if (clean != CleanMarkerContent(log.end)) {
     findings.Add(kLog, "log",
                  absl::StrCat("ends at LSN ", log.end.lsn.value(),
                               ", which does not match the position recorded at the clean close"));
