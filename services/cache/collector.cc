@@ -1,7 +1,6 @@
 #include "services/cache/collector.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/match.h"

@@ -1,7 +1,6 @@
 #include "services/cache/download_queue.h"
 
 #include <algorithm>
-#include <string>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"

@@ -1,7 +1,5 @@
 #include "services/cache/read_probe.h"
 
-#include <algorithm>
-
 #include "storage/status_macros.h"
 #include "txn/state/file_hold.h"
 

@@ -1,9 +1,7 @@
 #include "services/repair/rebuild_rows.h"
 
-#include <algorithm>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -13,12 +11,10 @@
 #include "locks/derivation.h"
 #include "objects/config/config_rules.h"
 #include "objects/format/git_path.h"
-#include "objects/git_child.h"
 #include "objects/read/alternates.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
 #include "storage/fs/tree_walk.h"
-#include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/read_only.h"

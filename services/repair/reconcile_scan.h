@@ -6,7 +6,6 @@
 #include <atomic>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"

@@ -2,7 +2,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/git_path.h"
 #include "services/repair/directory_vote.h"
 #include "services/scan/copy_stream.h"
 #include "services/scan/disputes.h"

@@ -10,7 +10,6 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
-#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/damage.h"

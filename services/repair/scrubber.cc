@@ -8,7 +8,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/derived_path.h"
 #include "services/repair/index_rebuild.h"
 #include "services/scan/git_check.h"
 #include "storage/kv/metadata_damage.h"

@@ -23,7 +23,6 @@
 #include "storage/base/checksum.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "wal/format/byte_order.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/format/note_fields.h"
 #include "wal/transfer/peer_handlers.h"

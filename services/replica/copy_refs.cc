@@ -6,13 +6,11 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_storage.h"
-#include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
-#include "txn/apply/copy_view.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 

@@ -1,8 +1,6 @@
 #include "services/replica/copy_session.h"
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "services/scan/copy_walk.h"
 #include "storage/base/checksum.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"

@@ -20,8 +20,6 @@
 #ifndef REPOTXN_TXN_LOG_RESTORE_H_
 #define REPOTXN_TXN_LOG_RESTORE_H_
 
-#include <cstdint>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <utility>
 
 #include "services/replica/replica_engine.h"
 #include "services/scan/copy_stream.h"

@@ -7,7 +7,6 @@
 #include "services/replica/membership.h"
 #include "services/replica/replica_role.h"
 #include "services/replica/store_copy.h"
-#include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"

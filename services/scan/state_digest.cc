@@ -9,7 +9,6 @@
 #include "objects/format/git_path.h"
 #include "refs/ref_error.h"
 #include "storage/base/checksum.h"
-#include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/inventory.h"
 #include "txn/format/layout.h"

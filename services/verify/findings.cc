@@ -1,7 +1,5 @@
 #include "services/verify/findings.h"
 
-#include <utility>
-
 namespace repotxn::txn::verify {
 namespace {
 

@@ -2,7 +2,6 @@
 #include "services/verify/health.h"
 
 #include <algorithm>
-#include <iterator>
 #include <optional>
 #include <string>
 #include <vector>

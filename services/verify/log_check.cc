@@ -1,10 +1,7 @@
 #include "services/verify/log_check.h"
 
-#include <algorithm>
 #include <map>
-#include <memory>
 #include <string>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "services/verify/closed_store.h"
@@ -12,7 +9,6 @@
 #include "storage/store_path.h"
 #include "txn/format/layout.h"
 #include "txn/state/open_checks.h"
-#include "wal/format/entry_codec.h"
 #include "wal/format/segment.h"
 #include "wal/log/recovery.h"
 

@@ -9,8 +9,6 @@
 #ifndef REPOTXN_TXN_VERIFY_LOG_CHECK_H_
 #define REPOTXN_TXN_VERIFY_LOG_CHECK_H_
 
-#include <cstdint>
-
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "services/verify/findings.h"

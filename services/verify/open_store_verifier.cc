@@ -1,7 +1,6 @@
 #include "services/verify/open_store_verifier.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"

@@ -2,7 +2,6 @@
 
 #include <string>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "services/scan/damage_scan.h"
