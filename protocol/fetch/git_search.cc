@@ -25,8 +25,7 @@ bool HoldsForNewCommits(const FetchRequest& request, objects::ObjectLookup& look
                         absl::FunctionRef<bool(const ObjectId&)> is_unsearched) {
   std::vector<ObjectId> haves = request.haves, wants;
   std::erase_if(haves, [&](const ObjectId& have) {
-    return !lookup.Locate(have).ok() ||
-           lookup.Type(have).value_or(objects::ObjectType::kBlob) != objects::ObjectType::kCommit;
+    return lookup.Type(have).value_or(objects::ObjectType::kBlob) != objects::ObjectType::kCommit;
   });
   for (const ObjectId& want : request.wants) {
     const auto peeled = lookup.Peel(want);

@@ -82,15 +82,8 @@ absl::Status CheckNoFileNeedsGit(txn::Transaction& transaction, const Repository
 
 absl::Status KeepExisting(objects::ObjectLookup& lookup, std::vector<ObjectId>* ids) {
   if (ids->size() > kOwnFetchHavesMax) return FetchNeedsGit();
-  bool has_listed_packs = false;
   for (const ObjectId& oid : std::exchange(*ids, {})) {
-    const absl::Status located = lookup.Locate(oid).status();
-    bool exists = located.ok();
-    if (!exists && !absl::IsNotFound(located)) return FetchNeedsGit();
-    // A pool may have packs that the lookup has not seen. Listing them once is enough.
-    if (!exists && !std::exchange(has_listed_packs, true)) {
-      REPOTXN_ASSIGN_OR_RETURN(exists, lookup.Exists(oid));
-    }
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(oid));
     if (exists) ids->push_back(oid);
   }
   return absl::OkStatus();

@@ -75,16 +75,7 @@ absl::StatusOr<objects::ObjectContent> PushedHistory::Read(const ObjectId& oid) 
 
 absl::StatusOr<bool> PushedHistory::Has(const ObjectId& commit) {
   if (stored_ == nullptr) return false;
-  // Most answers are no, and Exists() lists the packs again before each of those. Once is enough.
-  if (!has_listed_packs_) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, stored_->Exists(commit));
-    has_listed_packs_ = !exists;
-    return exists;
-  }
-  const absl::Status found = stored_->Locate(commit).status();
-  if (absl::IsNotFound(found)) return false;
-  REPOTXN_RETURN_IF_ERROR(found);
-  return true;
+  return stored_->Exists(commit);
 }
 
 absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(Refs which) {

@@ -82,7 +82,6 @@ class PushedHistory final : private objects::ObjectSource {
   std::shared_ptr<objects::ObjectLookup> stored_;   // Null for a new one without refs.
   std::shared_ptr<objects::ObjectLookup> objects_;  // The pushed ones, then the stored ones.
   objects::ShallowCommits shallow_;
-  bool has_listed_packs_ = false;
   objects::Ancestry ancestry_;
   objects::CommitTable commits_;
   std::optional<objects::CommitDifference> difference_;
