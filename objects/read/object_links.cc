@@ -184,7 +184,7 @@ absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor&
     if (has_line.ok() && !*has_line) break;
     const auto header = has_line.ok() ? ParseHeader(line, scan.format) : has_line.status();
     REPOTXN_RETURN_IF_ERROR(header.status());
-    if (header->size > scan.content_bytes_max) {
+    if (header->size > kLinkingBytesMax) {
       return WithDetail(absl::ResourceExhaustedError("object is larger than allowed"), "oid",
                         header->oid.ToHex());
     }

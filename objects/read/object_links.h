@@ -59,8 +59,6 @@ struct LinkScan {
   ShallowCommits shallow;
   // Bound on the whole scan.
   absl::Duration timeout = absl::Hours(1);
-  // Largest commit, tree or tag, in bytes.
-  int64_t content_bytes_max = int64_t{256} << 20;
   int lock_fd = -1;
   storage::CancellationToken cancellation{};
 };
@@ -76,7 +74,7 @@ using LinkVisitor =
 // Errors
 //   kDataLoss           an object is missing or cannot be read; detail "oid" where Git said which,
 //                       "stderr".
-//   kResourceExhausted  an object is larger than `content_bytes_max`.
+//   kResourceExhausted  an object is larger than kLinkingBytesMax.
 //   kDeadlineExceeded   the timeout passed.
 // and those of `ids` and `visit`. No child is left.
 absl::Status ScanLinks(const LinkScan& scan, InputSource ids, const LinkVisitor& visit);

@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
-#include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/read/alternates.h"
 #include "objects/read/graph_cache.h"
@@ -123,14 +122,7 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithPack(std::shared_ptr<ObjectLooku
   return lookup;
 }
 
-absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
-  if (!oid.empty() && oid.format() == options_.format) return absl::OkStatus();
-  return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid",
-                    oid.ToHex());
-}
-
 absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   if (oid == EmptyTree(options_.format)) return true;
   const absl::Status visited = Visit(oid, [](const Found&) { return absl::OkStatus(); });
   if (absl::IsNotFound(visited)) return false;
@@ -139,7 +131,6 @@ absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
 }
 
 absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   bool is_cruft = false;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, [&is_cruft](const Found& found) {
     is_cruft = found.is_cruft;
@@ -149,7 +140,6 @@ absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
 }
 
 absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectInfo info{ObjectType::kTree, 0};
   if (oid == EmptyTree(options_.format)) return info;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, [this, &info](const Found& found) -> absl::Status {
@@ -170,10 +160,9 @@ absl::StatusOr<ObjectType> ObjectLookup::Type(const ObjectId& oid) {
   return info.type;
 }
 
-absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAtMost(oid, options_.content_bytes_max); }
+absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAtMost(oid, kContentBytesMax); }
 
 absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int64_t bytes_max) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, [this, bytes_max, &object](const Found& found) {
@@ -193,7 +182,6 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadFound(const Found& found, Object
 }
 
 absl::StatusOr<CachedObject> ObjectLookup::ReadCached(const ObjectId& oid, int64_t bytes_max) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   if (oid == EmptyTree(options_.format)) return CachedObject{ObjectType::kTree, ShareBytes("")};
   std::optional<CachedObject> object;
   const auto visit = [&](const Found& found) -> absl::Status {
@@ -219,7 +207,6 @@ void ObjectLookup::KeepCached(const ObjectId& oid, CachedObject object) {
 }
 
 absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> ObjectLookup::Locate(const ObjectId& oid) {
-  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   std::pair<std::shared_ptr<const Pack>, int64_t> place;
   if (oid == EmptyTree(options_.format)) return place;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, [&place](const Found& found) {
@@ -264,6 +251,9 @@ absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId
 }
 
 absl::Status ObjectLookup::Visit(const ObjectId& oid, Visitor visit) {
+  if (oid.empty() || oid.format() != options_.format) {
+    return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid", oid.ToHex());
+  }
   if (pending_ != nullptr) {
     if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
   }

@@ -73,8 +73,6 @@ class ObjectLookup {
     ObjectFormat format = ObjectFormat::kSha1;
     // Where open packs are kept, shared by the look-ups of one file system; unset: one of its own.
     std::shared_ptr<OpenPacks> open_packs = nullptr;
-    // Largest object that Read() returns, in bytes.
-    int64_t content_bytes_max = kContentBytesMax;
     // Asked at the first question, and again only if a file has gone. Unset: the directories are listed.
     PackLister list_packs = nullptr;
   };
@@ -101,7 +99,7 @@ class ObjectLookup {
 
   // Looks first into the object directory `quarantine`, then asks `live`. The quarantine's
   // alternates are not followed. `live` may be null for a repository that the transaction creates;
-  // its format and limits are then `options`.
+  // its format is then that of `options`.
   static std::shared_ptr<ObjectLookup> WithQuarantine(std::shared_ptr<ObjectLookup> live,
                                                       storage::FileSystem* fs,
                                                       const storage::StorePath& quarantine,
@@ -121,7 +119,7 @@ class ObjectLookup {
   absl::StatusOr<bool> IsCruft(const ObjectId& oid);
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid);
   absl::StatusOr<ObjectType> Type(const ObjectId& oid);
-  // kOutOfRange when larger than `content_bytes_max`.
+  // kOutOfRange when larger than kContentBytesMax.
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid);
   // As Read(), with another limit.
   absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
@@ -169,7 +167,6 @@ class ObjectLookup {
   using Visitor = absl::FunctionRef<absl::Status(const Found&)>;
 
   ObjectLookup(storage::FileSystem* fs, storage::StorePath objects, Options options);
-  absl::Status CheckFormat(const ObjectId& oid) const;
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none.
   absl::Status Visit(const ObjectId& oid, Visitor visit);
   absl::StatusOr<ObjectContent> ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max, std::string* stream);

@@ -18,7 +18,6 @@ namespace {
 using storage::StorePath;
 
 constexpr int64_t kIdsAtOnce = 1024;
-constexpr int64_t kContentMax = int64_t{256} << 20;
 
 // One walk over all own objects.
 class Walker {
@@ -62,11 +61,8 @@ class Walker {
       : fs_(fs), repository_(std::move(repository)), options_(std::move(options)) {}
 
   absl::Status WalkNatively(const LinkVisitor& visit) const {
-    ObjectLookup::Options lookup;
-    lookup.format = options_.format;
-    lookup.content_bytes_max = kContentMax;
     REPOTXN_ASSIGN_OR_RETURN(const auto objects,
-                             ObjectLookup::Open(fs_, repository_ / "objects", lookup));
+                             ObjectLookup::Open(fs_, repository_ / "objects", {.format = options_.format}));
     ObjectSet::Cursor cursor(own_.get());
     for (;;) {
       REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, cursor.Next(kIdsAtOnce));
@@ -78,7 +74,7 @@ class Walker {
                         const LinkVisitor& visit) const {
     REPOTXN_ASSIGN_OR_RETURN(const ObjectType type, objects.Type(oid));
     if (type == ObjectType::kBlob) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectContent object, objects.Read(oid));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectContent object, objects.ReadAtMost(oid, kLinkingBytesMax));
     REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> links,
                              ParseObjectLinks(type, object.content, options_.format));
     if (type == ObjectType::kCommit && shallow_.contains(oid)) links.resize(1);

@@ -35,11 +35,8 @@ using storage::StorePath;
 absl::StatusOr<std::string> ListReachedObjects(storage::FileSystem& fs, const StorePath& repository,
                                                ObjectFormat format, std::vector<ObjectId> waiting,
                                                const storage::CancellationToken& cancellation) {
-  objects::ObjectLookup::Options options;
-  options.format = format;
-  options.content_bytes_max = objects::LinkScan().content_bytes_max;
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup,
-                           objects::ObjectLookup::Open(&fs, repository / "objects", options));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, objects::ObjectLookup::Open(
+                                                  &fs, repository / "objects", {.format = format}));
   REPOTXN_ASSIGN_OR_RETURN(const auto shallow, objects::ReadShallow(fs, repository, format));
   absl::flat_hash_set<ObjectId> seen(waiting.begin(), waiting.end());
   std::string lines;
@@ -50,7 +47,7 @@ absl::StatusOr<std::string> ListReachedObjects(storage::FileSystem& fs, const St
     absl::StrAppend(&lines, oid.ToHex(), "\n");
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, lookup->Type(oid));
     if (type == objects::ObjectType::kBlob) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto object, lookup->Read(oid));
+    REPOTXN_ASSIGN_OR_RETURN(const auto object, lookup->ReadAtMost(oid, objects::kLinkingBytesMax));
     REPOTXN_ASSIGN_OR_RETURN(auto links, objects::ParseObjectLinks(type, object.content, format));
     if (shallow.contains(oid) && links.size() > 1) links.resize(1);
     for (const ObjectId& link : links) {
