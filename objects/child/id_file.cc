@@ -45,6 +45,13 @@ absl::Status IdFile::Finish() {
 
 absl::StatusOr<InputSource> IdFile::Lines() const { return FileSource(*fs_, path_); }
 
+std::string RevisionLines(absl::Span<const ObjectId> wanted, absl::Span<const ObjectId> known) {
+  std::string lines;
+  for (const ObjectId& oid : wanted) absl::StrAppend(&lines, oid.ToHex(), "\n");
+  for (const ObjectId& oid : known) absl::StrAppend(&lines, "^", oid.ToHex(), "\n");
+  return lines;
+}
+
 absl::StatusOr<InputSource> FileSource(storage::FileSystem& fs, const storage::StorePath& path) {
   REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<storage::ReadableFile> file, fs.OpenForRead(path));
   const auto at = std::make_shared<int64_t>(0);

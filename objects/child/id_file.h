@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "objects/git_child.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
@@ -52,6 +53,9 @@ class IdFile {
   std::string buffer_;
   int64_t count_ = 0;
 };
+
+// The input that makes Git walk what `wanted` reaches and `known` does not.
+std::string RevisionLines(absl::Span<const ObjectId> wanted, absl::Span<const ObjectId> known = {});
 
 // The bytes of a file, which stays open as long as the source exists.
 absl::StatusOr<InputSource> FileSource(storage::FileSystem& fs, const storage::StorePath& path);

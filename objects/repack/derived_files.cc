@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
+#include "objects/child/id_file.h"
 #include "objects/error_detail.h"
 #include "objects/format/commit_graph.h"
 #include "objects/format/derived_path.h"
@@ -16,12 +17,12 @@
 #include "objects/format/raw_commit.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/git_child.h"
-#include "objects/read/alternates.h"
 #include "objects/read/object_graph.h"
 #include "objects/read/object_lookup.h"
 #include "objects/repack/graph_sealer.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_bitmap.h"
+#include "objects/write/quarantine.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
@@ -90,18 +91,14 @@ class Writer {
  private:
   // Of `tree_lender` Git gets only the packs, or it would build on that repository's commit-graph.
   absl::Status ShowAlternates(const std::optional<StorePath>& tree_lender) {
-    std::string alternates;
-    for (const StorePath& directory : request_.alternates) {
-      REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs_.AbsolutePath(directory));
-      alternates += AbsoluteAlternateLine(absolute);
-    }
+    std::vector<StorePath> directories = request_.alternates;
     if (tree_lender) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string packs, fs_.AbsolutePath(*tree_lender / "pack"));
       REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(request_.snapshot / "lent"));
       REPOTXN_RETURN_IF_ERROR(fs_.Symlink(packs, request_.snapshot / "lent/pack"));
-      alternates += AbsoluteAlternateLine(absolute_ + "/lent");
+      directories.push_back(request_.snapshot / "lent");
     }
-    return storage::WriteFile(fs_, request_.snapshot / "objects/info/alternates", alternates);
+    return BorrowFrom(fs_, request_.snapshot, directories);
   }
 
   // The object directory in which Git writes.
@@ -147,12 +144,6 @@ class Writer {
   absl::Status Failed(const GitResult& result, absl::string_view what) {
     const absl::Status status = LocalGitFailureOr(result, "write derived files", absl::DataLossError(what));
     return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, absolute_));
-  }
-
-  std::string TipLines() const {
-    std::string lines;
-    for (const ObjectId& tip : request_.tips) absl::StrAppend(&lines, tip.ToHex(), "\n");
-    return lines;
   }
 
   // Makes the repository's commit-graph the best so far, if all of its files are sound and sealed.
@@ -211,7 +202,7 @@ class Writer {
     std::vector<std::string> arguments = {"commit-graph", "write", std::string(split), "--changed-paths", "--no-progress",
                                           absl::StrCat("--max-new-filters=", std::min<int64_t>(filters_max, INT32_MAX))};
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
-    return Run(std::move(arguments), request_.has_all_commits ? "" : TipLines(), limits);
+    return Run(std::move(arguments), request_.has_all_commits ? "" : RevisionLines(request_.tips), limits);
   }
 
   absl::StatusOr<GitResult> AddLayer(int64_t filters_max, const RunLimits& limits) {
@@ -352,7 +343,7 @@ class Writer {
       if (built.ok()) return WriteBuiltPackIndex(*built);
       if (absl::IsCancelled(built.status())) return built.status();
       const std::string name = "tips-of-bitmap";
-      REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, request_.snapshot / name, TipLines()));
+      REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, request_.snapshot / name, RevisionLines(request_.tips)));
       std::vector<std::string> with_bitmap = arguments;
       with_bitmap.push_back("--bitmap");
       with_bitmap.push_back(absl::StrCat("--refs-snapshot=", absolute_, "/", name));

@@ -237,10 +237,7 @@ class Repacking {
   }
 
   absl::Status WalkFrom(const std::vector<ObjectId>& roots) {
-    if (roots.empty()) return absl::OkStatus();
-    std::string lines;
-    for (const ObjectId& root : roots) AddRevision(root, /*is_excluded=*/false, &lines);
-    return WalkLines(lines + exclusions_);
+    return roots.empty() ? absl::OkStatus() : WalkLines(RevisionLines(roots) + exclusions_);
   }
 
   absl::Status WalkLines(std::string lines) {

@@ -1,9 +1,7 @@
 #include "objects/repack/unused_copies.h"
 
 #include <algorithm>
-#include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "objects/read/pack_set.h"
 #include "objects/repack/own_objects.h"
 #include "storage/status_macros.h"
@@ -45,9 +43,7 @@ absl::StatusOr<UnusedCopies> FindUnusedCopies(storage::FileSystem& fs,
   const auto walk_from = [&](const std::vector<ObjectId>& roots) {
     if (roots.empty() || std::ranges::count(own.fates, Fate::kBorrowed) == 0)
       return absl::OkStatus();
-    std::string lines;
-    for (const ObjectId& oid : roots) absl::StrAppend(&lines, oid.ToHex(), "\n");
-    return WalkObjects(snapshot, TextSource(std::move(lines)), options,
+    return WalkObjects(snapshot, TextSource(RevisionLines(roots)), options,
                        [&own](const ObjectId& oid, absl::string_view) {
                          if (const auto at = own.Find(oid)) own.fates[*at] = Fate::kReachable;
                          return absl::OkStatus();

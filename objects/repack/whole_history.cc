@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "objects/format/size_thresholds.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
@@ -64,20 +63,13 @@ absl::StatusOr<ReachedWeight> WeighReached(const std::vector<OldPack>& packs, co
   return weight;
 }
 
-template <typename Ids>
-InputSource LinesOfIds(const Ids& ids) {
-  std::string lines;
-  for (const ObjectId& oid : ids) absl::StrAppend(&lines, oid.ToHex(), "\n");
-  return TextSource(std::move(lines));
-}
-
 // The stored size of a delta says nothing once its base stays behind, so Git makes the pack. A
 // search for deltas could only shrink it.
 absl::StatusOr<int64_t> BytesAsPack(const std::string& snapshot, const std::vector<ObjectId>& ids,
                                     int64_t bytes_max, ObjectPackingOptions options) {
   if (ids.empty()) return 0;
   options.searches_deltas = false;
-  return MeasurePack(snapshot, LinesOfIds(ids), std::ssize(ids), bytes_max, options);
+  return MeasurePack(snapshot, TextSource(RevisionLines(ids)), std::ssize(ids), bytes_max, options);
 }
 
 }  // namespace
@@ -100,7 +92,9 @@ absl::StatusOr<std::optional<Copies>> PlanWholeHistory(
     return std::ssize(lacking) > own_count ? absl::OutOfRangeError("") : absl::OkStatus();
   };
   if (!beyond.empty()) {
-    const absl::Status walked = WalkObjects(snapshot, LinesOfIds(beyond), options, visit);
+    const std::vector<ObjectId> roots(beyond.begin(), beyond.end());
+    const absl::Status walked =
+        WalkObjects(snapshot, TextSource(RevisionLines(roots)), options, visit);
     if (std::ssize(lacking) > own_count) return std::nullopt;
     REPOTXN_RETURN_IF_ERROR(walked);
   }

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/child/id_file.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_lookup.h"
 #include "refs/ref_backend.h"
@@ -116,8 +117,9 @@ class SnapshotExport final : public RepositoryExport {
     command.settings = snapshot_->GitSettings();
     command.lock_fd = lock_descriptor_;
     command.cancellation = options_.cancellation;
-    if (search_ && staging_ == nullptr) return search_->OpenPack(command, RevisionLines(tips));
-    absl::StatusOr<ByteSource> pack = OpenStreamedPack(command, RevisionLines(tips));
+    if (search_ && staging_ == nullptr)
+      return search_->OpenPack(command, objects::RevisionLines(tips));
+    absl::StatusOr<ByteSource> pack = OpenStreamedPack(command, objects::RevisionLines(tips));
     if (staging_ == nullptr || !absl::IsDataLoss(pack.status())) return pack;
 
     const std::string root(absl::StripSuffix(snapshot_->absolute_path(), snapshot_->path().text()));

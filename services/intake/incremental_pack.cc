@@ -4,9 +4,9 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "objects/child/id_file.h"
+#include "objects/read/alternates.h"
 #include "objects/write/quarantine.h"
 #include "services/intake/scratch_directory.h"
 #include "services/intake/streamed_pack.h"
@@ -21,9 +21,10 @@ namespace {
 absl::StatusOr<std::vector<ObjectId>> KeepExisting(objects::GitCommand command,
                                                    const std::vector<ObjectId>& ids) {
   command.arguments = {"cat-file", "--batch-check=%(objectname)", "--buffer"};
-  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           objects::RunGit(command, objects::TextSource(RevisionLines(ids)),
-                                           {.output_bytes_max = 64 << 20}));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const objects::GitResult result,
+      objects::RunGit(command, objects::TextSource(objects::RevisionLines(ids)),
+                      {.output_bytes_max = 64 << 20}));
   std::vector<ObjectId> existing;
   for (const absl::string_view line : absl::StrSplit(result.output, '\n')) {
     if (const auto oid = ObjectId::FromHex(line); oid.ok()) existing.push_back(*oid);
@@ -43,9 +44,7 @@ absl::StatusOr<ByteSource> OpenIncrementalPack(storage::FileSystem& host,
   std::string alternates;
   for (const storage::StorePath& directory : directories) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string path, host.AbsolutePath(directory));
-    absl::StrAppend(&alternates, "\"",
-                    absl::StrReplaceAll(path, {{"\\", "\\\\"}, {"\"", "\\\""}, {"\n", "\\n"}}),
-                    "\"\n");
+    alternates += objects::AbsoluteAlternateLine(path);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string shallow,
                            storage::ReadOrEmpty(host, source / "shallow"));
@@ -67,7 +66,7 @@ absl::StatusOr<ByteSource> OpenIncrementalPack(storage::FileSystem& host,
     return absl::NotFoundError("the source has none of the store's latest commits");
   command.arguments = {"--revs", "--thin", "--no-use-bitmap-index"};
   REPOTXN_ASSIGN_OR_RETURN(ByteSource pack,
-                           OpenStreamedPack(command, RevisionLines(needs.wanted, common)));
+                           OpenStreamedPack(command, objects::RevisionLines(needs.wanted, common)));
   return ByteSource([scratch, pack = std::move(pack)](absl::Span<char> out) { return pack(out); });
 }
 

@@ -3,19 +3,11 @@
 #include <memory>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "objects/child/git_errors.h"
 #include "objects/git_stream.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
-
-std::string RevisionLines(absl::Span<const ObjectId> wanted, absl::Span<const ObjectId> known) {
-  std::string lines;
-  for (const ObjectId& oid : wanted) absl::StrAppend(&lines, oid.ToHex(), "\n");
-  for (const ObjectId& oid : known) absl::StrAppend(&lines, "^", oid.ToHex(), "\n");
-  return lines;
-}
 
 absl::StatusOr<ByteSource> OpenStreamedPack(objects::GitCommand command, std::string input) {
   command.arguments.insert(command.arguments.begin(),

@@ -6,13 +6,9 @@
 
 #include "absl/status/statusor.h"
 #include "objects/git_child.h"
-#include "storage/object_id.h"
 #include "txn/object_staging.h"
 
 namespace repotxn::txn {
-
-// The input that makes Git walk what `wanted` reaches and `known` does not.
-std::string RevisionLines(absl::Span<const ObjectId> wanted, absl::Span<const ObjectId> known = {});
 
 // Starts `git pack-objects` with the further arguments of `command`, and with `input`. Returns
 // once Git has found all objects. Destroying the source ends the child.

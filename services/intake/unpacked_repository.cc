@@ -29,7 +29,6 @@
 #include "services/intake/adoption_repairs.h"
 #include "services/intake/adoption_survey.h"
 #include "services/intake/stream_format.h"
-#include "services/intake/streamed_pack.h"
 #include "storage/base/big_endian.h"
 #include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
@@ -340,7 +339,7 @@ absl::Status UnpackedRepository::CheckConnected(const std::vector<ObjectId>& kno
 
 absl::Status UnpackedRepository::WalkFromRefs(const objects::WalkVisitor& visit,
                                               const std::vector<ObjectId>& known) {
-  std::string tips = RevisionLines(Tips(), known);
+  std::string tips = objects::RevisionLines(Tips(), known);
   if (tips.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::string work, fs_->AbsolutePath(work_));
   return objects::WalkObjects(work, objects::TextSource(std::move(tips)), packing_, visit);
