@@ -68,14 +68,6 @@ absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& o
   return ShareBytes(std::move(content));
 }
 
-absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
-                           LoadContent(source, oid, ObjectType::kCommit));
-  auto commit = ParseCommit(content, source.format());
-  if (!commit.ok()) return WithDetail(commit.status(), "oid", oid.ToHex());
-  return commit;
-}
-
 absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, LoadContent(source, oid, ObjectType::kTree));
   auto entries = ParseTree(content, source.format());
@@ -84,9 +76,12 @@ absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const Obje
 }
 
 absl::StatusOr<Commit> LoadCommitInHistory(ObjectSource& source, const ObjectId& oid) {
-  REPOTXN_ASSIGN_OR_RETURN(Commit commit, LoadCommit(source, oid));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           LoadContent(source, oid, ObjectType::kCommit));
+  auto commit = ParseCommit(content, source.format());
+  if (!commit.ok()) return WithDetail(commit.status(), "oid", oid.ToHex());
   REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, source.IsShallow(oid));
-  if (is_shallow) commit.parents.clear();
+  if (is_shallow) commit->parents.clear();
   return commit;
 }
 

@@ -66,7 +66,6 @@ absl::StatusOr<SharedBytes> ShareContent(ObjectSource& source, const ObjectId& o
                                          ObjectType type);
 // The content, with the index of its entries if the cache has one.
 absl::StatusOr<CachedObject> ShareTree(ObjectSource& source, const ObjectId& oid);
-absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid);
 absl::StatusOr<std::optional<TreeEntry>> LoadEntryOf(ObjectSource& source, const ObjectId& tree,
                                                      absl::string_view name);

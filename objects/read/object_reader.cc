@@ -175,11 +175,7 @@ absl::StatusOr<ObjectInfo> Pack::InfoAndKeep(ObjectCache& cache, int64_t offset)
 }
 
 absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) const {
-  return ReadWithStream(offset, bytes_max, nullptr);
-}
-
-absl::StatusOr<ObjectContent> Pack::ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const {
-  return ReadThrough(nullptr, offset, bytes_max, stream);
+  return ReadThrough(nullptr, offset, bytes_max, nullptr);
 }
 
 absl::StatusOr<ObjectContent> Pack::ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const {

@@ -69,10 +69,9 @@ class Pack {
   absl::StatusOr<ObjectInfo> Info(int64_t offset) const;
   // The object at `offset`.
   absl::StatusOr<ObjectContent> Read(int64_t offset, int64_t bytes_max = kContentBytesMax) const;
-  // As Read(). Unless `stream` is null, it gets the object's zlib stream as stored, or nothing for a delta or a large object.
-  absl::StatusOr<ObjectContent> ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const;
-  // As Info() and ReadWithStream(). They leave some links of a long chain in `cache`, unless it is null, and stop at those that
-  // they find there. Asking for every object of a chain then takes linear time.
+  // As Info() and Read(). They leave some links of a long chain in `cache`, unless it is null, and stop at those that they find
+  // there. Asking for every object of a chain then takes linear time. Unless `stream` is null, it gets the object's zlib stream as
+  // stored, or nothing for a delta or a large object.
   absl::StatusOr<ObjectInfo> InfoThrough(ObjectCache* cache, int64_t offset) const;
   absl::StatusOr<ObjectContent> ReadThrough(ObjectCache* cache, int64_t offset, int64_t bytes_max, std::string* stream) const;
   // As InfoThrough(), but the answer for a commit is also left in `cache`, and taken from there. A walk over the commit-graph never

@@ -281,8 +281,8 @@ class Surveyor {
 
   // Link checks trust what an object's name says; so every object is hashed once.
   absl::Status VerifyContent() {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
-                             FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
+    REPOTXN_ASSIGN_OR_RETURN(const FsckVerdict verdict, RunFsck(*fs_, survey_.source, options_, lock_descriptor_));
+    const std::string damage = RefusalByFsck(verdict, *fs_, survey_.source);
     if (!damage.empty()) Refuse("", damage, RefusalKind::kFailsFsck);
     return absl::OkStatus();
   }
@@ -496,13 +496,6 @@ std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, c
   const std::string text =
       objects::SanitisedErrors(absl::StrJoin(lines, "\n"), kFsckLinesMax, fs.AbsolutePath(shown).value_or(""));
   return absl::StrCat("git fsck: ", absl::StrJoin(absl::StrSplit(text, '\n', absl::SkipEmpty()), " | "));
-}
-
-absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const StorePath& repository,
-                                               const StorePath& shown, const AdoptOptions& options,
-                                               int lock_descriptor) {
-  REPOTXN_ASSIGN_OR_RETURN(const FsckVerdict verdict, RunFsck(fs, repository, options, lock_descriptor));
-  return RefusalByFsck(verdict, fs, shown);
 }
 
 absl::StatusOr<AdoptionReport> SurveyFiles(storage::FileSystem& fs, const StorePath& source) {

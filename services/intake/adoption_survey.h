@@ -51,10 +51,6 @@ absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const storage::Stor
 // The reason for which `verdict` refuses a repository, with paths relative to `shown`, or nothing. Missing objects are left to
 // the survey, which names the refs that need them.
 std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, const storage::StorePath& shown);
-// Both in one call.
-absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const storage::StorePath& repository,
-                                               const storage::StorePath& shown, const AdoptOptions& options,
-                                               int lock_descriptor);
 
 }  // namespace repotxn::txn
 

@@ -85,22 +85,6 @@ absl::StatusOr<std::vector<ObjectId>> ClosedObjects(storage::FileSystem& fs, con
   return sorted;
 }
 
-// Packs them anew in `snapshot` and stages the files.
-absl::StatusOr<std::optional<wal::AddPack>> StageClosedObjects(storage::FileSystem& fs, const Survey& survey,
-                                                               const StorePath& snapshot, const objects::ObjectPackingOptions& packing,
-                                                               TransactionPayload* payload) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, ClosedObjects(fs, survey));
-  REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed, objects::PackObjects(fs, snapshot, ids, packing));
-  if (packed.pack_name.empty()) return std::optional<wal::AddPack>();
-  wal::AddPack pack;
-  pack.name = packed.pack_name;
-  for (const objects::PathKind kind : objects::kPackFiles) {
-    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
-                             payload->AddLinked(snapshot / objects::PackFilePath(pack.name, kind)));
-  }
-  return std::optional<wal::AddPack>(std::move(pack));
-}
-
 // Makes the reverse index of a pack of the source in `snapshot`, which also hashes the pack anew, and stages it with the
 // pack's own files, by link.
 absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Survey& survey, const std::string& name,
@@ -154,9 +138,16 @@ absl::Status StageAdoptedPacks(StoreRoot& root, const StorePath& snapshot, absl:
     adoptee->packs.push_back(std::move(pack));
   }
   if (survey.split_packs.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(std::optional<wal::AddPack> pack,
-                           StageClosedObjects(fs, survey, snapshot, packing, payload));
-  if (pack) adoptee->packs.push_back(*std::move(pack));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> closed, ClosedObjects(fs, survey));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed, objects::PackObjects(fs, snapshot, closed, packing));
+  if (packed.pack_name.empty()) return absl::OkStatus();
+  wal::AddPack pack;
+  pack.name = packed.pack_name;
+  for (const objects::PathKind kind : objects::kPackFiles) {
+    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
+                             payload->AddLinked(snapshot / objects::PackFilePath(pack.name, kind)));
+  }
+  adoptee->packs.push_back(std::move(pack));
   return absl::OkStatus();
 }
 

@@ -259,7 +259,9 @@ class StoreImports::Job {
   }
 
   absl::Status AcceptIfSupported() {
-    const absl::Status supported = CheckIsSupported();
+    // Git also has to read the source, to verify it. kFailedPrecondition means that it is too old.
+    absl::Status supported = RequireGitFor(unpacked_.ref_format());
+    if (supported.ok()) supported = RequireGitFor(report_.ref_format);
     if (absl::IsFailedPrecondition(supported)) {
       report_.verdict = ImportVerdict::kRefused;
       report_.refusals.push_back({"", std::string(supported.message())});
@@ -289,15 +291,6 @@ class StoreImports::Job {
       }
     }
     return AcceptIfSupported();
-  }
-
-  // kFailedPrecondition if Git is too old for the repository.
-  absl::Status CheckIsSupported() const {
-    // Git also has to read the source, to verify it.
-    for (const RefFormat format : {unpacked_.ref_format(), report_.ref_format}) {
-      REPOTXN_RETURN_IF_ERROR(RequireGitFor(format));
-    }
-    return absl::OkStatus();
   }
 
   void RefusePath(absl::string_view why) {
