@@ -54,25 +54,17 @@ absl::Status FillUpSkeleton(storage::FileSystem& fs, const storage::StorePath& d
 }
 
 absl::Status WriteSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,
-                           ObjectFormat format, absl::string_view default_branch, bool is_synced) {
+                           ObjectFormat format, absl::string_view default_branch) {
   REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(directory));
-  const std::vector<SkeletonEntry> entries = RepositorySkeleton(format, default_branch);
-  for (const SkeletonEntry& entry : entries) {
+  for (const SkeletonEntry& entry : RepositorySkeleton(format, default_branch)) {
     const storage::StorePath path = directory / entry.path;
     if (entry.is_directory) {
       REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(path));
-    } else if (is_synced) {
-      REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(fs, path, entry.content));
     } else {
       REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, path, entry.content));
     }
   }
-  if (!is_synced) return absl::OkStatus();
-  // Only directories that hold names: the innermost ones are empty.
-  for (const char* holder : {"objects", "refs"}) {
-    REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(directory / holder));
-  }
-  return fs.SyncDirectory(directory);
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::objects

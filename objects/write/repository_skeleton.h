@@ -39,11 +39,9 @@ std::string SkeletonConfig(ObjectFormat format);
 // Makes `directory` and the skeleton in it.
 //
 // Errors: kAlreadyExists when `directory` is there, else those of the file system; what was made by
-// then is left. Durability: with `is_synced` everything below `directory`, and its own entries; the
-// caller syncs the directory that holds it. Without, nothing.
+// then is left. Durability: none.
 absl::Status WriteSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,
-                           ObjectFormat format, absl::string_view default_branch = kDefaultBranch,
-                           bool is_synced = false);
+                           ObjectFormat format, absl::string_view default_branch = kDefaultBranch);
 
 // Makes what is not there of `directory` and the skeleton; files are written anew. Errors: those of the file system. Durability:
 // none.

@@ -20,8 +20,7 @@ void FollowUpRepack(CommittedState& state, TransactionManager& transactions,
       return transaction.SharePacks(id).status();
     };
     // Sharing concerns all packs, so it keeps its turn and no merge begins meanwhile.
-    const CommitResult shared =
-        RunAsJob(transactions, *transactions.stager()->pack_jobs(), id, terms, limit, share);
+    const CommitResult shared = RunAsJob(transactions, id, terms, limit, share);
     // A repository that was deleted since its repack has nothing left to do. On a full disk, the
     // next repack shares.
     if (!absl::IsNotFound(shared.status) && !storage::IsOutOfSpace(shared.status))

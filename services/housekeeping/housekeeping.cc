@@ -434,7 +434,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   const storage::WaitLimit limit = LimitOf(run);
   const absl::Duration begun = root_->clock()->Monotonic();
   absl::Status put_off;
-  const CommitResult committed = RunAsJob(*transactions_, jobs_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
+  const CommitResult committed = RunAsJob(*transactions_, id, terms, limit, [&](Transaction& transaction, PackJob* job) -> absl::Status {
     ActiveTransaction& txn = MarkAsHousekeeping(transaction);
     txn.set_job(job);
     const PackEffort effort{.is_incremental = !run.all, .is_in_flood = IsFlooded(id), .collects_all_garbage = run.grace.has_value()};

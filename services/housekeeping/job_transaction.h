@@ -16,9 +16,8 @@ inline ActiveTransaction& MarkAsHousekeeping(Transaction& transaction) {
 }
 
 // Waits for the job's turn, and then is like TransactionManager::Run().
-inline CommitResult RunAsJob(TransactionManager& transactions, PackJobs& jobs,
-                             const RepositoryId& id, PackJob::Terms terms,
-                             const storage::WaitLimit& limit,
+inline CommitResult RunAsJob(TransactionManager& transactions, const RepositoryId& id,
+                             PackJob::Terms terms, const storage::WaitLimit& limit,
                              absl::FunctionRef<absl::Status(Transaction&, PackJob*)> body) {
   RunOptions options;
   options.begin.deadline = limit.deadline;
@@ -28,7 +27,7 @@ inline CommitResult RunAsJob(TransactionManager& transactions, PackJobs& jobs,
   options.retries_max = 1;
   CommitResult result;
   for (int turn = 0; turn < 2; ++turn) {
-    PackJob job(&jobs, id, terms);
+    PackJob job(transactions.stager()->pack_jobs(), id, terms);
     result.status = job.AwaitTurn(limit);
     if (!result.status.ok()) break;
     result = transactions.Run(options,

@@ -427,8 +427,8 @@ absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target)
   bool is_deleted = false;
   const CommitResult result = transactions_->Run({}, [&](Transaction& txn) -> absl::Status {
     txn.SetActor("repotxn", "unadopt");
-    REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(*state_, *ref_packer_, *checkpointer_, txn, id, directory));
-    return is_deleted ? absl::OkStatus() : StageRelease(*root_->clock(), txn, id, directory);
+    REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(*ref_packer_, *checkpointer_, txn, id, directory));
+    return is_deleted ? absl::OkStatus() : StageRelease(txn, id, directory);
   });
   if (absl::IsAborted(result.status)) return absl::UnavailableError("repository is being written: nothing was changed");
   if (!result.committed()) return result.status;

@@ -46,9 +46,10 @@ absl::Status CheckReleaseTarget(const StoreRoot& root, const TransactionId& id,
 
 }  // namespace
 
-absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_packer,
-                                    Checkpointer& checkpointer, Transaction& transaction,
-                                    const RepositoryId& id, const storage::StorePath& target) {
+absl::StatusOr<bool> PrepareRelease(RefPacker& ref_packer, Checkpointer& checkpointer,
+                                    Transaction& transaction, const RepositoryId& id,
+                                    const storage::StorePath& target) {
+  CommittedState& committed = ActiveTransaction::Of(transaction).committed();
   REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, transaction.snapshot_lsn()));
   if (!row) return RepositoryNotFound(id);
   REPOTXN_ASSIGN_OR_RETURN(const auto pools,
@@ -83,7 +84,7 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
   return row->is_removed();
 }
 
-absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const RepositoryId& id,
+absl::Status StageRelease(Transaction& transaction, const RepositoryId& id,
                           const storage::StorePath& target) {
   REPOTXN_RETURN_IF_ERROR(transaction.ReadWholeRepository(id));
   const KeySpace space = KeySpace::OfRepository(id);
@@ -98,7 +99,7 @@ absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const
 
   // The purge names the time of the deletion, which is the time of this entry.
   ActiveTransaction& txn = ActiveTransaction::Of(transaction);
-  txn.changes().created_at = clock.Now();
+  txn.changes().created_at = txn.committed().root().clock()->Now();
   std::vector<wal::Operation>& operations = txn.changes().repositories.at(id).operations;
   wal::RemoveRepository purge = std::get<wal::RemoveRepository>(operations.back());
   purge.purge = true;

@@ -9,19 +9,18 @@
 #include "absl/status/statusor.h"
 #include "services/housekeeping/ref_packer.h"
 #include "txn/retention/checkpointer.h"
-#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
 
 // Takes a checkpoint and checks that the directory can move to `target`. Returns whether the
 // repository is deleted already.
-absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_packer,
-                                    Checkpointer& checkpointer, Transaction& transaction,
-                                    const RepositoryId& id, const storage::StorePath& target);
+absl::StatusOr<bool> PrepareRelease(RefPacker& ref_packer, Checkpointer& checkpointer,
+                                    Transaction& transaction, const RepositoryId& id,
+                                    const storage::StorePath& target);
 
 // Stages the entry for a repository that is not deleted.
-absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const RepositoryId& id,
+absl::Status StageRelease(Transaction& transaction, const RepositoryId& id,
                           const storage::StorePath& target);
 
 }  // namespace repotxn::txn

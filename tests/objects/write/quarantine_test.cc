@@ -22,8 +22,7 @@ using repotxn::testing::MemoryFileSystem;
 using repotxn::testing::StatusIs;
 using storage::StorePath;
 
-// Goal: a fresh repository is what stock Git takes for a sound one, and is there whole after a
-// crash. Method: real Git on the files; the crash clone of the memory file system.
+// Goal: a fresh repository is what stock Git takes for a sound one. Method: real Git on the files.
 class RepositorySkeletonTest : public ::testing::TestWithParam<ObjectFormat> {};
 
 TEST_P(RepositorySkeletonTest, IsASoundRepositoryForStockGit) {
@@ -43,22 +42,6 @@ TEST_P(RepositorySkeletonTest, IsASoundRepositoryForStockGit) {
           " work && cd work && git commit -q --allow-empty -m x && git push -q ../r.git HEAD && "
           "cd .. && git clone -q r.git again && "
           "test \"$(git -C again rev-parse HEAD)\" = \"$(git -C work rev-parse HEAD)\"");
-}
-
-TEST_P(RepositorySkeletonTest, SurvivesACrashWhenSynced) {
-  MemoryFileSystem fs;
-  const StorePath directory = StorePath::Literal("r.git");
-  ASSERT_THAT(WriteSkeleton(fs, directory, GetParam(), kDefaultBranch, true), IsOk());
-  ASSERT_THAT(fs.SyncDirectory(StorePath()), IsOk());
-
-  const auto crashed = fs.CrashClone({});
-
-  EXPECT_EQ(crashed->DumpTree(), fs.DumpTree());
-  for (const SkeletonEntry& entry : RepositorySkeleton(GetParam())) {
-    const auto info = crashed->Stat(directory / entry.path);
-    ASSERT_THAT(info, IsOk()) << entry.path;
-    EXPECT_EQ(info->kind == storage::FileKind::kDirectory, entry.is_directory);
-  }
 }
 
 TEST_P(RepositorySkeletonTest, LeavesWhatIsAlreadyThere) {
