@@ -17,7 +17,6 @@
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "storage/os/host_checks.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {

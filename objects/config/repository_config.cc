@@ -7,7 +7,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "objects/config/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"

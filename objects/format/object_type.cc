@@ -1,7 +1,5 @@
 #include "objects/object_type.h"
 
-#include "absl/strings/str_cat.h"
-
 namespace repotxn::objects {
 
 absl::string_view ObjectTypeName(ObjectType type) {

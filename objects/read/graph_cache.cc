@@ -1,7 +1,6 @@
 #include "objects/read/graph_cache.h"
 
 #include <iterator>
-#include <utility>
 
 namespace repotxn::objects {
 

@@ -1,6 +1,5 @@
 #include "objects/read/reachability.h"
 
-#include <algorithm>
 #include <optional>
 #include <queue>
 #include <tuple>

@@ -1,7 +1,6 @@
 #include "objects/write/line_merge.h"
 
 #include <algorithm>
-#include <array>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"

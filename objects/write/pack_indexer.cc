@@ -1,6 +1,5 @@
 #include "objects/write/pack_indexer.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"

@@ -1,7 +1,5 @@
 #include "objects/write/quarantine.h"
 
-#include <utility>
-
 #include "objects/read/alternates.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/status_macros.h"

@@ -1,6 +1,5 @@
 #include "services/intake/adoptee.h"
 
-#include <algorithm>
 #include <map>
 
 #include "absl/algorithm/container.h"

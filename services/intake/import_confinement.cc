@@ -1,6 +1,5 @@
 #include "services/intake/import_confinement.h"
 
-#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"

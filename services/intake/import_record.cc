@@ -1,7 +1,6 @@
 #include "services/intake/import_record.h"
 
 #include <limits>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/escaping.h"

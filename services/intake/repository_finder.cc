@@ -1,7 +1,5 @@
 #include "services/intake/repository_finder.h"
 
-#include <utility>
-
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
