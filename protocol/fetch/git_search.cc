@@ -1,6 +1,7 @@
 #include "protocol/fetch/git_search.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -19,6 +20,19 @@ constexpr int64_t kUnsearchedInCloneMax = 50'000;
 constexpr objects::CommitDifference::Limits kJudgedLimits = {.commits_max = 4096,
                                                              .trailing_max = 0};
 
+// A shallow repository lacks the parents of its oldest commits. Each counts as a root, so that the
+// walk goes on if the client has it. If it is wanted, it comes first and is in no pack.
+class SourceWithGaps final : public LookupSource {
+ public:
+  using LookupSource::LookupSource;
+
+  absl::StatusOr<objects::CommitHeader> ReadHeader(const ObjectId& commit) override {
+    absl::StatusOr<objects::CommitHeader> header = LookupSource::ReadHeader(commit);
+    if (!absl::IsNotFound(header.status())) return header;
+    return objects::CommitHeader{objects::EmptyTree(format()), {}, UINT64_MAX};
+  }
+};
+
 // Whether `is_unsearched` holds for each commit that the wants reach and the haves do not. False if
 // it cannot tell. Wrong commit times can only turn the answer into false.
 bool HoldsForNewCommits(const FetchRequest& request, objects::ObjectLookup& lookup,
@@ -32,7 +46,7 @@ bool HoldsForNewCommits(const FetchRequest& request, objects::ObjectLookup& look
     if (!peeled.ok()) return false;
     wants.push_back(peeled->oid);
   }
-  LookupSource source(&lookup);
+  SourceWithGaps source(&lookup);
   objects::CommitTable table;
   const auto walk = [&]() -> absl::Status {
     objects::CommitDifference difference(&table, kJudgedLimits);

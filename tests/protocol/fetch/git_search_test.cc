@@ -1,9 +1,11 @@
 #include "protocol/fetch/git_search.h"
 
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
+#include "tests/objects/git_sandbox.h"
 #include "tests/txn/git_store.h"
 #include "txn/stored_objects.h"
 
@@ -37,6 +39,28 @@ TEST(GitSearchTest, AFetchIsSearchedOnlyIfItSpansNoLargePush) {
           << have << ".." << want;
     }
   }
+}
+
+TEST(GitSearchTest, AShallowRepositoryIsSearchedUnlessAWantLeadsBeyondItsHistory) {
+  repotxn::testing::GitSandbox git;
+  // All commits have the same time, so the walk passes the client's commit before the wanted one.
+  git.Run(R"sh(git init -q -b main work
+      for n in 1 2 3; do git -C work commit -q --allow-empty -m $n; done
+      git clone -q --bare --depth 2 "file://$PWD/work" r.git
+      git -C r.git branch other $(git -C r.git commit-tree -m other 'main^{tree}')
+      git -C r.git repack -adq)sh");
+  const auto lookup =
+      objects::ObjectLookup::Open(&git.fs(), storage::StorePath::Literal("r.git/objects"), {})
+          .value();
+  const std::vector<txn::PackDeltas> packs = {
+      {lookup->sets().at(0)->Names().at(0), txn::PackOrigin::kJoined}};
+  FetchRequest request;
+  request.wants = {git.Oid("git -C r.git rev-parse main")};
+
+  request.haves = {git.Oid("git -C r.git rev-parse main~1")};
+  EXPECT_TRUE(AsksOnlyForUnsearched(request, packs, *lookup));
+  request.haves = {git.Oid("git -C r.git rev-parse other")};
+  EXPECT_FALSE(AsksOnlyForUnsearched(request, packs, *lookup));
 }
 
 }  // namespace
