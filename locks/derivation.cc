@@ -165,7 +165,8 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   PassParents(id, path);
   if (path != "config" || facts_.alternates_of(id).empty()) return;
   // The settings of a member can forbid pruning. Any other pool reads those of each borrower.
-  for (const RepositoryId& pool : *WalkChain(id, facts_.alternates_of)) {
+  const auto chain = WalkChain(id, facts_.alternates_of);
+  for (const RepositoryId& pool : *chain) {
     if (IsNetworkPool(pool, facts_.path_of(pool).value_or(""))) AnnounceUse(pool);
   }
 }
@@ -199,7 +200,8 @@ void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
   if (facts_.alternates_of(id).empty()) return ReadAlternates(id);
-  for (const RepositoryId& each : *WalkChain(id, facts_.alternates_of)) {
+  const auto chain = WalkChain(id, facts_.alternates_of);
+  for (const RepositoryId& each : *chain) {
     ReadAlternates(each);
     if (each != id) AnnounceUse(each);
   }

@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
 #include "objects/format/git_path.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -284,13 +285,9 @@ absl::Status ScrubWorker::RunAll(const Scrubber::Options& options,
 }
 
 std::vector<RepositoryId> ScrubWorker::WithPools(const RepositoryId& id) {
-  std::vector<RepositoryId> chain = {id};
-  for (size_t i = 0; i < chain.size(); ++i) {
-    for (const RepositoryId& pool :
-         inspector_->AlternatesOf(chain[i]).value_or(std::vector<RepositoryId>())) {
-      if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
-    }
-  }
+  std::vector<RepositoryId> chain = *locks::WalkChain(id, [this](const RepositoryId& each) {
+    return inspector_->AlternatesOf(each).value_or(std::vector<RepositoryId>());
+  });
   absl::c_reverse(chain);
   return chain;
 }

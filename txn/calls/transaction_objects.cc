@@ -322,10 +322,7 @@ absl::StatusOr<PackMerge> StageMerge(ActiveTransaction& txn, StagedRepository* r
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   repository->merges_packs = !removed.empty() && repository->unlink.left_packs.empty();
-  for (const std::string& name : removed) {
-    repository->operations.push_back(wal::RemovePack{id, name});
-    if (RecordedOrigin(txn.committed(), *live, name)) repository->operations.push_back(OriginRemoval(*repository, name));
-  }
+  for (const std::string& name : removed) StagePackRemoval(txn.committed(), name, repository);
   // A job beside this one may have changed the multi-pack-index, which is read only now.
   if (job != nullptr && is_long) REPOTXN_RETURN_IF_ERROR(txn.ExtendSnapshot());
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(txn, repository, removed));

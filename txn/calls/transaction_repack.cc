@@ -385,8 +385,7 @@ class RepackStaging {
     stays.insert(packed.cruft_pack);
     for (const std::string& name : committed_packs_) {
       if (stays.contains(name)) continue;
-      repository_->operations.push_back(wal::RemovePack{id_, name});
-      if (RecordedOrigin(txn_.committed(), *live_, name)) repository_->operations.push_back(OriginRemoval(*repository_, name));
+      StagePackRemoval(txn_.committed(), name, repository_);
       removal_->removed_packs.insert(name);
     }
     // A removed pack may have objects that now remain only in a kept one, which another repack must not remove in turn.

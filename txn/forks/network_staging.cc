@@ -65,11 +65,7 @@ absl::Status CheckIsNotNetworkPool(const ActiveTransaction& txn, const Repositor
 absl::Status LeavePacksToPool(ActiveTransaction& txn, const std::vector<std::string>& packs,
                               StagedRepository* member) {
   if (packs.empty()) return absl::OkStatus();
-  for (const std::string& name : packs) {
-    member->operations.emplace_back(wal::RemovePack{member->id, name});
-    if (RecordedOrigin(txn.committed(), *member->live, name))
-      member->operations.emplace_back(OriginRemoval(*member, name));
-  }
+  for (const std::string& name : packs) StagePackRemoval(txn.committed(), name, member);
   REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(txn, member, {packs.begin(), packs.end()}));
   // The pool may prune commits that the member's graph would go on naming.
   return StageDropOfCommitGraph(txn, member);

@@ -82,7 +82,7 @@ class NetworkStaging {
   absl::Status ShortenChainsTo(const RepositoryId& root);
   absl::StatusOr<bool> IsShallow(const RepositoryId& id);
   absl::StatusOr<bool> FeedsPool(const RepositoryId& member, const RepositoryId& pool);
-  // All packs of the snapshot, guarded against removal, or none if any of them has to stay.
+  // All packs of the snapshot, or none if any of them has to stay.
   absl::StatusOr<std::vector<std::string>> MovablePacks(const StagedRepository& member);
 
   ActiveTransaction& txn_;

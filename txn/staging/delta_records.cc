@@ -87,6 +87,13 @@ void StagePack(wal::AddPack pack, PackOrigin origin, StagedRepository* repositor
   repository->packs.push_back(std::move(pack));
 }
 
+void StagePackRemoval(CommittedState& committed, const std::string& pack,
+                      StagedRepository* repository) {
+  repository->operations.emplace_back(wal::RemovePack{repository->id, pack});
+  if (RecordedOrigin(committed, *repository->live, pack))
+    repository->operations.emplace_back(OriginRemoval(*repository, pack));
+}
+
 bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format) {
   return !objects::Reaches(ObjectsInIndexOf(pack.index.size, format),
                            objects::Threshold::kWholePackObjects);

@@ -30,6 +30,9 @@ absl::StatusOr<std::vector<PackDeltas>> DeltasOfChain(CommittedState& committed,
 
 // Stages a pack with the record of its origin. All packs but that of a push are staged here.
 void StagePack(wal::AddPack pack, PackOrigin origin, StagedRepository* repository);
+// Stages the removal of a committed pack, and of its record if it has one.
+void StagePackRemoval(CommittedState& committed, const std::string& pack,
+                      StagedRepository* repository);
 
 // Whether a new pack would count as kSmall without a record.
 bool IsSmallPack(const wal::AddPack& pack, ObjectFormat format);
