@@ -158,10 +158,12 @@ absl::Status Downloader::Install(RepositoryState* state, const Bundle& bundle, P
         storage::MakeDirectories(files, state->directory() / objects::kPackDirectory));
     REPOTXN_RETURN_IF_ERROR(files.Mark(state->id(), bundle, nullptr));
   }
-  REPOTXN_RETURN_IF_ERROR(
-      files.Install(state->id(), bundle, directory, /*replaces=*/purpose == Purpose::kRepair));
-  if (purpose != Purpose::kRepair) return absl::OkStatus();
+  absl::Status installed =
+      files.Install(state->id(), bundle, directory, /*replaces=*/purpose == Purpose::kRepair);
+  if (purpose != Purpose::kRepair) return installed;
+  // Even a repair that failed may have replaced some of the files.
   records_->state().packs().Reload(state->id());
+  REPOTXN_RETURN_IF_ERROR(installed);
   return files.SyncDirectory(state->directory() / objects::kPackDirectory);
 }
 
