@@ -243,7 +243,7 @@ absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::By
 
 absl::StatusOr<wal::Lsn> CopySource::InventoryLsnOf(const RepositoryId& id) {
   // The row of a repository that is not open is up to date.
-  const auto open = state_->repositories()->Find(id);
+  const auto open = state_->repositories()->IsOpen(id) ? state_->FindState(id) : nullptr;
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, open != nullptr ? open->Inventory() : state_->inventories()->Load(id));
   if (!inventory) return absl::NotFoundError("the repository has no inventory");
   return inventory->lsn;
