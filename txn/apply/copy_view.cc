@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_storage.h"
 #include "storage/base/check.h"
@@ -112,8 +111,8 @@ auto CopyView::ReadPath(const storage::StorePath& path, Read read) {
 absl::StatusOr<std::vector<storage::DirectoryEntry>> CopyView::List(
     const storage::StorePath& path) {
   const auto list = [this](const storage::StorePath& place) { return fs_->List(place); };
-  const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
-  if (!id.ok() || !(path == layout::RepositoryDirectory(*id))) return ReadPath(path, list);
+  const std::optional<RepositoryId> id = RepositoryOfDirectory(path);
+  if (!id) return ReadPath(path, list);
   REPOTXN_ASSIGN_OR_RETURN(std::vector<storage::DirectoryEntry> entries, list(path));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsHeld(*id));
   if (!is_held) return entries;
