@@ -13,6 +13,7 @@
 #include "objects/format/trailing_checksum.h"
 #include "objects/format/zlib_stream.h"
 #include "objects/read/pack_set.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -127,13 +128,13 @@ absl::Status VerifyFilesHolding(storage::FileSystem& fs, const storage::StorePat
   if (ids.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const SharedPackSet set, ListPackSet(fs, objects));
   for (const std::string& pack : set->Names()) {
-    absl::Status status = VerifyPackIfHolding(fs, objects / "pack", pack, ids, pacer);
-    if (!status.ok() && !absl::IsNotFound(status)) return status;
+    REPOTXN_RETURN_IF_ERROR(
+        storage::UnlessNotFound(VerifyPackIfHolding(fs, objects / "pack", pack, ids, pacer)));
   }
   for (const ObjectId& oid : ids) {
     const std::string file = oid.ToHex().insert(2, "/");
-    absl::Status status = VerifyObjectFile(fs, objects / file, "objects/" + file, pacer);
-    if (!status.ok() && !absl::IsNotFound(status)) return status;
+    REPOTXN_RETURN_IF_ERROR(
+        storage::UnlessNotFound(VerifyObjectFile(fs, objects / file, "objects/" + file, pacer)));
   }
   return absl::OkStatus();
 }

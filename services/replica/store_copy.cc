@@ -17,6 +17,7 @@
 #include "services/scan/disputes.h"
 #include "services/shared/consumer_backlog.h"
 #include "services/replica/promised_epoch.h"
+#include "storage/base/errno_status.h"
 #include "storage/base/guarded_call.h"
 #include "storage/base/worker.h"
 #include "storage/fs/private_modes.h"
@@ -259,8 +260,7 @@ class Receiver {
   }
 
   absl::StatusOr<CopiedStore> Finish() {
-    const auto clean = fs_->Remove(layout::CleanMarker());
-    if (!clean.ok() && !absl::IsNotFound(clean)) return clean;
+    REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(fs_->Remove(layout::CleanMarker())));
     REPOTXN_RETURN_IF_ERROR(
         storage::WriteFileSynced(*fs_, layout::StoreFile(), StoreFileContent(replication_.store, replication_.store, format_level_)));
     REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());

@@ -12,6 +12,7 @@
 #include "services/backup_directory/directory_session.h"
 #include "services/backup_directory/history_tree.h"
 #include "services/restore/restore_sources.h"
+#include "storage/base/errno_status.h"
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -434,8 +435,7 @@ class DirectoryPruner {
   }
 
   absl::Status Sync(const storage::StorePath& folder) {
-    const absl::Status synced = options_.dry_run ? absl::OkStatus() : directory_->Sync(folder);
-    return absl::IsNotFound(synced) ? absl::OkStatus() : synced;
+    return options_.dry_run ? absl::OkStatus() : storage::UnlessNotFound(directory_->Sync(folder));
   }
 
   absl::Status RemoveWithMark(const storage::StorePath& path, FileId id) {

@@ -25,6 +25,8 @@ int ErrnoOf(const absl::Status& status);
 bool IsOutOfSpace(const absl::Status& status);
 // Whether an error means that a path was removed, or that it or a parent is of another kind.
 bool HasVanished(const absl::Status& status);
+// For a call that has nothing to do if its file is absent.
+inline absl::Status UnlessNotFound(const absl::Status& status) { return absl::IsNotFound(status) ? absl::OkStatus() : status; }
 // Whether a read failed because there is no regular file of an acceptable size at the path.
 bool IsUnusableFile(const absl::Status& status);
 // For the result of a sync by path. False if the file could not be opened, so that the sync never

@@ -394,8 +394,7 @@ absl::Status Materializer::PlacePack(const wal::AddPack& pack, const Transaction
     const wal::PayloadFile* const file = &layout::PayloadFileOf(pack, kind);
     if (file->sha256.empty()) {
       // The times of a cruft pack of the same name: its objects are of now again.
-      const absl::Status removed = fs_->Remove(packs / objects::PackFileName(pack.name, kind));
-      if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
+      REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(fs_->Remove(packs / objects::PackFileName(pack.name, kind))));
       continue;
     }
     const storage::StorePath source =
@@ -459,10 +458,7 @@ absl::Status Materializer::ReplaceDerived(const wal::ReplaceDerived& derived, co
 absl::Status Materializer::WriteAlternates(const ChangedAlternates& changed) {
   const storage::StorePath directory = layout::RepositoryDirectory(changed.id);
   const storage::StorePath objects = directory / "objects";
-  if (changed.alternates.empty()) {
-    const absl::Status removed = fs_->Remove(objects / "info/alternates");
-    return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
-  }
+  if (changed.alternates.empty()) return storage::UnlessNotFound(fs_->Remove(objects / "info/alternates"));
   std::vector<storage::StorePath> targets;
   for (const RepositoryId& id : changed.alternates) {
     targets.push_back(layout::RepositoryDirectory(id) / "objects");

@@ -18,16 +18,14 @@
 namespace repotxn::txn {
 namespace {
 
+using storage::UnlessNotFound;
+
 constexpr int64_t kMarkerBytesMax = 16 << 10;
 constexpr absl::string_view kBundleDirectories[] = {objects::kPackDirectory, "objects/info",
                                                     objects::kCommitGraphs};
 
 storage::StorePath MarkerPath(const RepositoryId& id, absl::string_view stem) {
   return layout::RepositoryDirectory(id) / absl::StrCat(stem, kMarkerSuffix);
-}
-
-absl::Status UnlessNotFound(absl::Status status) {
-  return absl::IsNotFound(status) ? absl::OkStatus() : std::move(status);
 }
 
 // The stem for which `name`, a path in a repository, is the marker. Otherwise empty.
@@ -149,7 +147,7 @@ absl::Status EvictableFileSystem::Remove(const StorePath& path) {
   const absl::Status unmarked = disk_->Remove(marker);
   REPOTXN_RETURN_IF_ERROR(UnlessNotFound(unmarked));
   absl::Status removed = disk_->Remove(path);
-  return unmarked.ok() ? UnlessNotFound(std::move(removed)) : removed;
+  return unmarked.ok() ? UnlessNotFound(removed) : removed;
 }
 
 absl::Status EvictableFileSystem::Rename(const StorePath& from, const StorePath& to) {

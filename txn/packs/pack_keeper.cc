@@ -33,11 +33,6 @@ int64_t BytesOnDisk(const WaitingPack& pack) {
   return bytes;
 }
 
-absl::Status RemoveIfThere(storage::FileSystem& fs, const storage::StorePath& path) {
-  absl::Status removed = fs.Remove(path);
-  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
-}
-
 storage::StorePath TemporaryOf(const WaitingPack& pack) {
   return layout::Staging() / absl::StrCat("waiting-", pack.number);
 }
@@ -290,7 +285,7 @@ absl::Status PackKeeper::WriteOnce(const std::shared_ptr<WaitingPack>& pack) {
 absl::Status PackKeeper::WriteFiles(const WaitingPack& pack, bool may_have_files) {
   const storage::StorePath temporary = TemporaryOf(pack);
   // A failed attempt may have been unable to remove it.
-  if (may_have_files) REPOTXN_RETURN_IF_ERROR(RemoveIfThere(*disk_, temporary));
+  if (may_have_files) REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(disk_->Remove(temporary)));
   for (size_t file = 0; file < kWaitingFiles.size(); ++file) {
     const storage::StorePath target = layout::PackFile(pack.id, pack.name, kWaitingFiles[file]);
     // A rename costs as much as the file, and nobody looks at a pack before its index is there.
@@ -302,13 +297,14 @@ absl::Status PackKeeper::WriteFiles(const WaitingPack& pack, bool may_have_files
     absl::Status status = CreateFile(pack, file, temporary);
     if (status.ok()) status = disk_->Rename(temporary, target);
     // Renaming one link of a file to another leaves both.
-    if (!status.ok() || !pack.sources.empty()) status.Update(RemoveIfThere(*disk_, temporary));
+    if (!status.ok() || !pack.sources.empty())
+      status.Update(storage::UnlessNotFound(disk_->Remove(temporary)));
     REPOTXN_RETURN_IF_ERROR(status);
   }
   if (!may_have_files) return absl::OkStatus();
   // The objects of a cruft pack of this name are new again.
-  return RemoveIfThere(*disk_,
-                       layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes));
+  return storage::UnlessNotFound(
+      disk_->Remove(layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes)));
 }
 
 absl::Status PackKeeper::CreateFile(const WaitingPack& pack, size_t file,

@@ -379,7 +379,7 @@ absl::Status StorePacks::DeleteFiles(const RepositoryId& id, std::vector<PackRec
       if (!storage::IsOutOfSpace(written)) REPOTXN_RETURN_IF_ERROR(written);
       for (const objects::PathKind kind : kUnlinkOrder) {
         const absl::Status removed = fs_->Remove(layout::PackFile(id, pack.name(), kind));
-        if (!absl::IsNotFound(removed)) REPOTXN_RETURN_IF_ERROR(removed);
+        REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(removed));
       }
     }
     open_packs_->Drop(pack.pack->stem);

@@ -180,8 +180,7 @@ absl::Status PayloadArrival::OpenPart() {
     return Change([&]() -> absl::Status {
       REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(file_system, part.Parent()));
       // Never the same inode: it may have permissions of a whole file, or a failed sync behind it.
-      const absl::Status removed = file_system.Remove(part);
-      if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
+      REPOTXN_RETURN_IF_ERROR(storage::UnlessNotFound(file_system.Remove(part)));
       REPOTXN_ASSIGN_OR_RETURN(part_,
                                file_system.OpenForWrite(part, storage::OpenMode::kCreateNew, kPartPermissions));
       return absl::OkStatus();
