@@ -346,9 +346,9 @@ void Store::Impl::Start(const Replication* replication) {
   auto inspector = std::make_unique<RepositoryInspector>(&root_, state_.get(), applier_.get());
   std::unique_ptr<PeerRepair> peers;
   if (replication != nullptr) {
-    peers = std::make_unique<PeerRepair>(PeerRepair::Parts{
-        &root_, inspector.get(), state_->registry(), applier_->snapshots(), state_->publisher(),
-        replica_.get(), replication->link, &maintenance_->inventories});
+    peers = std::make_unique<PeerRepair>(
+        PeerRepair::Parts{&root_, inspector.get(), applier_->snapshots(), replica_.get(),
+                          replication->link, &maintenance_->inventories});
   }
   scrub_ = std::make_unique<ScrubWorker>(scrub, root_.file_system(), root_.clock(),
                                          state_->metadata(), std::move(inspector), std::move(peers),

@@ -155,7 +155,7 @@ class RepairAttempt {
     // After the sequencer was restored, nodes can have different logs. That is not damage: the
     // minority may hold acknowledged commits, and an operator has to choose.
     REPOTXN_RETURN_IF_ERROR(source_.CatchUp(theirs.lsn));
-    wal::LogPosition ours = parts_.publisher->committed_position();
+    wal::LogPosition ours = inspector_->state()->publisher()->committed_position();
     if (ours.lsn != theirs.lsn) {
       REPOTXN_ASSIGN_OR_RETURN(ours.chain, parts_.replica->log()->ChainAt(theirs.lsn));
     }
@@ -381,7 +381,7 @@ class RepairAttempt {
         }));
     const storage::MutexLock latch(state_->latch());
     REPOTXN_RETURN_IF_ERROR(state_->CheckNotPurged());
-    const ScopedSnapshot snapshot(parts_.registry);
+    const ScopedSnapshot snapshot(parts_.inspector->state()->registry());
     // What this cannot write stays in memory, and is written after the repair.
     const absl::Status written =
         inspector_->materializer()->MaterializeRepository(state_, snapshot.lsn());
@@ -635,7 +635,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
 
   // A pack that is removed from now on keeps its record, so it cannot be mistaken for a lost one.
   // The versions of all refs that change from now on are kept too.
-  const ScopedSnapshot snapshot(parts_.registry);
+  const ScopedSnapshot snapshot(parts_.inspector->state()->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto state, parts_.inspector->Open(id));
   return RepairAttempt(parts_, &source_, state.get(), quorum, attempts_++, pacer, result)
       .Run(reachable, damage);

@@ -51,9 +51,7 @@ class PeerRepair {
   struct Parts {
     StoreRoot* root;
     RepositoryInspector* inspector;
-    SnapshotRegistry* registry;
     SnapshotMaker* snapshots;
-    Publisher* publisher;
     ReplicaEngine* replica;
     wal::PeerLink* link;
     InventoryKeeper* keeper;

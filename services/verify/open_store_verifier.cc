@@ -51,14 +51,10 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
   storage::ReportProgress(options_.progress, progress);
   if (only) REPOTXN_RETURN_IF_ERROR(VerifyRepository(*only));
   // In id order, so that a repository that moves is visited exactly once.
-  for (std::string after; !only;) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto rows,
-        state_->rows()->Scan("r/", after, ScopedSnapshot(state_->registry()).lsn(), 1));
-    if (rows.empty()) break;
-    after = rows.front().key;
-    REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(after.substr(2)));
-    REPOTXN_RETURN_IF_ERROR(VerifyWithPools(id));
+  for (std::optional<RepositoryId> id = RepositoryId(); !only;) {
+    REPOTXN_ASSIGN_OR_RETURN(id, inspector_.NextAfter(*id));
+    if (!id) break;
+    REPOTXN_RETURN_IF_ERROR(VerifyWithPools(*id));
     // New repositories come on top of the first count.
     progress.total = std::max(progress.total, ++progress.done);
     storage::ReportProgress(options_.progress, progress);
