@@ -1,7 +1,6 @@
 #include "objects/read/commit_log.h"
 
 #include <array>
-#include <optional>
 #include <queue>
 #include <utility>
 

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <memory>
 
 #include "absl/container/flat_hash_set.h"
 #include "objects/error_detail.h"

@@ -6,7 +6,6 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "storage/base/check.h"
 #include "storage/bucket/long_command.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"

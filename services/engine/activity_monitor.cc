@@ -16,7 +16,6 @@
 #include "txn/commit/conflict_reporter.h"
 #include "txn/commit/conflict_text.h"
 #include "txn/commit/feature_level.h"
-#include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/packs/pack_keeper.h"
 #include "txn/retention/log_holds.h"

@@ -16,7 +16,6 @@
 #include "objects/read/object_set.h"
 #include "services/backup_directory/data_files.h"
 #include "services/backup_directory/directory_index.h"
-#include "services/backup_directory/directory_session.h"
 #include "services/backup_directory/frame_io.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"

@@ -24,7 +24,6 @@
 #include "txn/format/layout.h"
 #include "txn/state/file_hold.h"
 #include "txn/state/inventory_check.h"
-#include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {
 namespace {

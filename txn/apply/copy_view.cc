@@ -1,7 +1,6 @@
 #include "txn/apply/copy_view.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "refs/packed_refs.h"

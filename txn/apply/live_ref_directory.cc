@@ -1,7 +1,6 @@
 #include "txn/apply/live_ref_directory.h"
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

@@ -13,7 +13,6 @@
 #include "absl/strings/str_cat.h"
 #include "locks/check_result.h"
 #include "locks/derivation.h"
-#include "locks/verdict.h"
 #include "storage/base/check.h"
 #include "storage/base/unknown_outcome.h"
 #include "storage/log.h"

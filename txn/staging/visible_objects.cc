@@ -1,6 +1,5 @@
 #include "txn/staging/visible_objects.h"
 
-#include <functional>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -18,7 +17,6 @@
 #include "txn/format/lost_race.h"
 #include "txn/packs/pack_keeper.h"
 #include "txn/staging/link_graph.h"
-#include "txn/staging/live_objects.h"
 #include "txn/staging/object_looks.h"
 #include "txn/state/usability.h"
 

@@ -1,10 +1,8 @@
 // Removes objects from every file of the store (services/expunge.h).
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "server/admin/base/json_fields.h"
 #include "server/admin/routes/backup_calls.h"
 #include "server/admin/routes/routes.h"
