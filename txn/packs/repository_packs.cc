@@ -18,7 +18,7 @@ void RepositoryPacks::TakeListing(const objects::PackSet& listed, std::vector<Re
   Records found;
   for (const auto& pack : listed.packs) {
     auto known = live_.extract(pack->name);
-    if (!known && (condemned_.contains(pack->name) || arriving_.contains(pack->name))) continue;
+    if (!known && Knows(pack->name)) continue;
     PackRecord& record = found[pack->name] = known ? std::move(known.mapped()) : PackRecord{id_};
     // An entry that was published during the listing knows better whether it is a cruft pack.
     if (record.revision <= revision && (!known || !arriving_.contains(pack->name)))

@@ -101,6 +101,9 @@ class RepositoryPacks {
 
   // False if the pack came after `at`, or may have.
   bool HadPackAt(absl::string_view name, wal::Lsn at) const;
+  bool Knows(absl::string_view name) const {
+    return live_.contains(name) || condemned_.contains(name) || arriving_.contains(name);
+  }
   const Records& live() const { return live_; }
   const Records& condemned() const { return condemned_; }
   const std::optional<std::vector<RepositoryId>>& pools() const { return pools_; }

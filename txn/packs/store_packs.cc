@@ -73,9 +73,21 @@ class StorePacks::Supplier final : public objects::PackSupplier {
   }
 
   absl::Status NoteMissingFile() override {
-    const storage::MutexLock lock(&mutex_);
-    const storage::MutexLock store(&store_->mutex_);
-    for (const Repository& each : chain_) REPOTXN_RETURN_IF_ERROR(each->fault());
+    Chain chain;
+    {
+      const storage::MutexLock lock(&mutex_);
+      const storage::MutexLock store(&store_->mutex_);
+      for (const Repository& each : chain_) REPOTXN_RETURN_IF_ERROR(each->fault());
+      if (SumOfRevisions() == revisions_) chain = chain_;
+    }
+    // No entry explains it, so another program, such as `git gc`, may have moved the objects.
+    for (const Repository& each : chain) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto set, objects::ListPackSet(*store_->fs_, each->objects()));
+      const storage::MutexLock store(&store_->mutex_);
+      for (const auto& pack : set->packs) {
+        if (!each->Knows(pack->name)) each->NeedListing();
+      }
+    }
     return absl::OkStatus();
   }
 

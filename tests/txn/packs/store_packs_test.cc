@@ -285,6 +285,22 @@ TEST_F(StorePacksTest, ARelistingFindsFilesThatWereLostOrPutBack) {
   EXPECT_THAT(Newest(), IsEmpty());
 }
 
+TEST_F(StorePacksTest, ALookupFindsWhatAnotherProgramHasRepacked) {
+  SetPools(1, {pool_});
+  Write(id_, "pack-1", {"a"});
+  Write(pool_, "pack-1", {"b"});
+  const auto lookup = Lookup();
+  for (const auto& [id, blob] : {std::pair(id_, "a"), std::pair(pool_, "b")}) {
+    ASSERT_THAT(lookup->Exists(Blob(blob)), IsOkAndHolds(true));
+    Write(id, "pack-2", {blob});
+    ASSERT_OK(fs_.Remove(layout::PackFile(id, "pack-1", ".pack")));
+    ASSERT_OK(fs_.Remove(layout::PackFile(id, "pack-1", ".idx")));
+
+    EXPECT_THAT(lookup->Exists(Blob(blob)), IsOkAndHolds(true));
+  }
+  EXPECT_THAT(Newest(), ElementsAre("pack-2"));
+}
+
 TEST_F(StorePacksTest, AMissIsAnErrorWhileAPoolOwesAPack) {
   SetPools(1, {pool_});
   const auto lookup = Lookup();
