@@ -66,9 +66,8 @@ bool IsTagChainTooLong(const absl::Status& status) {
   return absl::IsResourceExhausted(status) && !ErrorDetail(status, "oid").empty();
 }
 
-ObjectLookup::ObjectLookup(storage::FileSystem* fs, StorePath objects, Options options)
+ObjectLookup::ObjectLookup(storage::FileSystem* fs, Options options)
     : fs_(fs),
-      objects_(std::move(objects)),
       options_(std::move(options)),
       open_packs_(options_.open_packs != nullptr ? options_.open_packs
                                                  : std::make_shared<OpenPacks>(OpenPacks::Limits())) {}
@@ -84,12 +83,11 @@ absl::StatusOr<std::shared_ptr<ObjectLookup>> ObjectLookup::Open(storage::FileSy
   chain.insert(chain.begin(), objects);
   auto listed = std::make_unique<ListedDirectories>(std::move(chain), OrDirectory(*fs, options.list_packs));
   REPOTXN_RETURN_IF_ERROR(listed->Current().status());
-  return Of(std::move(listed), fs, objects, std::move(options));
+  return Of(std::move(listed), fs, std::move(options));
 }
 
-std::shared_ptr<ObjectLookup> ObjectLookup::Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs,
-                                               const StorePath& objects, Options options) {
-  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, objects, std::move(options)));
+std::shared_ptr<ObjectLookup> ObjectLookup::Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs, Options options) {
+  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, std::move(options)));
   lookup->supplier_ = std::move(supplier);
   lookup->is_whole_repository_ = true;
   return lookup;
@@ -100,7 +98,7 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithQuarantine(std::shared_ptr<Objec
                                                            const StorePath& quarantine,
                                                            Options options) {
   if (live != nullptr) options.format = live->format();
-  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, quarantine, std::move(options)));
+  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, std::move(options)));
   lookup->live_ = std::move(live);
   if (fs != nullptr) {
     lookup->supplier_ = std::make_unique<ListedDirectories>(std::vector{quarantine}, OrDirectory(*fs, lookup->options_.list_packs));
@@ -255,11 +253,11 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, Visitor visit) {
     return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid", oid.ToHex());
   }
   if (pending_ != nullptr) {
-    if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
+    if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, StorePath(), object});
   }
   if (held_pack_ != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, held_pack_->index().Find(oid));
-    if (offset) return visit({held_pack_, *offset, objects_});
+    if (offset) return visit({held_pack_, *offset, StorePath()});
   }
   absl::Status fault;
   for (PackSupplier::Sets searched; supplier_ != nullptr;) {

@@ -92,8 +92,7 @@ class ObjectLookup {
                                                             const storage::StorePath& objects,
                                                             Options options);
   // The same for a repository whose packs and pools are known without its directory.
-  static std::shared_ptr<ObjectLookup> Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs,
-                                          const storage::StorePath& objects, Options options);
+  static std::shared_ptr<ObjectLookup> Of(std::unique_ptr<PackSupplier> supplier, storage::FileSystem* fs, Options options);
   ObjectLookup(const ObjectLookup&) = delete;
   ObjectLookup& operator=(const ObjectLookup&) = delete;
 
@@ -146,9 +145,7 @@ class ObjectLookup {
   std::shared_ptr<CommitGraph> Graph();
 
   ObjectFormat format() const { return options_.format; }
-  // The arguments of Open().
   storage::FileSystem* file_system() const { return fs_; }
-  const storage::StorePath& directory() const { return objects_; }
   // What it searches now before it asks the lookup behind it: its own directory, and then the borrowed ones. Empty after an error.
   std::vector<SharedPackSet> sets() const;
 
@@ -166,7 +163,7 @@ class ObjectLookup {
   // Reads what was found; an error makes the search go on, except kOutOfRange.
   using Visitor = absl::FunctionRef<absl::Status(const Found&)>;
 
-  ObjectLookup(storage::FileSystem* fs, storage::StorePath objects, Options options);
+  ObjectLookup(storage::FileSystem* fs, Options options);
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none.
   absl::Status Visit(const ObjectId& oid, Visitor visit);
   absl::StatusOr<ObjectContent> ReadFound(const Found& found, ObjectCache* cache, int64_t bytes_max, std::string* stream);
@@ -181,7 +178,6 @@ class ObjectLookup {
 
   // Constant after construction.
   storage::FileSystem* const fs_;  // null after WithPending() and WithPack()
-  const storage::StorePath objects_;
   const Options options_;
   const std::shared_ptr<OpenPacks> open_packs_;
   const uint64_t cache_scope_ = ObjectCache::NewScope();

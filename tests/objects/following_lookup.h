@@ -33,7 +33,7 @@ inline std::shared_ptr<objects::ObjectLookup> FollowingLookup(
   supplier->list = objects::Hiding(objects::OrDirectory(*fs, nullptr), [are_removed](const auto&) {
     return are_removed != nullptr && *are_removed;
   });
-  return objects::ObjectLookup::Of(std::move(supplier), fs, directory, std::move(options));
+  return objects::ObjectLookup::Of(std::move(supplier), fs, std::move(options));
 }
 
 }  // namespace repotxn::testing

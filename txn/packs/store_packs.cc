@@ -227,7 +227,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StorePacks::OpenLookup(
   REPOTXN_RETURN_IF_ERROR(fs_->Stat(repository->objects()).status());
   auto supplier = std::make_unique<Supplier>(this, repository);
   REPOTXN_RETURN_IF_ERROR(supplier->Current().status());
-  return objects::ObjectLookup::Of(std::move(supplier), fs_, repository->objects(),
+  return objects::ObjectLookup::Of(std::move(supplier), fs_,
                                    {.format = format, .open_packs = open_packs_});
 }
 

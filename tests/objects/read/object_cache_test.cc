@@ -31,8 +31,10 @@ class ObjectCacheTest : public ::testing::Test {
     return repotxn::testing::FollowingLookup(&fs_, objects, {.open_packs = packs_}, &is_removed_);
   }
   void Link(ObjectLookup& lookup, const std::string& pack, const std::string& index) {
-    EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.pack", pack).ok());
-    EXPECT_TRUE(storage::WriteFile(fs_, lookup.directory() / "pack/pack-1.idx", index).ok());
+    EXPECT_TRUE(
+        storage::WriteFile(fs_, lookup.sets().front()->objects / "pack/pack-1.pack", pack).ok());
+    EXPECT_TRUE(
+        storage::WriteFile(fs_, lookup.sets().front()->objects / "pack/pack-1.idx", index).ok());
   }
   static ObjectId IdOf(const std::string& blob) {
     return repotxn::testing::OidOf(ObjectType::kBlob, blob, kSha1);
@@ -140,7 +142,7 @@ TEST_F(ObjectCacheTest, MakesNoObjectPresent) {
   is_removed_ = true;
   expect(lookup, false);
   is_removed_ = false;
-  ASSERT_TRUE(fs_.Remove(lookup->directory() / "pack/pack-1.pack").ok());
+  ASSERT_TRUE(fs_.Remove(lookup->sets().front()->objects / "pack/pack-1.pack").ok());
   expect(lookup, false);
 }
 
