@@ -43,14 +43,6 @@ absl::StatusOr<std::unique_ptr<storage::FileLock>> LockGate(storage::FileSystem*
   }
 }
 
-// Whoever created the parents may have died before syncing them.
-absl::Status SyncWithAncestors(storage::FileSystem* fs, storage::StorePath folder) {
-  for (; !folder.IsRoot(); folder = folder.Parent()) {
-    REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(folder));
-  }
-  return fs->SyncDirectory(folder);
-}
-
 class DiskSession final : public DirectorySession {
  public:
   explicit DiskSession(storage::FileSystem* fs) : fs_(fs) {}
@@ -203,7 +195,7 @@ absl::Status DiskSession::Publish() {
     std::erase(temporary_, file.id);
     unsynced_.erase(file.id);
   }
-  return SyncWithAncestors(fs_, directory);
+  return storage::SyncWithAncestors(*fs_, directory);
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> DiskSession::ListLeftovers() {
@@ -286,7 +278,7 @@ class DiskDirectory final : public Directory {
   }
 
   absl::Status Sync(const storage::StorePath& folder) override {
-    return SyncWithAncestors(fs_, folder);
+    return storage::SyncWithAncestors(*fs_, folder);
   }
 
   absl::Status CheckHoldsBackups() override {

@@ -17,6 +17,7 @@
 #include "services/scan/disputes.h"
 #include "services/scan/ref_content.h"
 #include "storage/base/checksum.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/disk/leftovers.h"
@@ -44,15 +45,6 @@ bool NamesFile(const std::vector<FileDamage>& damage, const std::string& name) {
   return absl::c_any_of(damage, [&](const FileDamage& one) { return one.file == name; });
 }
 
-// Makes the name `path` durable, together with any directories that were created for it.
-absl::Status SyncAncestors(storage::FileSystem& fs, storage::StorePath path) {
-  while (!path.IsRoot()) {
-    path = path.Parent();
-    REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(path));
-  }
-  return absl::OkStatus();
-}
-
 absl::Status InstallRepairedFile(storage::FileSystem& fs, const storage::StorePath& from,
                                  const storage::StorePath& to) {
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, to.Parent()));
@@ -60,7 +52,7 @@ absl::Status InstallRepairedFile(storage::FileSystem& fs, const storage::StorePa
   if (obstacle.ok() && obstacle->kind == storage::FileKind::kDirectory)
     REPOTXN_RETURN_IF_ERROR(fs.RemoveDirectory(to));
   REPOTXN_RETURN_IF_ERROR(fs.Rename(from, to));
-  return SyncAncestors(fs, to);
+  return storage::SyncWithAncestors(fs, to.Parent());
 }
 
 struct RepairQuorum {
@@ -541,7 +533,7 @@ class RepairAttempt {
       last_by_directory.insert_or_assign(backup.Parent().text(), backup);
     }
     for (const auto& [directory, backup] : last_by_directory) {
-      REPOTXN_RETURN_IF_ERROR(SyncAncestors(*fs_, backup));
+      REPOTXN_RETURN_IF_ERROR(storage::SyncWithAncestors(*fs_, backup.Parent()));
     }
     return absl::OkStatus();
   }

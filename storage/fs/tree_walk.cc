@@ -26,6 +26,11 @@ absl::StatusOr<std::string> ReadOrEmpty(FileSystem& fs, const StorePath& path, i
   return absl::IsNotFound(content.status()) ? std::string() : std::move(content);
 }
 
+absl::Status SyncWithAncestors(FileSystem& fs, const StorePath& directory) {
+  absl::Status synced = fs.SyncDirectory(directory);
+  return synced.ok() && !directory.IsRoot() ? SyncWithAncestors(fs, directory.Parent()) : synced;
+}
+
 TreeWalk::TreeWalk(FileSystem& fs, StorePath root, TreeWalkOptions options)
     : TreeWalk([&fs](const StorePath& path) { return fs.List(path); }, std::move(root), options) {}
 

@@ -39,6 +39,8 @@ absl::StatusOr<std::vector<DirectoryEntry>> ListOrEmpty(FileSystem& fs, const St
 // ReadFile(), but a file that is missing is empty.
 absl::StatusOr<std::string> ReadOrEmpty(FileSystem& fs, const StorePath& path,
                                         int64_t bytes_max = 1 << 30);
+// Also syncs each directory above, because whoever created them may have died before doing so.
+absl::Status SyncWithAncestors(FileSystem& fs, const StorePath& directory);
 
 struct TreeWalkOptions {
   Vanished vanished = Vanished::kNone;
