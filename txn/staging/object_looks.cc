@@ -311,8 +311,8 @@ absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, Object
   }
   REPOTXN_RETURN_IF_ERROR(hold.status());
   // Any change to its own packs after `at` brings another round.
-  const wal::Lsn since = id == removal->id ? at : wal::Lsn::Max();
-  REPOTXN_ASSIGN_OR_RETURN(const objects::SharedPackSet set, txn_.packs().Readable(id, since, since));
+  const wal::Lsn packs_at = id == removal->id ? at : wal::Lsn::Max();
+  REPOTXN_ASSIGN_OR_RETURN(const objects::SharedPackSet set, txn_.packs().Readable(id, packs_at, packs_at));
   const std::vector<std::string> listed = set->Names();
   const std::set<std::string> packs(listed.begin(), listed.end());
   std::set<std::string> to_read = Without(packs, watched.packs);
