@@ -1,5 +1,6 @@
 #include "txn/forks/linked_objects.h"
 
+#include <cerrno>
 #include <map>
 #include <memory>
 #include <type_traits>
@@ -17,6 +18,7 @@
 #include "objects/read/pack_set.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -316,7 +318,9 @@ absl::Status StageLinkedObjects(ActiveTransaction& txn, const LinkedObjects& req
                                 StagedRepository* to) {
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.from));
   REPOTXN_RETURN_IF_ERROR(HoldPacksOf(txn, request.except));
-  return ObjectLinker(txn, request, to).Run();
+  const absl::Status linked = ObjectLinker(txn, request, to).Run();
+  // The packs are held, so a missing file is damage. kNotFound would deny the repository.
+  return storage::ErrnoOf(linked) == ENOENT ? absl::DataLossError(linked.message()) : linked;
 }
 
 }  // namespace repotxn::txn

@@ -193,6 +193,11 @@ TEST_P(ScrubTest, HousekeepingRefusesADamagedIndex) {
   EXPECT_THAT(MakePool(), is_refused);
 }
 
+TEST_P(ScrubTest, APoolReportsAMissingFileOfItsMemberAsDamage) {
+  HarmFile(*fs_, Find(id_, ".rev"), Harm::kDelete);
+  EXPECT_THAT(MakePool(), StatusIs(absl::StatusCode::kDataLoss));
+}
+
 TEST_P(ScrubTest, ARoutineMergeRefusesADamagedIndexThatItHasToRead) {
   world_.Close();
   HarmFile(*fs_, Find(id_, ".idx"), Harm::kFlip, 1032 + ObjectIdBytes(GetParam()) - 1);
