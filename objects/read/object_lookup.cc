@@ -262,7 +262,12 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, Visitor visit) {
   absl::Status fault;
   for (PackSupplier::Sets searched; supplier_ != nullptr;) {
     REPOTXN_ASSIGN_OR_RETURN(PackSupplier::Sets sets, supplier_->Current());
-    if (sets == searched) break;
+    if (sets == searched) {
+      // Usually a merge has taken the file, and the supplier has newer sets without being told.
+      Remember(supplier_->NoteMissingFile(), &fault);
+      REPOTXN_ASSIGN_OR_RETURN(sets, supplier_->Current());
+      if (sets == searched) break;
+    }
     fault = absl::OkStatus();
     bool lacks_file = false;
     for (const SharedPackSet& set : *sets) {
@@ -271,7 +276,6 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, Visitor visit) {
       Remember(visited, &fault);
     }
     if (!lacks_file) break;
-    Remember(supplier_->NoteMissingFile(), &fault);
     searched = std::move(sets);
   }
   if (live_ != nullptr) {

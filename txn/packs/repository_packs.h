@@ -104,6 +104,7 @@ class RepositoryPacks {
   bool Knows(absl::string_view name) const {
     return live_.contains(name) || condemned_.contains(name) || arriving_.contains(name);
   }
+  bool has_arriving() const { return !arriving_.empty(); }
   const Records& live() const { return live_; }
   const Records& condemned() const { return condemned_; }
   const std::optional<std::vector<RepositoryId>>& pools() const { return pools_; }

@@ -77,8 +77,10 @@ class StorePacks::Supplier final : public objects::PackSupplier {
     {
       const storage::MutexLock lock(&mutex_);
       const storage::MutexLock store(&store_->mutex_);
-      for (const Repository& each : chain_) REPOTXN_RETURN_IF_ERROR(each->fault());
-      if (SumOfRevisions() == revisions_) chain = chain_;
+      for (const Repository& each : chain_) {
+        REPOTXN_RETURN_IF_ERROR(each->fault());
+        if (!each->has_arriving()) chain.push_back(each);
+      }
     }
     // No entry explains it, so another program, such as `git gc`, may have moved the objects.
     for (const Repository& each : chain) {
